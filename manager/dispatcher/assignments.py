@@ -11,7 +11,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from covey.model.access import merged
+from covey.model.access import access_of, merged, without_loosening
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.canaries import settings_revision_id
 from covey.model.changes import changes
@@ -30,11 +30,11 @@ from covey.model.objects import (
     Timeline,
 )
 from covey.model.specs import NodeSpec
-from covey.model.states import EndpointState, SilenceState, TaskState, UpdateOrder
+from covey.model.states import EndpointState, PublishMode, SilenceState, TaskState, UpdateOrder
 from covey.older_nodes import withheld
 from manager.allocator.ports import with_numbers
-from manager.store.revisions import access_in_force
-from manager.store.view import BY_NODE, BY_TASK, View
+from manager.store.revisions import access_in_force, current_revision
+from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View
 
 T = TypeVar("T", Revision, Network)
 
@@ -131,13 +131,31 @@ def _with_allow_list(revision: Revision, view: View, level: int) -> Revision:
     during a hold, since the scheduler goes by the task's own revision.
     """
     service, endpoint = view.get(Service, revision.service_id), revision.spec.endpoint
-    allowed = merged(endpoint.allow_from if service is None else access_in_force(view, service).allow_from)
+    allowed = merged(endpoint.allow_from if service is None else _allow_list(revision, service, view))
     if not allowed and not endpoint.allow_from:
         return revision
     endpoint = replace(endpoint, allow_from=allowed)
     if any(each.what in endpoint.ports for each in withheld(endpoint, level)):
         endpoint = replace(endpoint, ports=())
     return replace(revision, spec=replace(revision.spec, endpoint=endpoint))
+
+
+def _allow_list(revision: Revision, service: Service, view: View) -> tuple[str, ...]:
+    """Return the list for the tasks of a revision.
+
+    A port in host mode that the service has given up stays until its task ends. If the list went with it, the port would
+    be open to everybody for that time. So it keeps the list of the last revision that had it.
+    """
+    access, ports = access_in_force(view, service), _host_ports(revision)
+    if ports and not ports <= _host_ports(current_revision(view, service)):
+        having = (each for each in view.find(Revision, BY_SERVICE, service.id) if ports <= _host_ports(each))
+        access = without_loosening(access_of(max(having, key=lambda each: each.number).spec), access)
+    return access.allow_from
+
+
+def _host_ports(revision: Revision) -> set[tuple[int, int]]:
+    ports = (each for each in revision.spec.endpoint.ports if each.publish_mode is PublishMode.HOST)
+    return {(each.protocol, each.target_port) for each in ports}
 
 
 def _orders(revision: Revision) -> tuple[UpdateOrder, UpdateOrder]:

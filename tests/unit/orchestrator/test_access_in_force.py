@@ -62,6 +62,20 @@ def test_running_tasks_get_the_list_for_their_ports_in_host_mode() -> None:
     assert (told(shop), shop.ids()) == (BOTH, tasks)
 
 
+def test_a_port_in_host_mode_that_goes_with_its_list_is_not_open_until_its_task_ends() -> None:
+    shop = Shop("0")
+    without = shop.spec
+    port = PortConfig(target_port=81, published_port=81, publish_mode=PublishMode.HOST)
+    shop.ask(replace(without, endpoint=replace(without.endpoint, ports=(*without.endpoint.ports, port))), 60)
+    shop.ask(limited(shop.spec, OFFICE))
+    shop.fails = lambda task: None if port in shop.spec_of(task).endpoint.ports else TaskState.FAILED
+    shop.ask(without)
+    assert shop.service(shop.id).update_status.state is UpdateState.PAUSED
+    sets = (assignment_set(shop.tables, node.id) for node in shop.tables.all(Node))
+    endpoints = (each.spec.endpoint for found in sets for each in found.revisions)
+    assert {(port in each.ports, each.allow_from) for each in endpoints} == {(True, OFFICE), (False, ())}
+
+
 def test_lists_are_compared_by_their_addresses() -> None:
     halves = ("192.0.2.128/25", "192.0.2.0/25")
     assert merged(halves) == OFFICE
