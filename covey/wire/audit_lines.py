@@ -59,7 +59,7 @@ _UNRECORDED_NODE_CALLS = frozenset(
 )
 _SHOWN = re.compile(
     r"(\w+_)?(service|task|node|network|file)_id|names?|kind|role|availability|registry|image|references?|digest|host"
-    r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients"
+    r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|secret"
 )
 _OPENED = ("spec", "move", "certificate", "image")
 _PLAIN = re.compile(r"[\w./:@+-]+", re.ASCII)

@@ -144,6 +144,9 @@ def test_lines_show_only_fields_that_name_something(caplog) -> None:
         "host",
         "address",
         "path",
+        "service",
+        "node",
+        "secret",
     }
     ids = {
         each for each in shown if each.endswith(("service_id", "task_id", "node_id", "network_id", "file_id"))
