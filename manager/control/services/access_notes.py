@@ -3,11 +3,12 @@
 from collections.abc import Iterator
 
 from covey.model import network_options
-from covey.model.access import Access, access_of, admitted_anew
-from covey.model.names import listed
-from covey.model.objects import Cluster, Network, Service
+from covey.model.access import ALLOW_FROM_LABEL, ROUTE_LOGIN_LABEL, Access, access_of, admitted_anew
+from covey.model.names import listed, node_name
+from covey.model.objects import Cluster, Network, Node, Service
 from covey.model.routes import route_key, uses_ingress
 from covey.model.specs import ServiceSpec
+from covey.model.states import NodeState
 from manager.store.revisions import access_in_force, current_revision
 from manager.store.view import BY_NAME, View
 
@@ -18,7 +19,20 @@ def access_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -
     later = " (if the update holds, from when it goes on)" if may_hold else ""
     warnings = [text + later for text in loosening_warnings(spec, before)] if before is not None else []
     known = list(_gaps(view, before)) if before is not None and access_of(before) == access_of(spec) else []
-    return warnings + [f"service {spec.name}: {text}" for text in _gaps(view, spec) if text not in known]
+    gaps = [text for text in _gaps(view, spec) if text not in known]
+    gaps += _unaware_nodes(view, spec, before) if before is not None else ()
+    return warnings + [f"service {spec.name}: {text}" for text in gaps]
+
+
+def misplaced_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn of a limit that is only a new label of the containers. Nothing else would show that the service is open."""
+    labels, known = spec.task.container.labels, before.task.container.labels if before is not None else {}
+    return [
+        f"label {label} has no effect on containers; use --{label.removeprefix('covey.')}, or make it a label of "
+        "the service (deploy.labels)"
+        for label, limit in zip((ALLOW_FROM_LABEL, ROUTE_LOGIN_LABEL), access_of(spec), strict=True)
+        if label in labels and label not in known and not limit
+    ]
 
 
 def rollback_warnings(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
@@ -38,6 +52,22 @@ def loosening_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
     if had.route_login and not has.route_login:
         found.append(f"removes its login ({had.route_login}), so its routes ask for no password")
     return [f"service {spec.name}: this {text}" for text in found]
+
+
+def _unaware_nodes(view: View, spec: ServiceSpec, before: ServiceSpec) -> Iterator[str]:
+    """Name the nodes that cannot be told of a stricter limit. A proxy serves on while its agent is down or cut off."""
+    had, has = access_of(before), access_of(spec)
+    is_stricter = admitted_anew(has.allow_from, had.allow_from) or has.route_login not in (
+        "",
+        had.route_login,
+    )
+    if is_stricter and (before.endpoint.ports or before.endpoint.routes):
+        away = (each for each in view.all(Node) if each.status.state is not NodeState.READY)
+        if names := sorted(map(node_name, away)):
+            yield (
+                f"nodes that are not ready admit the same clients as before, if they still run: {listed(names)}; "
+                "the new limits hold there once they have reached a manager"
+            )
 
 
 def _gaps(view: View, spec: ServiceSpec) -> Iterator[str]:

@@ -27,7 +27,7 @@ from manager.store.revisions import current_revision
 from manager.store.store import Store
 
 from . import changes
-from .access_notes import access_warnings
+from .access_notes import access_warnings, misplaced_label_warnings
 from .last_image import last_image
 from .notes import dependency_warnings, volume_warnings
 from .older_clients import with_unknown_fields
@@ -102,6 +102,7 @@ class SpecChecker:
             f"label {label} has no effect; did you mean {meant}?"
             for label, meant in misspelled_labels(new_labels)
         ]
+        warnings += misplaced_label_warnings(spec, own)
         return spec, warnings + volume_warnings(spec, before) + access_warnings(self._store, spec, own)
 
     async def with_digest(

@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, Node
+from covey.model.objects import Cluster, Node, NodeDescription, NodeStatus
 from covey.model.specs import ServiceSpec
+from covey.model.states import NodeState
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
@@ -170,6 +171,27 @@ def test_older_managers_nodes_and_clients_open_nothing(cluster: FakeCluster) -> 
         ([OFFICE], ""),
         {"a": "b"},
     )
+
+
+def test_a_stricter_limit_names_the_nodes_that_cannot_be_told(cluster: FakeCluster) -> None:
+    away = Node(
+        id="away",
+        description=NodeDescription(hostname="w9", feature_level=FEATURE_LEVEL),
+        status=NodeStatus(NodeState.DOWN),
+    )
+    cluster.change(lambda draft: draft.put(away))
+    said = "admit the same clients as before, if they still run: w9"
+    assert said not in covey(cluster, *CREATE, "--route", "shop.test", "--allow-from", OFFICE, "web")[1]
+    for subnets, is_stricter in (("192.0.2.7", True), ("192.0.2.7", False), ("any", False), (OFFICE, True)):
+        assert (said in covey(cluster, *UPDATE, "--allow-from", subnets, "web")[1]) is is_stricter
+
+
+def test_a_limit_that_is_only_a_label_of_containers_gets_a_warning(cluster: FakeCluster) -> None:
+    label, said = f"covey.allow-from={OFFICE}", "has no effect on containers; use --allow-from"
+    assert said in covey(cluster, *CREATE, "--publish", "8080:80", "--container-label", label, "web")[1]
+    assert said not in covey(cluster, *UPDATE, "--label-add", "a=b", "web")[1]
+    # The simulated agents cannot start it.
+    assert said in covey(cluster, "run", "-d", "-p", "8081:80", "--label", label, "web", code=125)[1]
 
 
 def test_a_one_off_task_like_a_service_has_its_list_for_the_ports_that_it_publishes(
