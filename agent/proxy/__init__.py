@@ -1,5 +1,6 @@
 """The node's proxy for routes: an HAProxy that the agent starts, and changes through its runtime API (ADR 40).
 
+* `proxy`: what the rest of the agent needs of it.
 * `desired`: what the proxy should serve, from the table of the ingress network.
 * `config`: HAProxy's configuration. It has no route in it, only maps to look them up in, and spare backends.
 * `client_address`: its rules that find the client behind load balancers.
@@ -12,6 +13,8 @@
 * `node_proxy`: repeats that whenever something changes, and starts and stops HAProxy (`io/`).
 * `request_reader`: follows those lines, for that log and for `covey route logs`.
 * `traffic`: requests, errors and times by route.
+* `route_health`: decides from those counters, and from probes of tasks, which routes fail.
+* `route_watcher`: reads the counters, makes the probes, and reports the faults.
 
 Rules:
 
