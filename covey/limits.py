@@ -360,6 +360,7 @@ child_backoff_ms_min = 100
 child_backoff_ms_max = 10_000
 child_stop_ms = 10_000
 manager_ready_ms = 20_000
+processes_start_timeout_s = 600.0  # for `coveyd --wait`; a process that keeps ending fails it earlier
 manager_starting_ms = 600_000  # on a slow host, while the first process of a new cluster's manager lives
 manager_joined_ms = 60_000  # until a joining manager has the state and may vote, or a single manager leads
 demotion_timeout_s = 60.0
@@ -486,6 +487,8 @@ conflict_retries_max = 10  # how often a command reads, changes and writes again
 conflict_retry_ms = 50
 ssh_connect_timeout_s = 10
 ssh_login_timeout_s = 120.0  # ssh may ask for a password
+host_install_timeout_s = 1_800.0  # to copy the package to a host and install it
+host_return_timeout_s = 300.0  # until a host that was added or upgraded is ready; `--timeout` changes it
 text_file_bytes_max = 1024 * 1024  # of env files and coveyd.toml
 credential_helper_timeout_s = 60.0  # some ask for a passphrase
 

@@ -12,6 +12,7 @@ its configuration is `RUN/host.json`.
 * `membership`: what the host stores about its cluster, in addition to its identity (`covey.identity`).
 * `supervisor`: the state machine that decides when processes are started, stopped and restarted. `processes` runs
   it.
+* `readiness`: `coveyd --wait`, with which the package waits for the processes after a restart.
 * `orphans`: finds and stops processes that a killed coveyd left behind, before new ones start.
 * `daemon`: init, join, leave and certificate renewal, one at a time. `daemon_server` serves them on the local
   socket.

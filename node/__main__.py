@@ -27,7 +27,7 @@ from covey.metrics.page_server import serving_metrics
 from covey.version import VERSION
 from covey.wire.server import serve_unix
 
-from . import lock, lock_operations, moves, orphans
+from . import lock, lock_operations, moves, orphans, readiness
 from .daemon import Daemon
 from .daemon_server import DaemonServer
 from .membership import host_config
@@ -69,8 +69,13 @@ def _config_name(process: str) -> str:
     is_flag=True,
     help="Stop all containers of this node, then exit. coveyd must not be running.",
 )
+@click.option(
+    "--wait",
+    is_flag=True,
+    help="Wait until the processes of the running coveyd have started, then exit. Fails if one keeps ending.",
+)
 @click.version_option(VERSION, prog_name="coveyd")
-def main(config: Path | None, stop_tasks: bool, **flags: Any) -> None:
+def main(config: Path | None, stop_tasks: bool, wait: bool, **flags: Any) -> None:
     """Run the node daemon. It makes this host a node of a Covey cluster, and supervises the node's processes.
 
     On SIGTERM, coveyd and the node's processes exit, and the containers keep running. On SIGHUP, coveyd
@@ -84,6 +89,10 @@ def main(config: Path | None, stop_tasks: bool, **flags: Any) -> None:
                 "coveyd must run as root, because it creates namespaces, mounts and cgroups"
             )
         settings = load(config, flags)
+        if wait:
+            if problem := asyncio.run(readiness.wait_started(Path(settings.run_dir))):
+                click.echo(f"coveyd: {problem}", err=True)
+            return
         _configure_logs(settings)
         forbid_core_dumps()
         reload = lambda: load(config, flags)  # noqa: E731
