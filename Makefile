@@ -52,8 +52,8 @@ newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path
 	@tests/newest_python.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios sim integration)
 	@test "$$(id -u)" != 0 || tests/newest_python.sh tests/integration/runtime/test_stored_volumes.py
 
-deb:  ## build the Debian package of hosts into dist/, for the release of this machine
-	@deploy/deb/build.sh
+deb:  ## build the Debian package of hosts into dist/, for the release of this machine or FOR=debian12|debian13
+	@$(if $(FOR),deploy/deb/build-for.sh '$(FOR)',deploy/deb/build.sh)
 
 vm: setup  ## what only a host with systemd can show, on one that is emulated here: half an hour or more (as root)
 	@$(PYTEST) -x -s $(call tests,vm)
@@ -75,7 +75,7 @@ screenshots: setup  ## the pictures in docs/images (as root); TO=folder takes al
 clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 	@$$(test -x $(BIN)/python && echo $(BIN)/python || echo python3) -m devcluster.sweep
 	@! test -x $(BIN)/pytest || $(BIN)/python -m tests.support.leftovers
-	@tests/vm/vm.sh down
+	@VM_HOST=second tests/vm/vm.sh down && tests/vm/vm.sh down
 	@rm -rf build dist .hypothesis .mypy_cache .ruff_cache .import_linter_cache .grimp_cache
 	@find . -path ./.venv -prune -o -name __pycache__ -type d -print0 | xargs -0 rm -rf
 

@@ -30,6 +30,7 @@ runtime=(
 optional=(
     haproxy=haproxy                              # HTTP routes
     restic=restic                                # scheduled backups
+    procps=ps                                    # `covey top`
 )
 # The oldest versions that will do. Programs that are not named may have any.
 declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.11)
@@ -38,7 +39,7 @@ dev=(
     busybox-static=busybox iputils-ping=ping curl=curl bind9-dnsutils=nslookup  # contents of the sample images
     redis-tools=redis-check-rdb                  # the sample database
     buildah=buildah                              # builds images for `covey build`
-    util-linux=nsenter procps=pkill make=make git=git
+    util-linux=nsenter make=make git=git
     etcd-server=etcd                             # started by the tests that store the cluster state in etcd
     prometheus=promtool                          # tests the alerts of deploy/monitoring
     iptables=iptables-legacy mount=mount         # for the tests with a host's firewall, and with a full disk
@@ -63,7 +64,8 @@ usage() {
 
 control_fields() {
     local IFS=,
-    printf 'Depends: %s\nRecommends: %s\n' "${runtime[*]%%=*}" "${optional[*]%%=*}" | sed 's/,/, /g'
+    printf 'Depends: %s\nRecommends: %s\nSuggests: buildah,openssh-client\n' "${runtime[*]%%=*}" "${optional[*]%%=*}" |
+        sed 's/,/, /g; s/ runc,/ runc | crun,/'
 }
 
 needs=("${runtime[@]}")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the Debian package of this checkout, for the release and the architecture of this machine. For `make deb`.
-# It needs python3-venv and a package index, but no root. It prints the path of the package.
+# It needs python3-venv and a package index, but no root. It prints the path of the package. See also build-for.sh.
 #
 #   deploy/deb/build.sh [FOLDER]    where the package goes [dist]
 #
@@ -10,7 +10,9 @@ umask 022
 checkout=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 output=$(realpath -m "${1:-$checkout/dist}")
 cd "$checkout"
+. deploy/deb/origin.sh
 home=/usr/lib/covey/package
+docs=/usr/share/doc/covey
 plugins=/usr/local/lib/covey # for packages that add commands; upgrades leave it alone
 
 fail() { printf 'build.sh: %s\n' "$*" >&2; exit 1; }
@@ -29,17 +31,12 @@ venv=$tree$home
 project() { "$python" -c 'import sys, tomllib; print(tomllib.load(sys.stdin.buffer)["project"][sys.argv[1]])' "$1" <pyproject.toml; }
 
 # As in 0.4.0~dev0-20260131.120000.g1234abc+debian13, which apt sorts before 0.4.0. The time is the commit's, and stands
-# before its id, so that apt takes a later one for an upgrade.
+# before its id, so that apt takes a later one for an upgrade. covey/cli/hosts/package_file.py reads this form.
 version() {
-    local time changes release commit
-    if [[ -e .git ]] && changes=$(git status --porcelain) && [[ -z $changes ]]; then
-        time=$(git log -1 --format=%ct)
-    else
-        time=$(date +%s)
-    fi
+    local release commit
     IFS=+ read -r release commit < <("$python" -B -c 'from covey.version import VERSION; print(VERSION)')
     printf '%s-%s%s+%s' "$(sed -E 's/\.?(a|b|rc|dev)/~\1/' <<<"$release")" "$(date -ud "@$time" +%Y%m%d.%H%M%S)" \
-        "${commit:+.$commit}" "$(. /etc/os-release && tr -cd 'a-z0-9.' <<<"$ID${VERSION_ID:-}")"
+        "${commit:+.$commit}" "$(this_system)"
 }
 
 install_python_packages() (
@@ -68,19 +65,41 @@ make_relocatable() { # Nothing may name the folder of this build.
     echo "$plugins" >"$site/covey-plugins.pth"
     rm -rf "$venv"/{include,.gitignore}
     find "$site/numpy" -name tests -prune -exec rm -r {} +
+    find "$site" -type f -exec chmod 644 {} + # wheels come with all sorts of modes, and have no programs here
+    chmod 755 "$site/covey/deploy/install.sh"
     "$python" -m compileall -q -f -j 0 --invalidation-mode timestamp -s "$tree" -p / "$site"
 }
 
 add_system_files() {
     local program
     mkdir -p "$tree"/usr/{bin,lib/systemd/system,share/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}}
-    sed 's|/usr/local/bin/coveyd|/usr/bin/coveyd|' deploy/coveyd.service >"$tree/usr/lib/systemd/system/coveyd.service"
+    sed -e 's|/usr/local/bin/coveyd|/usr/bin/coveyd|' -e "/^Description=/a Documentation=man:coveyd(8) file:$docs/docs/index.md" \
+        deploy/coveyd.service >"$tree/usr/lib/systemd/system/coveyd.service"
+    install -D -m 644 deploy/deb/needrestart.conf "$tree/etc/needrestart/conf.d/covey.conf"
+    install -D -m 644 deploy/deb/lintian-overrides "$tree/usr/share/lintian/overrides/covey"
     for program in covey coveyd; do
         ln -s "../lib/covey/current/bin/$program" "$tree/usr/bin/$program"
         completion "$program" bash >"$tree/usr/share/bash-completion/completions/$program"
         completion "$program" zsh >"$tree/usr/share/zsh/vendor-completions/_$program"
         completion "$program" fish >"$tree/usr/share/fish/vendor_completions.d/$program.fish"
     done
+}
+
+add_documents() {
+    mkdir -p "$tree$docs/examples"
+    cp -r README.md SECURITY.md docs "$tree$docs/"
+    cp -r deploy/{stacks,monitoring,portainer} "$tree$docs/examples/"
+    find "$tree$docs" \( -name __pycache__ -o -name generate.py \) -prune -exec rm -r {} +
+    chmod -R u=rwX,go=rX "$tree$docs"
+    "$venv/bin/python" -I -B deploy/deb/documents.py "$tree"
+    gzip -9n <CHANGELOG.md >"$tree$docs/changelog.gz"
+    printf 'covey (%s) unstable; urgency=medium\n\n  * Built from the source; changelog.gz lists what has changed.\n\n -- %s  %s\n' \
+        "$version" "$(maintainer)" "$(date -uRd "@$time")" | gzip -9n >"$tree$docs/changelog.Debian.gz"
+}
+
+check_imports() { # Some of these are imported only when a feature is first used.
+    "$venv/bin/python" -I -B -c 'import acme.client, aetcd, apprise, grpc, numpy, opentelemetry.sdk, re2, sys, watchfiles
+__import__("backports.zstd" if sys.version_info < (3, 14) else "compression.zstd")'
 }
 
 completion() { env "_${1^^}_COMPLETE=$2_source" "$venv/bin/python" -I "$venv/bin/$1"; }
@@ -101,16 +120,17 @@ add_control_files() {
 Package: covey
 Version: $version
 Architecture: $architecture
-Maintainer: The maintainers of Covey
+Maintainer: $(maintainer)
 Section: admin
 Priority: optional
 Installed-Size: $(du -sk "$tree" | cut -f1)
 $(deploy/install.sh --control | sed "s/^Depends:/& $needs,/")
 Description: cluster scheduler for containers
- $(project description)
+$(project description | fold -s -w 78 | sed 's/^/ /; s/ $//')
  .
  This package was built for $(. /etc/os-release && echo "$PRETTY_NAME").
 END
+    (cd "$tree" && find etc -type f -printf '/%p\n' >DEBIAN/conffiles && find usr -type f -exec md5sum {} + >DEBIAN/md5sums)
     for script in postinst prerm postrm; do
         sed '/^\. \.\/unit\.sh/{r deploy/deb/unit.sh
             d}' "deploy/deb/$script" >"$tree/DEBIAN/$script"
@@ -119,14 +139,15 @@ END
 }
 
 unset SOURCE_DATE_EPOCH # dpkg-deb would change the times of the files, by which Python trusts what is compiled
+time=$(source_time)
 version=$(version) architecture=$(dpkg --print-architecture)
 install_python_packages >&2
 make_relocatable >&2
+check_imports
 add_system_files
+add_documents
 add_control_files
 chmod -R g-s "$tree"
-dpkg-deb --root-owner-group -Zzstd -z9 --build "$tree" "$work/covey.deb" >/dev/null
-package=$output/covey_${version}_$architecture.deb
-rm -f "$output"/covey_*+"${version##*+}_$architecture.deb" # so that covey_*.deb is one file
-mv "$work/covey.deb" "$package"
-echo "$package"
+package=$work/covey_${version}_$architecture.deb
+dpkg-deb --root-owner-group -Zxz -z1 --build "$tree" "$package" >/dev/null # higher levels take minutes to save a tenth
+publish "$package" "$output"
