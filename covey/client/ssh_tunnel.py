@@ -2,14 +2,18 @@
 
 `ssh HOST covey system dial-stdio PROCESS` joins its input and output with the socket of the manager, coveyd or the agent.
 gRPC can only connect to a socket, so there is one on this side, too, in a private directory, for one connection.
+
+The sockets are root's. If that is why another user was refused, a second login runs the same command through sudo. This
+side decides so, because the `covey` over there may be older.
 """
 
 import asyncio
 import os
+import shlex
 import signal
 from asyncio.subprocess import PIPE, Process
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -17,6 +21,7 @@ from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.waiting import cancel_and_wait
 
+from .host import DEFAULT_HOST
 from .remote_address import RemoteAddress
 
 _TUNNEL_READ_BYTES = 64 * 1024
@@ -26,15 +31,48 @@ READY = b"covey: connected\n"
 
 _REFUSED = 1  # the exit code of `covey` if it was refused something; ssh's own errors have 255
 
+SUDO_REMEDY = "log in as root, or let this user run sudo without a password (NOPASSWD in sudoers)"
+
+_TRYING_SUDO = b"covey: trying sudo\n"
+_THROUGH_SUDO = f"""
+socket=${{COVEY_HOST:-{DEFAULT_HOST}}}
+socket=${{socket#unix://}}
+{{ [ -d "${{socket%/*}}" ] && [ ! -x "${{socket%/*}}" ]; }} || {{ [ -e "$socket" ] && [ ! -w "$socket" ]; }} || exit 1
+echo {_TRYING_SUDO.decode().strip()}
+sudo -n covey ${{COVEY_HOST:+-H "$COVEY_HOST"}} system dial-stdio "$0" && exit
+code=$?
+sudo -n true 2>/dev/null && exit $code
+echo "only root can use $socket; {SUDO_REMEDY}" >&2
+exit 1
+"""
+
+_needed_sudo = set[RemoteAddress]()  # so that a command with many connections is refused only once
+
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
-def ssh_command(address: RemoteAddress, process: str) -> list[str]:
-    """Return the command. Nothing of the address can be an option: see `RemoteAddress`, and the `--`."""
-    options = ["-T", "-o", f"ConnectTimeout={limits.ssh_connect_timeout_s}"]
-    options += ["-l", address.user] if address.user else []
-    options += ["-p", str(address.port)] if address.port else []
-    return ["ssh", *options, "--", address.name, "covey", "system", "dial-stdio", process]
+class _SudoNotTriedError(Exception):
+    """The socket does not refuse the user, so sudo would not help."""
+
+
+def ssh_to(address: RemoteAddress, *remote: str, options: Sequence[str] = ()) -> list[str]:
+    """Return the ssh command that has a host's shell run `remote`.
+
+    Nothing of the address can be an option: see `RemoteAddress`, and the `--`.
+    """
+    flags = ["-T"]
+    for option in (f"ConnectTimeout={limits.ssh_connect_timeout_s}", *options):
+        flags += ["-o", option]
+    flags += ["-l", address.user] if address.user else []
+    flags += ["-p", str(address.port)] if address.port else []
+    return ["ssh", *flags, "--", address.name, *remote]
+
+
+def ssh_command(address: RemoteAddress, process: str, *, sudo: bool = False) -> list[str]:
+    """Return the command that connects to a process."""
+    if sudo:
+        return ssh_to(address, shlex.join(["sh", "-c", _THROUGH_SUDO, process]))
+    return ssh_to(address, "covey", "system", "dial-stdio", process)
 
 
 @asynccontextmanager
@@ -43,9 +81,30 @@ async def open_tunnel(address: RemoteAddress, process: str) -> AsyncIterator[Pat
 
     Raises `Unavailable` with the words of ssh, or `FailedPrecondition` with those of the `covey` over there.
     """
+    async with AsyncExitStack() as stack:
+        yield await _connect(stack, address, process)
+
+
+async def _connect(stack: AsyncExitStack, address: RemoteAddress, process: str) -> Path:
+    if address in _needed_sudo:
+        with suppress(_SudoNotTriedError):
+            return await stack.enter_async_context(_tunnel(address, process, sudo=True))
+    try:
+        return await stack.enter_async_context(_tunnel(address, process, sudo=False))
+    except FailedPrecondition:
+        if address.user != "root":
+            with suppress(_SudoNotTriedError):
+                path = await stack.enter_async_context(_tunnel(address, process, sudo=True))
+                _needed_sudo.add(address)
+                return path
+        raise
+
+
+@asynccontextmanager
+async def _tunnel(address: RemoteAddress, process: str, *, sudo: bool) -> AsyncIterator[Path]:
     try:
         ssh = await asyncio.create_subprocess_exec(
-            *ssh_command(address, process), stdin=PIPE, stdout=PIPE, stderr=PIPE
+            *ssh_command(address, process, sudo=sudo), stdin=PIPE, stdout=PIPE, stderr=PIPE
         )
     except OSError as error:
         raise Unavailable(f"{address}: cannot run ssh: {error.strerror}; install an ssh client") from error
@@ -55,7 +114,7 @@ async def open_tunnel(address: RemoteAddress, process: str) -> AsyncIterator[Pat
     listening = asyncio.create_task(_keep_end(ssh, words))
     joined = list[asyncio.Task[None]]()
     try:
-        await _wait_ready(address, ssh, listening, words)
+        await _wait_ready(address, ssh, listening, words, sudo)
         far = ssh.stdout, ssh.stdin
 
         def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -70,6 +129,7 @@ async def open_tunnel(address: RemoteAddress, process: str) -> AsyncIterator[Pat
             finally:
                 server.close()
     finally:
+        ssh.stdin.close()
         if ssh.returncode is None:
             with suppress(ProcessLookupError):
                 os.kill(ssh.pid, signal.SIGTERM)  # `terminate` would take the exit code away from asyncio
@@ -77,7 +137,7 @@ async def open_tunnel(address: RemoteAddress, process: str) -> AsyncIterator[Pat
 
 
 async def _wait_ready(
-    address: RemoteAddress, ssh: Process, listening: asyncio.Task[None], words: bytearray
+    address: RemoteAddress, ssh: Process, listening: asyncio.Task[None], words: bytearray, sudo: bool
 ) -> None:
     """Wait until the other side is connected. ssh may ask for a password meanwhile."""
     assert ssh.stdout is not None
@@ -86,10 +146,13 @@ async def _wait_ready(
             try:
                 await ssh.stdout.readuntil(READY)
                 return
-            except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+            except (asyncio.IncompleteReadError, asyncio.LimitOverrunError) as error:
                 code = await ssh.wait()
+                printed = error.partial if isinstance(error, asyncio.IncompleteReadError) else b""
     except TimeoutError:
         raise Unavailable(f"{address}: ssh did not connect within {limits.ssh_login_timeout_s:g} s") from None
+    if sudo and _TRYING_SUDO not in printed:
+        raise _SudoNotTriedError
     await listening
     message = words.decode(errors="replace").strip().removeprefix("Error: ")
     problem = f"{address}: {message or f'ssh ended with exit code {code}'}"
