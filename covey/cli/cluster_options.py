@@ -1,4 +1,4 @@
-"""The options for settings of the cluster, in `covey init` and `covey cluster update`."""
+"""The options for settings of the cluster, in `covey init`, `covey node add --init` and `covey cluster update`."""
 
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -7,8 +7,9 @@ import click
 
 from covey import limits
 from covey.model.quantity import duration_ns
+from covey.parse.addresses import subnet
 
-from .options import BoundedInt, ParsedType
+from .options import BoundedInt, ParsedType, several
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -44,6 +45,30 @@ _OPTIONS = (
         help="Encrypt the keys on the managers' disks. A manager that restarts then needs `covey unlock`.",
     ),
 )
+
+network_options = several(
+    click.option(
+        "--data-path-port",
+        "vxlan_port",
+        type=click.IntRange(1024, 49151),
+        help="UDP port for overlay network traffic (VXLAN). It cannot be changed later. [default: 4789]",
+    ),
+    click.option(
+        "--default-addr-pool",
+        "address_pools",
+        type=ParsedType("subnet", subnet),
+        multiple=True,
+        help="Address pool for the subnets of networks, IPv4 or IPv6. It cannot be changed later. [default: "
+        "10.0.0.0/8, and a unique local /48]",
+    ),
+    click.option(
+        "--default-addr-pool-mask-length",
+        "subnet_prefix_length",
+        type=click.IntRange(8, 29),
+        help="Prefix length of the IPv4 subnets taken from the pool. [default: 24]",
+    ),
+)
+"""What only a new cluster can choose."""
 
 
 def settings_options(command: F) -> F:

@@ -4,6 +4,7 @@ The dependencies are borrowed from .venv. `make campaign` also downloads them: t
 """
 
 import os
+import re
 import subprocess
 import sys
 import sysconfig
@@ -11,9 +12,12 @@ import tomllib
 from functools import partial
 from pathlib import Path
 
+import msgspec
 import pytest
 
+from covey.cli.hosts.package_file import read_package
 from covey.version import find_version
+from node.settings import DaemonSettings
 from tests.support import repository
 
 pytestmark = pytest.mark.root
@@ -107,8 +111,11 @@ def test_the_debian_package_depends_on_what_the_installer_finds_missing(tmp_path
     fields = dict(line.split(": ") for line in run(ROOT / "deploy/install.sh", "--control").splitlines())
     bare_host = ("env", f"COVEY_INSTALL_ROOT={tmp_path}")
     missing = run(*bare_host, ROOT / "deploy/install.sh", "--list").split()
-    assert fields["Depends"].split(", ") == [each for each in missing if not each.startswith("python3")]
-    assert "haproxy" in fields["Recommends"].split(", ")
+    first_choices = fields["Depends"].replace("runc | crun", "runc").split(", ")
+    assert first_choices == [each for each in missing if not each.startswith("python3")]
+    assert "runc | crun" in fields["Depends"]
+    assert {"haproxy", "procps"} <= set(fields["Recommends"].split(", "))
+    assert "buildah" in fields["Suggests"].split(", ")
 
 
 @pytest.mark.campaign
@@ -141,6 +148,13 @@ def test_a_debian_package_works_on_the_release_that_built_it(tmp_path: Path) -> 
     )
     assert f"matches {site}/covey/cli/app.py" in imports, "what was compiled at the build is used"
     assert missing_files(site) == []
+    documents = tmp_path / "host/usr/share/doc/covey"
+    assert "cryptography" in (documents / "copyright").read_text()
+    example = re.sub(r"(?m)^#(?=\w)", "", (documents / "examples/coveyd.toml").read_text())
+    assert msgspec.convert(tomllib.loads(example), DaemonSettings) == DaemonSettings()
+    assert (tmp_path / "host/usr/share/man/man1/covey-node-add.1.gz").exists()
+    assert not (tmp_path / "host/etc/covey").exists()
+    assert read_package(str(package)).covey_version == find_version(ROOT)
     assert not [name for name in ("hatchling", "pip", "pytest") if (site / name).exists()]
     assert run("sh", "-c", 'grep -rlF "$0" "$1" || true', ROOT, tmp_path / "host") == "", (
         "no path of the build"

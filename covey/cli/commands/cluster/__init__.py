@@ -2,5 +2,5 @@
 
 `group` has the status and the settings. Each other module is one command or a pair of them, imported when it runs:
 backup, restore and resume, the root certificate, client certificates, rebalancing, the test of notifications,
-and the endpoints of etcd.
+the endpoints of etcd, and the upgrade of hosts.
 """

@@ -39,7 +39,8 @@ def _read_passphrase(path: str) -> str:
     return passphrase
 
 
-def _passphrase(help_text: str) -> Callable[[F], F]:
+def passphrase_option(help_text: str) -> Callable[[F], F]:
+    """Add `--passphrase-file`."""
     read = ParsedType("file", _read_passphrase)
     return click.option("--passphrase-file", "passphrase", type=read, help=help_text)
 
@@ -51,7 +52,7 @@ def _passphrase(help_text: str) -> Callable[[F], F]:
     )
 )
 @click.argument("file", type=FILE)
-@_passphrase("Encrypt the backup with the passphrase in this file.")
+@passphrase_option("Encrypt the backup with the passphrase in this file.")
 @stale
 @click.pass_obj
 def backup(host: Host, file: Path, passphrase: str | None) -> None:
@@ -60,20 +61,20 @@ def backup(host: Host, file: Path, passphrase: str | None) -> None:
     An existing FILE is replaced, but only once the backup is complete. The backup contains the keys of the
     cluster, all secrets and registry passwords. Without a passphrase, keep it where only root can read it.
     """
+    run(lambda: save_backup(host, file, passphrase))
 
-    path = file.absolute()
 
-    async def work() -> int:
-        async with connect(host) as manager:
-            try:
-                with files.replace_file(path) as written:
-                    async for piece in _encrypted(manager.backup(), passphrase):
-                        await asyncio.to_thread(written.write, piece)
-                    return written.tell()
-            except OSError as error:
-                raise FailedPrecondition(f"cannot write {file}: {error.strerror or error}") from error
-
-    size = size_text(run(work))
+async def save_backup(host: Host, file: Path, passphrase: str | None) -> None:
+    """Write a backup of the cluster, and say so."""
+    path = file.absolute()  # noqa: ASYNC240  it reads nothing
+    async with connect(host) as manager:
+        try:
+            with files.replace_file(path) as written:
+                async for piece in _encrypted(manager.backup(), passphrase):
+                    await asyncio.to_thread(written.write, piece)
+                size = size_text(written.tell())
+        except OSError as error:
+            raise FailedPrecondition(f"cannot write {file}: {error.strerror or error}") from error
     if passphrase:
         echo(
             f"{file}: {size}, encrypted. It contains the keys of the cluster. Keep the passphrase in another place."
@@ -103,7 +104,7 @@ async def _encrypted(pieces: AsyncIterator[bytes], passphrase: str | None) -> As
     )
 )
 @click.argument("file", type=FILE)
-@_passphrase(
+@passphrase_option(
     "File with the passphrase of an encrypted backup. Without it, a terminal asks for the passphrase."
 )
 @advertise

@@ -9,7 +9,7 @@ from click import echo
 from covey import limits
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
 from covey.cli.app import print_notes, run
-from covey.cli.cluster_options import settings_in_fields, settings_options
+from covey.cli.cluster_options import network_options, settings_in_fields, settings_options
 from covey.cli.options import EnumChoice, ParsedType, example, given_options, output_format_of_host, stale
 from covey.cli.show.jsonable import json_array
 from covey.cli.store_options import etcd_options, store_options
@@ -23,7 +23,7 @@ from covey.model.address import tell_manager_command
 from covey.model.addressing import ipv6_pools
 from covey.model.objects import Cluster, Node
 from covey.model.states import Availability, NodeRole, NodeState
-from covey.parse.addresses import manager_address, subnet
+from covey.parse.addresses import manager_address
 from covey.version import VERSION
 from covey.wording.text import enum_text
 
@@ -45,26 +45,7 @@ availability = click.option(
 @listen
 @data_path
 @availability
-@click.option(
-    "--data-path-port",
-    "vxlan_port",
-    type=click.IntRange(1024, 49151),
-    help="UDP port for overlay network traffic (VXLAN). It cannot be changed later. [default: 4789]",
-)
-@click.option(
-    "--default-addr-pool",
-    "address_pools",
-    type=ParsedType("subnet", subnet),
-    multiple=True,
-    help="Address pool for the subnets of networks, IPv4 or IPv6. It cannot be changed later. [default: "
-    "10.0.0.0/8, and a unique local /48]",
-)
-@click.option(
-    "--default-addr-pool-mask-length",
-    "subnet_prefix_length",
-    type=click.IntRange(8, 29),
-    help="Prefix length of the IPv4 subnets taken from the pool. [default: 24]",
-)
+@network_options
 @settings_options
 @etcd_options
 @click.option(

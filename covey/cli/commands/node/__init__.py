@@ -1,5 +1,5 @@
 """`covey node`: the nodes of the cluster.
 
 `group` has the commands. Two of them wait for their effect: `change_roles` promotes and demotes, and `wait_for_drain`
-follows the tasks that leave a node.
+follows the tasks that leave a node. `add` installs a new host through ssh.
 """

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
 from covey.cli.app import for_each, print_notes, print_warnings, run
 from covey.cli.cluster_warnings import warn_of_cluster
-from covey.cli.docker_compat import DockerCompatGroup
+from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.nodes import find_node
 from covey.cli.options import (
     EnumChoice,
@@ -66,7 +66,10 @@ role_detach = click.option(
 )
 
 
-@click.group(cls=DockerCompatGroup)
+_LAZY = {"add": LazyCommand("node.add", "Install Covey on a host through ssh, and join it to the cluster.")}
+
+
+@click.group(cls=LazyGroup, lazy=_LAZY)
 def node() -> None:
     """Manage the nodes of the cluster."""
 

@@ -1,0 +1,232 @@
+"""`covey cluster upgrade`: installs a package on one host after another, through ssh."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+from click import echo
+
+from covey import limits
+from covey.cli.app import OK, REFUSED, as_usage_error, print_warnings, run
+from covey.cli.hosts.node_return import unlocking, wait_until_back
+from covey.cli.hosts.options import LOGIN, package_option, return_timeout
+from covey.cli.hosts.package_file import PackageFile, common_version
+from covey.cli.hosts.remote_host import RemoteHost
+from covey.cli.hosts.upgrade_order import blocking_managers, in_order, is_manager, why_not_back
+from covey.cli.nodes import find_node
+from covey.cli.options import example
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.remote_address import RemoteAddress
+from covey.client.retry import retry_unavailable
+from covey.client.views import ClusterStatus
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
+from covey.io.waiting import Poll
+from covey.model.names import listed, node_name
+from covey.model.objects import Node
+from covey.model.quantity import counted
+
+from .backup import passphrase_option, save_backup
+
+_POLL_S = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class _HostUpgrade:
+    remote: RemoteHost
+    package: PackageFile
+
+    @property
+    def restarts(self) -> bool:
+        return not self.remote.has(self.package) or not self.remote.is_active
+
+    @property
+    def has_begun(self) -> bool:
+        remote = self.remote
+        return remote.has(self.package) or not remote.is_active or remote.package_state != "installed"
+
+
+@click.command(
+    epilog=example(
+        "covey cluster upgrade --package covey.deb root@m1 root@m2 root@m3 admin@w1",
+        "covey cluster upgrade --package covey.deb --skip w2 --backup-dir /root m1 w1",
+    )
+)
+@click.argument("logins", type=LOGIN, nargs=-1, required=True, metavar="[USER@]HOST[:PORT]...")
+@package_option
+@click.option(
+    "--skip", "skipped", multiple=True, metavar="NODE", help="Leave this node as it is; repeatable."
+)
+@click.option(
+    "--backup-dir",
+    type=click.Path(file_okay=False, exists=True, path_type=Path),
+    default=".",
+    show_default=True,
+    help="Directory on this machine for the backup that is made first.",
+)
+@passphrase_option("Encrypt the backup with the passphrase in this file.")
+@return_timeout
+@click.pass_obj
+def upgrade(
+    host: Host,
+    logins: Sequence[RemoteAddress],
+    packages: Sequence[PackageFile],
+    skipped: Sequence[str],
+    backup_dir: Path,
+    passphrase: str | None,
+    timeout_ns: int,
+) -> int:
+    """Upgrade all hosts through ssh, one at a time. Containers keep running.
+
+    Give a login for each node, in any order: root, or a user who may use sudo without a password. All hosts are
+    checked, and the cluster is backed up. Then come the workers, the managers, and last the leader. No manager is
+    restarted while another one is unreachable, and those with autolock are unlocked.
+
+    It stops at the first host that does not come back. Run it again to go on. Hosts that do not run from the
+    package are left out, and the exit code is then 1, unless --skip names them.
+    """
+    version = as_usage_error(lambda: common_version(packages))
+
+    async def work() -> int:
+        hosts = await _find_hosts(host, logins, skipped)
+        left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
+        print_warnings(f"{name} does not run from the package, and is skipped" for name in left_out)
+        upgrades = {
+            node.id: _HostUpgrade(remote, await remote.choose(packages))
+            for node, remote in hosts
+            if remote.runs_from_package
+        }
+        nodes, status = await _look(host)
+        if any(each.restarts for each in upgrades.values()):
+            _refuse_endangered_quorum(upgrades, nodes, status)
+            file = backup_dir / time.strftime("covey-backup-%Y%m%d-%H%M%S")
+            await save_backup(host, file, passphrase)
+        await _upgrade_all(host, upgrades, timeout_ns)
+        echo(f"Covey {version} runs on {len(upgrades)} of {counted(len(nodes), 'node')}.")
+        if left_out:
+            print_warnings([f"upgrade {listed(left_out)} in the way that Covey was installed there"])
+        return REFUSED if left_out else OK
+
+    return run(work)
+
+
+async def _find_hosts(
+    host: Host, logins: Sequence[RemoteAddress], skipped: Sequence[str]
+) -> list[tuple[Node, RemoteHost]]:
+    """Return each node that is not skipped, with its host. Raises an error unless it has exactly one login."""
+    async with connect(host) as cluster:
+        cluster_id, nodes = (await cluster.cluster()).id, await cluster.nodes()
+        skipped_ids = {(await find_node(cluster, host, name)).id for name in skipped}
+    found = dict[str, RemoteHost]()
+    for login in dict.fromkeys(logins):
+        remote = await RemoteHost.inspect(login)
+        node = await _node_of(remote, cluster_id, nodes)
+        if node.id in found:
+            raise InvalidArgument(
+                f"{found[node.id].login} and {login} are both {node_name(node)}; give one of them"
+            )
+        if remote.runs_from_package and remote.unit_state == "inactive" and node.id not in skipped_ids:
+            raise FailedPrecondition(
+                f"coveyd is stopped on {login}; start it, or use --skip {node_name(node)}"
+            )
+        found[node.id] = remote
+    wanted = [node for node in nodes if node.id not in skipped_ids]
+    if missing := [node_name(node) for node in wanted if node.id not in found]:
+        raise InvalidArgument(
+            f"there is no login for {listed(missing)}; give one for each node, or use --skip NODE"
+        )
+    return [(node, found[node.id]) for node in wanted]
+
+
+async def _node_of(remote: RemoteHost, cluster_id: str, nodes: Sequence[Node]) -> Node:
+    """Ask a host which node it is. One whose coveyd cannot be asked, as after a failed upgrade, goes by its name."""
+    try:
+        info = await remote.info()
+        its_cluster, matching = info.cluster_id, [node for node in nodes if node.id == info.node_id]
+    except CoveyError:
+        if remote.runs_from_package and remote.is_active:
+            raise
+        its_cluster, matching = (
+            remote.stored_cluster_id,
+            [n for n in nodes if node_name(n) == remote.hostname],
+        )
+    if its_cluster not in ("", cluster_id):
+        raise FailedPrecondition(f"{remote.login} is a node of another cluster ({its_cluster}); leave it out")
+    if len(matching) != 1:
+        raise FailedPrecondition(
+            f"{remote.login} is not known as a node of this cluster; see `covey info` there, or leave it out"
+        )
+    return matching[0]
+
+
+async def _look(host: Host) -> tuple[list[Node], ClusterStatus]:
+    async def ask() -> tuple[list[Node], ClusterStatus]:
+        async with connect(host) as cluster:
+            return await cluster.nodes(), await cluster.status()
+
+    return await retry_unavailable(ask, timeout_s=limits.membership_timeout_s)
+
+
+def _pending(upgrades: dict[str, _HostUpgrade], nodes: Sequence[Node], status: ClusterStatus) -> list[Node]:
+    begun = [id for id, each in upgrades.items() if each.has_begun]
+    return in_order([node for node in nodes if node.id in upgrades], status, begun)
+
+
+def _refuse_endangered_quorum(
+    upgrades: dict[str, _HostUpgrade], nodes: Sequence[Node], status: ClusterStatus
+) -> None:
+    """Fail before the first host if the run would stop at a manager. One that it takes first may come back."""
+    for node in _pending(upgrades, nodes, status):
+        if upgrades[node.id].restarts:
+            _refuse_restart(node, blocking_managers(node, nodes, status))
+        nodes = [each for each in nodes if each.id != node.id]
+
+
+def _refuse_restart(node: Node, blocking: Sequence[str]) -> None:
+    if blocking:
+        raise FailedPrecondition(
+            f"{node_name(node)} is not restarted while another manager is unreachable ({listed(blocking)}); bring "
+            "that back or demote it (see `covey cluster status`), then run this command again"
+        )
+
+
+async def _upgrade_all(host: Host, upgrades: dict[str, _HostUpgrade], timeout_ns: int) -> None:
+    """Choose each next host anew, because the leader may change."""
+    left = dict(upgrades)
+    patience = Poll(_POLL_S, limits.converge_reconnect_s)
+    while left:
+        nodes, status = await _look(host)
+        if not (pending := _pending(left, nodes, status)):
+            raise FailedPrecondition(
+                "a node was removed during the upgrade; run this command again without it"
+            )
+        node, step = pending[0], left[pending[0].id]
+        blocking = blocking_managers(node, nodes, status) if step.restarts else []
+        if (
+            blocking and await patience.again()
+        ):  # after an election, the new leader first has to hear from all
+            continue
+        _refuse_restart(node, blocking)
+        if step.restarts or why_not_back(node, status, step.package.covey_version):
+            await _upgrade_host(host, node, step, timeout_ns, is_manager(node, status))
+        else:
+            echo(f"{node_name(node)}: is up to date")
+        del left[node.id]
+        patience.restart()
+
+
+async def _upgrade_host(host: Host, node: Node, step: _HostUpgrade, timeout_ns: int, may_lock: bool) -> None:
+    async with connect(host) as cluster:
+        # Now, because the only manager cannot tell it while it is locked.
+        unlock_key = await cluster.unlock_key() if may_lock else ""
+    name, version = node_name(node), step.package.covey_version
+    if not step.remote.has(step.package):
+        echo(f"{name}: upgrading from {node.description.engine_version} to {version}")
+        async with unlocking(step.remote, unlock_key):
+            await step.remote.install(step.package)
+    elif not step.remote.is_active:
+        await step.remote.start()
+    await wait_until_back(host, step.remote, version, timeout_ns, unlock_key)
+    echo(f"{name}: is ready")

@@ -1,0 +1,186 @@
+"""`covey node add`: from a blank host to a node, through ssh."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import click
+from click import echo
+
+from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
+from covey.cli.app import as_usage_error, print_notes, run
+from covey.cli.cluster_options import network_options, settings_in_fields, settings_options
+from covey.cli.hosts.node_return import wait_until_back
+from covey.cli.hosts.options import LOGIN, package_option, return_timeout
+from covey.cli.hosts.package_file import PackageFile, common_version
+from covey.cli.hosts.remote_host import RemoteHost
+from covey.cli.options import EnumChoice, example, given_options
+from covey.client.cluster import connect
+from covey.client.daemon import DaemonInfo, connect_daemon
+from covey.client.host import Host
+from covey.client.node_info import node_info
+from covey.client.remote_address import RemoteAddress
+from covey.errors import FailedPrecondition, Unavailable
+from covey.model.states import NodeRole
+from covey.wording.text import enum_text
+
+from ..host.autolock import key_text
+from ..host.membership import availability
+
+_OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availability"}
+
+
+@click.command(
+    epilog=example(
+        "covey node add --init --package covey.deb root@192.0.2.1",
+        "covey -H ssh://root@192.0.2.1 node add --package covey.deb --role manager admin@192.0.2.2",
+    )
+)
+@click.argument("login", type=LOGIN, metavar="[USER@]HOST[:PORT]")
+@package_option
+@click.option("--role", type=EnumChoice(NodeRole), help="Role of the node. [default: worker]")
+@advertise
+@listen
+@data_path
+@availability
+@return_timeout
+@click.option(
+    "--init",
+    "is_first",
+    is_flag=True,
+    help="Create a cluster with this host. Only then the options below apply.",
+)
+@network_options
+@settings_options
+@click.pass_context
+def add(
+    context: click.Context,
+    /,
+    login: RemoteAddress,
+    packages: Sequence[PackageFile],
+    role: NodeRole | None,
+    timeout_ns: int,
+    is_first: bool,
+    **options: Any,
+) -> None:
+    """Install Covey on a host through ssh, and join it to the cluster.
+
+    The login is root, or may use sudo without a password. Nothing is installed if no package fits the host, or if it
+    is in another cluster. After a failure, run the command again: it does what is left. A host that is a node of the
+    cluster already is not changed.
+    """
+    as_usage_error(lambda: common_version(packages))
+    given = given_options(options)
+    if is_first and role is NodeRole.WORKER:
+        raise click.UsageError("the first host of a cluster is a manager; leave out --role")
+    if not is_first and (extra := given.keys() - _OF_ANY_NODE):
+        flags = ", ".join(each.opts[0] for each in context.command.params if each.name in extra)
+        raise click.UsageError(
+            f"{flags}: only a new cluster takes this, with --init; see `covey cluster update`"
+        )
+    if is_first:
+        run(lambda: _create(login, packages, timeout_ns, settings_in_fields(given)))
+    else:
+        run(lambda: _join(context.obj, login, packages, role, timeout_ns, given))
+
+
+async def _create(
+    login: RemoteAddress, packages: Sequence[PackageFile], timeout_ns: int, options: dict[str, Any]
+) -> None:
+    remote = await RemoteHost.inspect(login)
+    info = await remote.info() if remote.is_active else DaemonInfo()
+    if info.cluster_id and info.role is NodeRole.MANAGER:
+        await wait_until_back(remote.host, remote, info.version, timeout_ns)
+        echo(f"{info.node_name} is a manager of cluster {info.cluster_id} already. Nothing was changed.")
+        return
+    _refuse_other_cluster(remote, info, "")
+    info = await _install(remote, packages, "")
+    async with connect_daemon(remote.host) as daemon:
+        made = await daemon.init(**options)
+        if made.unlock_key:  # at once, because nobody has it if a later step fails
+            echo(f"\n{key_text(made.unlock_key)}\n")
+        print_notes(address_notes(await daemon.info()))
+    await wait_until_back(remote.host, remote, info.version, timeout_ns)
+    echo(
+        f"{info.node_name} is the first manager of cluster {made.cluster_id}. To use it, and to add hosts:\n"
+    )
+    echo(f"    export COVEY_HOST={login}\n")
+
+
+async def _join(
+    host: Host,
+    login: RemoteAddress,
+    packages: Sequence[PackageFile],
+    role: NodeRole | None,
+    timeout_ns: int,
+    options: dict[str, Any],
+) -> None:
+    try:
+        manager = await node_info(host)
+    except Unavailable as error:
+        raise Unavailable(f"{error}; for the first host of a new cluster, use --init") from error
+    async with connect(host) as cluster:
+        node_ids = {node.id for node in await cluster.nodes()}
+        token = await cluster.join_token(NodeRole.WORKER if role is None else role, False)
+    if manager.join_refusal:
+        raise FailedPrecondition(manager.join_refusal)
+    remote = await RemoteHost.inspect(login)
+    info = await remote.info() if remote.is_active else DaemonInfo()
+    _refuse_other_cluster(remote, info, manager.cluster_id)
+    if not info.cluster_id:
+        info = await _install(remote, packages, manager.cluster_id)
+    if info.cluster_id:
+        _refuse_other_membership(remote, info, node_ids, role)
+        await wait_until_back(host, remote, info.version, timeout_ns)
+        echo(
+            f"{info.node_name} is a {enum_text(info.role)} of this cluster already, with Covey {info.version}."
+        )
+        return
+    async with connect_daemon(remote.host) as daemon:
+        joined = await daemon.join(token, join_address(manager), **options)
+        print_notes(address_notes(await daemon.info()))
+    await wait_until_back(host, remote, info.version, timeout_ns)
+    echo(f"{info.node_name} joined the cluster as a {enum_text(joined.role)}, and is ready.")
+
+
+async def _install(remote: RemoteHost, packages: Sequence[PackageFile], cluster_id: str) -> DaemonInfo:
+    """Have the coveyd of a package run on the host, and return what it says."""
+    if remote.unit_command and not remote.runs_from_package:
+        raise FailedPrecondition(
+            f"{remote.login} has a coveyd that is not from the package; run `covey init` or `covey join` there, or "
+            "remove /etc/systemd/system/coveyd.service first"
+        )
+    package = await remote.choose(packages)
+    if not remote.has(package):
+        echo(f"Installing Covey {package.covey_version} on {remote.hostname} ({remote.system})")
+        await remote.install(package)
+    if not remote.is_active:
+        await remote.start()
+    info = await remote.info()
+    _refuse_other_cluster(remote, info, cluster_id)  # its state may be in an unusual directory
+    return info
+
+
+def _refuse_other_cluster(remote: RemoteHost, info: DaemonInfo, cluster_id: str) -> None:
+    found = info.cluster_id or ("" if info.version else remote.stored_cluster_id)
+    if found and found != cluster_id:
+        remedy = (
+            f"to take it out of that one, run `covey -H {remote.login} leave`"
+            if info.version
+            else "its coveyd does not run; start it and run `covey leave` there, or move /var/lib/covey away"
+        )
+        raise FailedPrecondition(f"{remote.login} is a node of another cluster ({found}); {remedy}")
+
+
+def _refuse_other_membership(
+    remote: RemoteHost, info: DaemonInfo, node_ids: set[str], role: NodeRole | None
+) -> None:
+    if info.node_id not in node_ids:
+        raise FailedPrecondition(
+            f"{remote.login} was removed from this cluster; first run `covey -H {remote.login} leave --force`"
+        )
+    if role not in (None, info.role):
+        change = "promote" if role is NodeRole.MANAGER else "demote"
+        raise FailedPrecondition(
+            f"{remote.login} is a {enum_text(info.role)} of this cluster already; "
+            f"use `covey node {change} {info.node_id}`"
+        )

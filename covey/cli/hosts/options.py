@@ -1,0 +1,37 @@
+"""The options that `covey node add` and `covey cluster upgrade` share."""
+
+import click
+
+from covey import limits
+from covey.cli.options import ParsedType
+from covey.errors import InvalidArgument
+from covey.model.quantity import duration_ns
+
+from .package_file import read_package
+from .remote_host import parse_login
+
+LOGIN = ParsedType("login", parse_login)
+
+
+def _timeout_ns(text: str) -> int:
+    if (ns := duration_ns(text)) <= 0:
+        raise InvalidArgument(f"{text!r} leaves a host no time; use a duration such as 5m")
+    return ns
+
+
+package_option = click.option(
+    "--package",
+    "packages",
+    type=ParsedType("file", read_package),
+    multiple=True,
+    required=True,
+    help="Debian package of Covey, as `make deb` builds it. If there are several, a host gets the first that fits.",
+)
+return_timeout = click.option(
+    "--timeout",
+    "timeout_ns",
+    type=ParsedType("duration", _timeout_ns),
+    default=f"{limits.host_return_timeout_s:g}s",
+    show_default=True,
+    help="How long a host may take to be ready after the installation.",
+)

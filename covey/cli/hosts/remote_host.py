@@ -1,0 +1,225 @@
+"""A host with a login: what it is and has, whether a package fits it, and the installation."""
+
+import asyncio
+import os
+import shlex
+import signal
+from asyncio.subprocess import DEVNULL, PIPE
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, fields
+from typing import BinaryIO, NamedTuple, Self
+
+from covey import limits
+from covey.client.daemon import DaemonInfo, connect_daemon
+from covey.client.host import Host
+from covey.client.remote_address import RemoteAddress
+from covey.client.ssh_tunnel import SUDO_REMEDY, ssh_to
+from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
+
+from .package_file import PackageFile
+
+_NO_SUDO, _IS_NEWER, _SSH_FAILED = 77, 78, 255
+_ERROR_BYTES_MAX = 2_000
+
+_AS_ROOT = f"""
+[ "$(id -u)" != 0 ] || exec sh -c "$0" sh "$@"
+sudo -n sh -c : </dev/null || exit {_NO_SUDO}
+exec sudo -n sh -c "$0" sh "$@"
+"""
+# Login scripts may print something, so each fact has a mark.
+_FACTS = """
+exec 2>/dev/null
+echo
+echo "covey:system=$(. /etc/os-release && echo "$PRETTY_NAME")"
+echo "covey:hostname=$(uname -n)"
+echo "covey:architecture=$(command -v apt-get >/dev/null && dpkg --print-architecture)"
+echo "covey:package_state=$(dpkg-query --show --showformat='${db:Status-Status}' covey)"
+echo "covey:package_version=$(dpkg-query --show --showformat='${Version}' covey)"
+echo "covey:unit_state=$(systemctl show --value --property ActiveState coveyd)"
+echo "covey:unit_command=$(systemctl show --value --property ExecStart coveyd)"
+cd /var/lib/covey && [ -e identity/certificate.pem ] || exit 0
+echo "covey:stored_cluster_id=$(grep -o '"cluster_id": *"[^"]*' node.json | cut -d'"' -f4)"
+"""
+# A source that fails does not matter if the others have what is needed.
+_CHECK_FIT = f"""
+[ -z "$3" ] || dpkg --compare-versions "$3" le "$2" || exit {_IS_NEWER}
+updated=$(timeout 120 apt-get -qq update 2>&1)
+planned=$(apt-get -q --simulate --no-remove --no-install-recommends satisfy "$1" 2>&1) && exit
+echo "$updated" | tail -n 3 >&2
+echo "$planned" | tail -n 10 >&2
+exit 1
+"""
+# apt writes to a file, so that it finishes if the connection is lost.
+_INSTALL = """
+folder=$(mktemp -d /var/tmp/covey.XXXXXX) || exit
+trap 'rm -rf "$folder"' EXIT
+cat >"$folder/covey.deb" && chmod -R a+rX "$folder" || exit
+echo "$1  $folder/covey.deb" | sha256sum --check --status || { echo "the copy is not complete" >&2; exit 1; }
+export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+options="-o DPkg::Lock::Timeout=300 -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
+apt-get -qy --no-remove $options install "$folder/covey.deb" </dev/null >"$folder/log" 2>&1 && exit
+tail -n 15 "$folder/log" >&2
+exit 1
+"""
+_START = "systemctl enable --quiet --now coveyd"
+
+
+def parse_login(text: str) -> RemoteAddress:
+    """Read `[USER@]HOST[:PORT]`, with or without `ssh://`."""
+    try:
+        return RemoteAddress.parse(f"ssh://{text.removeprefix('ssh://')}")
+    except InvalidArgument:
+        raise InvalidArgument(f"{text!r} is not a login; write USER@HOST, or USER@HOST:PORT") from None
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteHost:
+    """A host as it was when `inspect` looked at it.
+
+    Without apt it has no `architecture`, and without systemd no `unit_state`. `stored_cluster_id` is from the usual
+    state directory, which outlasts the package.
+    """
+
+    login: RemoteAddress
+    system: str = ""
+    hostname: str = ""
+    architecture: str = ""
+    package_state: str = ""
+    package_version: str = ""
+    unit_state: str = ""
+    unit_command: str = ""
+    stored_cluster_id: str = ""
+
+    @classmethod
+    async def inspect(cls, login: RemoteAddress) -> Self:
+        """Log in, become root, and look. Nothing is changed."""
+        done = await _run(login, _FACTS, timeout_s=limits.ssh_login_timeout_s)
+        lines = (
+            line.removeprefix("covey:") for line in done.output.splitlines() if line.startswith("covey:")
+        )
+        facts = {name: value for name, _, value in (line.partition("=") for line in lines)}
+        if done.code or "hostname" not in facts:  # as with the root login of cloud images
+            said = done.errors or done.output.strip()
+            raise FailedPrecondition(f"{login} runs no commands; use a login with a shell. It said: {said}")
+        return cls(
+            login, **{name: facts[name] for name in facts.keys() & {each.name for each in fields(cls)}}
+        )
+
+    @property
+    def host(self) -> Host:
+        """The host as `-H` takes it."""
+        return Host.parse(str(self.login))
+
+    @property
+    def runs_from_package(self) -> bool:
+        """Whether the unit of coveyd starts the package's."""
+        return bool(self._version) and "/usr/bin/coveyd" in self.unit_command
+
+    @property
+    def is_active(self) -> bool:
+        """Whether systemd runs coveyd."""
+        return self.unit_state == "active"
+
+    @property
+    def _version(self) -> str:
+        return "" if self.package_state in ("not-installed", "config-files") else self.package_version
+
+    def has(self, package: PackageFile) -> bool:
+        """Return whether this package is completely installed."""
+        return (self.package_state, self.package_version) == ("installed", package.version)
+
+    async def info(self) -> DaemonInfo:
+        """Ask its coveyd."""
+        async with connect_daemon(self.host) as daemon:
+            return await daemon.info()
+
+    async def choose(self, packages: Sequence[PackageFile]) -> PackageFile:
+        """Return the first package that apt can install here. Raises `FailedPrecondition` with the reasons otherwise."""
+        if not self.architecture or not self.unit_state:
+            raise FailedPrecondition(
+                f"{self.login} ({self.system}) has no {'systemd' if self.architecture else 'apt'}, which the package "
+                "needs; use Debian 12, Ubuntu 24.04 or newer, or install Covey there without the package"
+            )
+        reasons = list[str]()
+        for package in sorted(packages, key=lambda each: not self.has(each)):
+            if not (reason := await self._misfit(package)):
+                return package
+            reasons.append(f"{package.path.name} {reason}")
+        raise FailedPrecondition(
+            "\n".join([f"no package fits {self.login} ({self.system}, {self.architecture}):", *reasons])
+        )
+
+    async def _misfit(self, package: PackageFile) -> str:
+        if package.architecture != self.architecture:
+            return f"is for {package.architecture}; run `make deb` on a machine with {self.architecture}"
+        if self.has(package):
+            return ""
+        arguments = package.depends, package.version, self._version
+        done = await _run(self.login, _CHECK_FIT, *arguments, timeout_s=limits.host_install_timeout_s)
+        if done.code == _IS_NEWER:
+            return f"is older than the host's {self._version}; use that version or a newer one"
+        if done.code:
+            return (
+                f"was built for {package.system}, and apt cannot install what it needs; build one for the host's "
+                f"system (`make deb FOR=debian13`), or repair its package sources. apt said:\n{done.errors}"
+            )
+        return ""
+
+    async def install(self, package: PackageFile) -> None:
+        """Copy the package, and have apt install it. That starts coveyd, or restarts it."""
+        try:
+            file = package.path.open("rb")
+        except OSError as error:
+            raise FailedPrecondition(f"cannot read {package.path}: {error.strerror}") from error
+        with file:
+            done = await _run(
+                self.login, _INSTALL, package.digest, given=file, timeout_s=limits.host_install_timeout_s
+            )
+        if done.code:
+            raise FailedPrecondition(
+                f"the installation on {self.login} failed; correct the cause, and run this command again. The "
+                f"host said:\n{done.errors}"
+            )
+
+    async def start(self) -> None:
+        """Have coveyd run, now and after each boot."""
+        done = await _run(self.login, _START, timeout_s=limits.processes_start_timeout_s)
+        if done.code:
+            raise FailedPrecondition(f"coveyd does not start on {self.login}: {done.errors}")
+
+
+class _ScriptResult(NamedTuple):
+    code: int
+    output: str
+    errors: str
+
+
+async def _run(
+    login: RemoteAddress, script: str, *arguments: str, timeout_s: float, given: BinaryIO | None = None
+) -> _ScriptResult:
+    """Run a script as root. Raises an error with the remedy if ssh or sudo fail, or the time is over."""
+    command = ssh_to(
+        login, shlex.join(["sh", "-c", _AS_ROOT, script, *arguments]), options=["ServerAliveInterval=30"]
+    )
+    try:
+        ssh = await asyncio.create_subprocess_exec(*command, stdin=given or DEVNULL, stdout=PIPE, stderr=PIPE)
+    except OSError as error:
+        raise Unavailable(f"{login}: cannot run ssh: {error.strerror}; install an ssh client") from error
+    try:
+        async with asyncio.timeout(timeout_s):
+            output, errors = await ssh.communicate()
+    except TimeoutError:
+        raise Unavailable(
+            f"{login} has not finished in {timeout_s:g} s; look at it, and run this command again"
+        ) from None
+    finally:
+        if ssh.returncode is None:
+            with suppress(ProcessLookupError):
+                os.kill(ssh.pid, signal.SIGKILL)  # `kill` would take the exit code away from asyncio
+    code, said = await ssh.wait(), errors[-_ERROR_BYTES_MAX:].decode(errors="replace").strip()
+    if code == _SSH_FAILED or code < 0:
+        raise Unavailable(f"{login}: {said or 'the connection was lost'}")
+    if code == _NO_SUDO:
+        raise FailedPrecondition(f"{login} cannot become root ({said}); {SUDO_REMEDY}")
+    return _ScriptResult(code, output.decode(errors="replace"), said)

@@ -1,0 +1,185 @@
+"""Packages, logins and the order of an upgrade: what `covey node add` and `cluster upgrade` do without a cluster."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from covey.cli.hosts.package_file import common_version, read_package
+from covey.cli.hosts.remote_host import RemoteHost, parse_login
+from covey.cli.hosts.upgrade_order import blocking_managers, in_order, why_not_back
+from covey.client.ssh_tunnel import READY, open_tunnel
+from covey.client.views import ClusterStatus, ManagerStatus, Reachability
+from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
+from covey.model.objects import Node, NodeDescription, NodeStatus
+from covey.model.states import NodeRole, NodeState
+from tests.fakes.fake_hosts import FakeHosts, build_package
+
+# As every release answers a user who may not use the socket. Through sudo, it connects.
+FAR_COVEY = f"""
+[ -e "$HOST/refuses" ] && echo "Error: this node is not a manager" >&2 && exit 1
+[ $FAKE_UID = 0 ] || [ -w "${{COVEY_HOST#unix://}}" ] || {{ echo "Error: only root can use it" >&2; exit 1; }}
+echo {READY.decode().strip()}
+exec cat
+"""
+
+
+@pytest.fixture
+def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeHosts:
+    made = FakeHosts(tmp_path)
+    (tmp_path / "socket").touch(0o400)
+    made.add_blank("h1", tmp_path / "socket")
+    for name, value in made.variables.items():
+        monkeypatch.setenv(name, value)
+    return made
+
+
+def inspect(login: str) -> RemoteHost:
+    return asyncio.run(RemoteHost.inspect(parse_login(login)))
+
+
+@pytest.mark.parametrize(("version", "compression"), [("0.2.0", "zstd"), ("0.4.0.dev0+g1234abc", "xz")])
+def test_a_package_tells_the_version_that_its_nodes_report(
+    tmp_path: Path, version: str, compression: str
+) -> None:
+    package = read_package(str(build_package(tmp_path, version, compression=compression)))
+    assert (package.covey_version, package.system, package.architecture) == (version, "debian13", "amd64")
+
+
+def test_a_package_that_is_cut_anywhere_is_refused(tmp_path: Path) -> None:
+    whole = build_package(tmp_path).read_bytes()
+    for size in range(len(whole)):
+        (tmp_path / "cut.deb").write_bytes(whole[:size])
+        with pytest.raises(InvalidArgument, match=r"cut\.deb is not a whole Debian package"):
+            read_package(str(tmp_path / "cut.deb"))
+
+
+def test_other_packages_and_several_versions_are_refused(tmp_path: Path) -> None:
+    with pytest.raises(InvalidArgument, match="is nginx"):
+        read_package(str(build_package(tmp_path, Package="nginx")))
+    with pytest.raises(InvalidArgument, match="cannot read"):
+        read_package(str(tmp_path))
+    with pytest.raises(InvalidArgument, match="one version"):
+        common_version([read_package(str(build_package(tmp_path, each))) for each in ("0.4.0", "0.5.0")])
+
+
+@pytest.mark.parametrize("text", ["-oProxyCommand=x", "root@-x", "a b", "h;reboot", "tcp://h", ""])
+def test_a_login_is_neither_an_option_nor_a_command(text: str) -> None:
+    with pytest.raises(InvalidArgument, match="is not a login"):
+        parse_login(text)
+
+
+def test_only_other_users_than_root_need_sudo_and_without_a_password(hosts: FakeHosts) -> None:
+    assert inspect("root@h1").hostname == "h1"
+    assert "sudo h1" not in hosts.calls
+    with pytest.raises(FailedPrecondition, match=r"a password is required.*NOPASSWD"):
+        inspect("admin@h1")
+    hosts.set("h1", nopasswd="")
+    assert inspect("admin@h1").architecture == "amd64"
+    with pytest.raises(Unavailable, match="Could not resolve"):
+        inspect("h9")
+
+
+def test_a_host_gets_the_first_package_that_fits(hosts: FakeHosts) -> None:
+    hosts.set("h1", status="installed", version="0.4.0-1+debian13")
+    arm, too_new, older, fitting = (
+        read_package(str(each))
+        for each in (
+            build_package(hosts.folder, "0.5.0", Architecture="arm64"),
+            build_package(hosts.folder, "0.5.0", Depends="python3.99, libc6 (>= 2.41), runc | crun"),
+            build_package(hosts.folder, "0.4.0.dev0"),
+            build_package(hosts.folder, "0.5.0"),
+        )
+    )
+    remote = inspect("h1")
+    assert asyncio.run(remote.choose([arm, too_new, older, fitting])) == fitting
+    with pytest.raises(FailedPrecondition) as refused:
+        asyncio.run(remote.choose([arm, too_new, older]))
+    for reason in (
+        "is for arm64",
+        "python3.99, libc6 (>= 2.41), runc | crun but",
+        "is older than the host's 0.4.0-1",
+    ):
+        assert reason in str(refused.value)
+    assert hosts.installations() == []
+
+
+def test_a_failed_installation_is_not_complete_and_a_changed_file_is_not_installed(hosts: FakeHosts) -> None:
+    package = read_package(str(build_package(hosts.folder)))
+    hosts.set("h1", postinst="echo 'the manager has ended'; exit 1")
+    with pytest.raises(FailedPrecondition, match="the manager has ended"):
+        asyncio.run(inspect("h1").install(package))
+    assert not inspect("h1").has(package)
+    hosts.set("h1", postinst="")
+    asyncio.run(inspect("h1").install(package))
+    assert inspect("h1").has(package)
+    package.path.write_bytes(b"changed")
+    with pytest.raises(FailedPrecondition, match="not complete"):
+        asyncio.run(inspect("h1").install(package))
+    assert hosts.installations() == ["h1", "h1"]
+
+
+def test_the_tunnel_tries_sudo_only_after_the_socket_has_refused(hosts: FakeHosts) -> None:
+    async def connect(login: str) -> None:
+        async with open_tunnel(parse_login(login), "manager"):
+            pass
+
+    hosts.add_program("covey", FAR_COVEY)
+    (hosts.folder / "socket").chmod(0o600)
+    asyncio.run(connect("anna@h1"))
+    hosts.set("h1", refuses="")
+    with pytest.raises(FailedPrecondition, match=r"h1: this node is not a manager$"):
+        asyncio.run(connect("anna@h1"))
+    assert "sudo h1" not in hosts.calls
+    (hosts.folder / "h1/refuses").unlink()
+    (hosts.folder / "socket").chmod(0o400)
+    with pytest.raises(FailedPrecondition, match="NOPASSWD"):
+        asyncio.run(connect("anna@h1"))
+    hosts.set("h1", nopasswd="")
+    asyncio.run(connect("anna@h1"))
+
+
+def node(name: str, state: NodeState = NodeState.READY) -> Node:
+    role = NodeRole.MANAGER if name.startswith("m") else NodeRole.WORKER
+    description = NodeDescription(hostname=name, engine_version="0.4.0")
+    return Node(id=name, role=role, description=description, status=NodeStatus(state=state))
+
+
+def status(unreachable: str = "") -> ClusterStatus:
+    """Three managers, of which m1 leads."""
+    managers = (
+        ManagerStatus(
+            node_id=name,
+            leader=name == "m1",
+            voter=True,
+            reachability=Reachability.UNREACHABLE if name == unreachable else Reachability.REACHABLE,
+        )
+        for name in ("m1", "m2", "m3")
+    )
+    return ClusterStatus(managers=tuple(managers))
+
+
+NODES = [node(name) for name in ("m1", "m2", "m3", "w1", "w2")]
+
+
+@pytest.mark.parametrize(
+    ("unreachable", "begun", "order"),
+    [("", [], "w1 w2 m2 m3 m1"), ("m3", ["w2"], "m3 w2 w1 m2 m1"), ("", ["m1", "m3"], "m3 w1 w2 m2 m1")],
+)
+def test_hosts_in_trouble_come_first_and_the_leader_last(
+    unreachable: str, begun: list[str], order: str
+) -> None:
+    assert [each.id for each in in_order(NODES, status(unreachable), begun)] == order.split()
+
+
+def test_an_unreachable_manager_blocks_only_the_other_managers() -> None:
+    blocked = {each.id: blocking_managers(each, NODES, status("m3")) for each in NODES}
+    assert blocked == {"m1": ["m3"], "m2": ["m3"], "m3": [], "w1": [], "w2": []}
+    assert blocking_managers(node("m1"), [*NODES, node("m4")], status()) == ["m4"], "nothing is known of it"
+
+
+def test_a_node_is_back_when_it_is_ready_reachable_and_on_the_version() -> None:
+    assert why_not_back(node("m2"), status(), "0.4.0") == ""
+    assert why_not_back(node("m2", NodeState.DOWN), status(), "0.4.0") == "it is down"
+    assert why_not_back(node("m2"), status("m2"), "0.4.0") == "its manager is unreachable"
+    assert why_not_back(node("w1"), status(), "0.5.0") == "it runs 0.4.0, not 0.5.0"
