@@ -40,7 +40,7 @@ def _known_settings(commit: str, paths: ClusterPaths, node: str) -> dict[str, ob
     return {name: value for name, value in _settings(paths, node).items() if name not in new}
 
 
-def _is_in_clone(commit: str) -> bool:
+def is_in_clone(commit: str) -> bool:
     """False in a shallow clone, in a source archive, and without git."""
     if shutil.which("git") is None:
         return False
@@ -48,8 +48,9 @@ def _is_in_clone(commit: str) -> bool:
     return subprocess.run(argv, cwd=ROOT, capture_output=True, timeout=60, check=False).returncode == 0
 
 
-def _require(commit: str) -> None:
-    if not _is_in_clone(commit):
+def require(commit: str) -> None:
+    """Skip the test unless git has this commit."""
+    if not is_in_clone(commit):
         pytest.skip(
             f"the released commit is not in this clone, so the upgrade from {commit[:7]} is not tested; "
             "it needs git and the whole history (git fetch --unshallow)"
@@ -61,7 +62,7 @@ class Release:
 
     def __init__(self, folder: Path, commit: str = LATEST) -> None:
         """Unpack it; without that commit in the clone, the test is skipped and says what to do."""
-        _require(commit)
+        require(commit)
         archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True).stdout
         folder.mkdir()
         subprocess.run(["tar", "x", "-C", str(folder)], input=archive, check=True)

@@ -45,6 +45,15 @@ def test_the_package_runs_a_service(vm: Vm) -> None:
     assert "version" in vm.run("setpriv --reuid nobody covey --version")
 
 
+def test_the_package_has_its_documents_and_no_settings(vm: Vm) -> None:
+    files = vm.run("dpkg -L covey | grep -v ^/usr/lib/covey").split()
+    assert [name for name in files if name.startswith("/etc/") and name.endswith(("covey", ".conf"))] == [
+        "/etc/needrestart/conf.d/covey.conf"
+    ]
+    assert {"/usr/share/doc/covey/copyright", "/usr/share/man/man8/coveyd.8.gz"} <= set(files)
+    assert "man:coveyd(8)" in vm.run("systemctl show -p Documentation coveyd")
+
+
 def test_three_shells_complete_commands(vm: Vm) -> None:
     bash = (
         ". /usr/share/bash-completion/bash_completion; _comp_load covey; "
@@ -80,6 +89,14 @@ def test_an_upgrade_leaves_a_stopped_and_disabled_coveyd_so(vm: Vm) -> None:
     vm.run("systemctl enable -q --now coveyd")
     settle(vm)
     assert vm.run(PIDS) == pids
+
+
+def test_apt_fails_while_the_manager_does_not_start(vm: Vm) -> None:
+    crash = "import os, sys; 'manager' in sys.orig_argv and os._exit(9)"
+    vm.run(f'cd /usr/lib/covey/package/lib/*/site-packages && echo "{crash}" >crash.pth')
+    assert "the manager has ended" in vm.run(f"! {APT} install --reinstall {NEXT} 2>&1")
+    vm.run("rm /usr/lib/covey/*/lib/*/site-packages/crash.pth && dpkg --configure -a")
+    settle(vm)
 
 
 def test_a_removal_stops_the_containers_and_keeps_the_state(vm: Vm) -> None:

@@ -1,18 +1,21 @@
 #!/usr/bin/env bash
 # A virtual Debian with systemd, and with what a host's kernel has: WireGuard, AppArmor, cgroup v2, NFS. It is emulated,
-# so it runs anywhere, about ten times slower. It has no network: all it needs is on its disk. For `make vm`.
+# so it runs anywhere, about ten times slower. It has no way out: all it needs is on its disk. For `make vm`.
 #
 #   vm.sh build      make the disk (as root), unless there is one with the same packages
 #   vm.sh up         boot it as it was made, and wait until it has booted (as root). It has this checkout in /opt/covey,
-#                    and two Debian packages of it in /root/first and /root/next; none is installed
+#                    and two Debian packages of it in /root/first and /root/next; none is installed. /root/released has
+#                    the package of the commit VM_RELEASED, if that is set
 #   vm.sh run CMD    run a line of shell in it, as root in /opt/covey; prints its output, returns its exit code
 #   vm.sh down       end it, and forget what it wrote; the disk stays until `make clean`
 #
-# VM_CPUS and VM_MEMORY (MiB) are its size. VM_BOOT_S is how long it may take to boot.
+# With VM_HOST=second, `up`, `run` and `down` are for a second host, which needs the first. A cable joins their
+# interfaces eth0. VM_CPUS and VM_MEMORY (MiB) are its size. VM_BOOT_S is how long it may take to boot.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 checkout=$(realpath "$here/../..")
 folder=$checkout/build/vm
+host=${VM_HOST:-first}
 root=$folder/root # the files of the disk; they stay, so that packages are built here and not under emulation
 # With several processors, a kernel that patches its own code can panic under the QEMU of Debian 12 ("Oops: int3").
 memory_mib=${VM_MEMORY:-3072} cpus=${VM_CPUS:-1} boot_s=${VM_BOOT_S:-900}
@@ -24,7 +27,7 @@ packages=(linux-image-amd64 systemd-sysv dbus udev kmod python3 python3-venv git
     bash-completion fish zsh)
 
 fail() { printf 'vm.sh: %s\n' "$*" >&2; exit 1; }
-running() { [[ $(ps -o stat=,comm= -p "$(cat "$folder/pid" 2>/dev/null)" 2>/dev/null) == [^Z]*qemu-system* ]]; }
+running() { [[ $(ps -o stat=,comm= -p "$(cat "$folder/$host.pid" 2>/dev/null)" 2>/dev/null) == [^Z]*qemu-system* ]]; }
 digest() { (cd "$checkout" && cat tests/vm/vm.sh deploy/*.sh requirements.lock pyproject.toml) | sha256sum; }
 files() { # An archive of the checkout as it is now, without what git ignores or what was deleted
     git -C "$checkout" ls-files -z --cached --others --exclude-standard |
@@ -43,7 +46,8 @@ lend_network() { # pip may need what this machine trusts
 build() {
     [[ ! -s $folder/disk || $(cat "$folder/digest" 2>/dev/null) != "$(digest)" ]] || return 0
     ((EUID == 0)) || fail "build needs root: it installs packages into a folder"
-    down
+    host=second down
+    host=first down
     export DEBIAN_FRONTEND=noninteractive
     dpkg -s "${tools[@]}" >/dev/null 2>&1 || apt-get install -qy --no-install-recommends "${tools[@]}"
     mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Identifier: Packages' 'Label: Debian' | sed 1q)
@@ -84,7 +88,19 @@ build_packages() { # The second one has a later version, for upgrades.
     in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/first
     sed -i 's/^RELEASE = .*/RELEASE = "99.0.0"/' "$root/srv/build/checkout/covey/version.py"
     in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/next
-    tar -C "$root/srv/build" -cf "$folder/packages.tar" first next
+    mkdir "$root/srv/build/released"
+    if [[ ${VM_RELEASED:-} ]]; then
+        [[ -d $root/srv/$VM_RELEASED ]] || build_released
+        cp "$root/srv/$VM_RELEASED"/*.deb "$root/srv/build/released/"
+    fi
+    tar -C "$root/srv/build" -cf "$folder/packages.tar" first next released
+}
+
+build_released() { # With its own scripts, once for a disk.
+    mkdir "$root/srv/build/old"
+    git -C "$checkout" archive "$VM_RELEASED" | tar -C "$root/srv/build/old" --no-same-owner -x
+    in_root env -u PIP_FIND_LINKS /srv/build/old/deploy/deb/build.sh /srv/build/old/dist
+    mv "$root/srv/build/old/dist" "$root/srv/$VM_RELEASED"
 }
 
 agent() { # In the VM: takes lines "TOKEN BASE64"; answers "TOKEN begin", what the command prints, "TOKEN CODE".
@@ -108,20 +124,29 @@ END
 up() {
     ! running || fail "it runs already; first: vm.sh down"
     [[ -s $folder/disk ]] || fail "there is no disk; first: vm.sh build"
-    files >"$folder/checkout.tar"
-    build_packages
-    cd "$folder" # a socket's path may have 107 bytes
     words="quiet systemd.show_status=no mitigations=off" # each saves time
-    TMPDIR=$folder qemu-system-x86_64 -snapshot -machine q35 -accel tcg,thread=multi -cpu max -smp "$cpus" -m "$memory_mib" -nic none \
-        -display none -daemonize -pidfile pid -serial file:console.log -kernel kernel -initrd initrd \
+    words+=" net.ifnames=0"
+    if [[ $host == first ]]; then
+        files >"$folder/checkout.tar"
+        build_packages
+        listens=on number=1
+    else
+        words+=" systemd.hostname=$host systemd.machine_id=$(tr -d - </proc/sys/kernel/random/uuid)"
+        listens=off number=2
+    fi
+    cd "$folder" # a socket's path may have 107 bytes
+    TMPDIR=$folder qemu-system-x86_64 -snapshot -machine q35 -accel tcg,thread=multi -cpu max -smp "$cpus" -m "$memory_mib" \
+        -netdev "stream,id=cable,server=$listens,addr.type=unix,addr.path=cable" \
+        -device "virtio-net-pci,netdev=cable,romfile=,mac=52:54:00:00:00:0$number" \
+        -display none -daemonize -pidfile "$host.pid" -serial "file:$host.log" -kernel kernel -initrd initrd \
         -append "root=/dev/vda rw console=ttyS0 $words systemd.default_timeout_start_sec=$boot_s" \
         -drive file=disk,format=raw,if=virtio,cache=unsafe \
         -drive file=checkout.tar,format=raw,if=virtio,read-only=on \
         -drive file=packages.tar,format=raw,if=virtio,read-only=on \
         -device virtio-rng-pci -device virtio-serial \
-        -chardev socket,id=vm,path=socket,server=on,wait=off -device virtserialport,chardev=vm,name=vm
+        -chardev "socket,id=vm,path=$host.socket,server=on,wait=off" -device virtserialport,chardev=vm,name=vm
     timeout "$boot_s" "$here/vm.sh" run 'systemctl is-system-running --wait || true' ||
-        fail "it has not booted in $boot_s s; see $folder/console.log"
+        fail "it has not booted in $boot_s s; see $folder/$host.log"
     run 'tar -xf /dev/vdc -C /root && tar -xf /dev/vdb --no-same-owner && comm -23 \
         <(find . \( -name .venv -o -name __pycache__ \) -prune -o -type f -printf "%P\n" | sort) \
         <(tar -tf /dev/vdb | sort) | xargs -rd "\n" rm'
@@ -130,10 +155,10 @@ up() {
 run() {
     running || fail "it does not run; first: vm.sh up"
     cd "$folder"
-    flock lock python3 -c '
+    flock "$host.lock" python3 -c '
 import base64, os, socket, sys
 vm, token = socket.socket(socket.AF_UNIX), os.urandom(8).hex().encode()
-vm.connect("socket")
+vm.connect(sys.argv[2])
 vm.sendall(token + b" " + base64.b64encode(sys.argv[1].encode()) + b"\n")
 lines, end = vm.makefile("rb"), b""
 while (line := next(lines, b"")) != token + b" begin\n":  # before it: what an interrupted call left
@@ -144,17 +169,17 @@ for line in lines:
     sys.stdout.buffer.write(end + line[:-1])
     sys.stdout.buffer.flush()
     end = b"\n"
-sys.exit("vm.sh: the VM has ended")' "$*"
+sys.exit("vm.sh: the VM has ended")' "$*" "$host.socket"
 }
 
 down() {
     running || return 0
-    kill "$(<"$folder/pid")"
+    kill "$(<"$folder/$host.pid")"
     for ((second = 0; second < 60; second++)); do running || return 0; sleep 1; done
-    fail "it does not end: process $(<"$folder/pid")"
+    fail "it does not end: process $(<"$folder/$host.pid")"
 }
 
 case "${1:-}" in
     build | up | run | down) "$@" ;;
-    *) sed -n '2,11s/^# \{0,1\}//p' "$0"; exit 2 ;;
+    *) sed -n '2,13s/^# \{0,1\}//p' "$0"; exit 2 ;;
 esac
