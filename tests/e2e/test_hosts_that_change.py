@@ -139,7 +139,7 @@ def test_failed_joins_leave_no_node_and_a_cluster_from_the_future_can_be_joined(
 
 
 def test_a_saved_firewall_loads_at_any_time(dev: DevCluster, tmp_path: Path) -> None:
-    page = (ROOT / "docs/how-to/deploy-on-hosts.md").read_text()
+    page = (ROOT / "docs/how-to/fit-the-network-of-hosts.md").read_text()
     (block,) = (each["text"] for each in BLOCK.finditer(page) if "nft list ruleset" in each["text"])
     save, load = block.replace("/etc/nftables.conf", str(tmp_path / "nftables.conf")).splitlines()
 
