@@ -68,10 +68,8 @@ def ssh_to(address: RemoteAddress, *remote: str, options: Sequence[str] = ()) ->
     return ["ssh", *flags, "--", address.name, *remote]
 
 
-def ssh_command(address: RemoteAddress, process: str, *, sudo: bool = False) -> list[str]:
+def ssh_command(address: RemoteAddress, process: str) -> list[str]:
     """Return the command that connects to a process."""
-    if sudo:
-        return ssh_to(address, shlex.join(["sh", "-c", _THROUGH_SUDO, process]))
     return ssh_to(address, "covey", "system", "dial-stdio", process)
 
 
@@ -102,9 +100,10 @@ async def _connect(stack: AsyncExitStack, address: RemoteAddress, process: str) 
 
 @asynccontextmanager
 async def _tunnel(address: RemoteAddress, process: str, *, sudo: bool) -> AsyncIterator[Path]:
+    through_sudo = ssh_to(address, shlex.join(["sh", "-c", _THROUGH_SUDO, process]))
     try:
         ssh = await asyncio.create_subprocess_exec(
-            *ssh_command(address, process, sudo=sudo), stdin=PIPE, stdout=PIPE, stderr=PIPE
+            *(through_sudo if sudo else ssh_command(address, process)), stdin=PIPE, stdout=PIPE, stderr=PIPE
         )
     except OSError as error:
         raise Unavailable(f"{address}: cannot run ssh: {error.strerror}; install an ssh client") from error

@@ -56,6 +56,7 @@ _LAZY = {
     "test-notifications": LazyCommand(
         "cluster.notifications", "Send a test to each receiver of notifications."
     ),
+    "upgrade": LazyCommand("cluster.upgrade", "Upgrade all hosts through ssh, one at a time."),
     "set-store": LazyCommand(
         "cluster.store", "Change the endpoints and credentials of the etcd that has the cluster state."
     ),
