@@ -3,7 +3,6 @@
 # shell: serves the requests about scheduled backups
 
 import asyncio
-import logging
 import time
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
@@ -48,8 +47,6 @@ from .backup_loop import BackupLoop, CallNode
 from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
 from .restorer import Restorer
-
-log = logging.getLogger(__name__)
 
 
 class SeriesServer:
@@ -101,7 +98,6 @@ class SeriesServer:
         self._require_feature(*BACKUPS)
         if not request.secret:
             await self._store.update(clear_destination)
-            log.info("%s removed the destination of backups", caller)
             yield pb.BackupProgress(note="the cluster has no destination now; the backups there are kept")
             return
         secret = find_file(self._store, FileKind.SECRET, request.secret)
@@ -115,7 +111,6 @@ class SeriesServer:
         async with self._access.as_owner:
             existed = await Catalog(destination).open(create=True, hands_off=is_paused(self._store))
             await self._store.update(change)
-        log.info("%s made %s the destination of backups", caller, destination.shown)
         yield pb.BackupProgress(result=destination.shown)
         if existed:
             yield pb.BackupProgress(note="it has been used before; `covey backup ls` lists what is there")
@@ -146,7 +141,6 @@ class SeriesServer:
             if old.destination != new.destination:
                 await old.set_password(request.password)
             await self._store.update(partial(self._store_password, secret, data, new.destination))
-        log.info("%s changed the password of backups", caller)
         done = f"the catalog, {counted(len(names), 'series', 'series')} and secret {secret.spec.name}"
         yield pb.BackupProgress(result=f"{done} have the new password; change your copy of the secret, too")
         if warning := _weak_password(request.password):
@@ -173,7 +167,6 @@ class SeriesServer:
             )
         )
         self._due.set()
-        log.info("%s asked for backups of %s", caller, request.service or "the cluster")
         return pb.RunBackupsResponse(series=[to_message(each, objects_pb2.BackupSeries) for each in asked])
 
     async def _restore(
@@ -184,10 +177,8 @@ class SeriesServer:
             async with aclosing(self._restore_own(chosen[0], request)) as own_steps:
                 async for step in own_steps:
                     yield step
-            log.info("%s restored the cluster's images", caller)
             return
         plan = plan_restore(self._store, chosen, request.node, request.command, force=request.force)
-        log.info("%s restores %s on node %s", caller, ", ".join(request.names), plan.node.id)
         async with self._access.holding(each.series.name for each in chosen):
             restorer = Restorer(
                 self._store, self._access.catalog(), self._call_node, plan, force=request.force
@@ -232,7 +223,6 @@ class SeriesServer:
                 await self._access.catalog().remove(series, ids)
                 await self._store.update(partial(record_removal, name=series.name, left=left))
             for removed in [f"{series.name}:{id}" for id in ids] or [series.name]:
-                log.info("%s removed the backups %s", caller, removed)
                 yield pb.BackupProgress(result=removed)
 
 
