@@ -190,7 +190,8 @@ def _mount(mount: Mount) -> tuple[str, str]:
     parts += [word for word, given in (("read-only", mount.read_only), ("no-copy", mount.no_copy)) if given]
     parts += [mount.propagation] if mount.propagation else []
     parts += [f"{key}={text}" for key, text in sorted(mount.labels.items())]
-    parts += [f"{key}={text}" for key, text in sorted(shown_options(mount.volume_options).items())]
+    options = shown_options(mount.volume_options)
+    parts += [f"{key}={options[key]}" for key in sorted(options, key=lambda key: (key != "type", key))]
     parts += [f"subpath {mount.subpath}"] if mount.subpath else []
     parts += ["not recursive"] if mount.not_recursive else []
     if mount.tmpfs is not None:
