@@ -16,7 +16,6 @@ from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.find_registry_login import registry_login_option
 from covey.cli.options import ParsedType, example
 from covey.cli.output_file import output_file
-from covey.cli.passphrase import passphrase_option
 from covey.cli.show.transfer_progress import MoveDisplay
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
@@ -34,6 +33,7 @@ from covey.model.names import node_name
 from covey.model.quantity import counted
 from covey.model.states import FileKind
 
+from .cluster.backup import passphrase_option
 from .stack.wait import stack_outcome
 
 
