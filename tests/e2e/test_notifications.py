@@ -131,7 +131,16 @@ def test_a_night_gives_the_expected_messages_and_no_others(tmp_path: Path) -> No
         dev.covey(*create, "api", *manager, "--env", "KEY=hush-hush", *crash)
         expect("api: failing")
         dev.covey(
-            *create, "report", *manager, "--schedule", "0 0 1 1 *", "--restart-condition", "none", *crash
+            *create,
+            "report",
+            *manager,
+            "--mode",
+            "replicated-job",
+            "--schedule",
+            "0 0 1 1 *",
+            "--restart-condition",
+            "none",
+            *crash,
         )
         dev.covey("service", "restart", "--detach", "report")
         expect("report: run failed")

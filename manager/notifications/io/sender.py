@@ -16,12 +16,14 @@ import smtplib
 import socket
 import ssl
 import sys
+import threading
 import urllib.error
 import urllib.parse
 import urllib.request
 from importlib import import_module
 from typing import Any
 
+_OWN_NAME_S = 1.0
 _LOCAL_SCHEMES = frozenset("blink1 cups dbus gio glib gnome kde macosx qt syslog windows".split())
 _FILE_PARAMETERS = frozenset(("keyfile", "subfile", "pgpkey", "pgppub", "pgpprv"))
 _SYSTEM_FILES = ("/etc/ssl/certs/", "/usr/share/zoneinfo/", "/etc/localtime", "/etc/mime.types", os.devnull)
@@ -86,6 +88,20 @@ def _code_of(error: BaseException) -> str:
     return next((code for kind, code in _CODES if any(isinstance(each, kind) for each in chain)), "failed")
 
 
+def _bound_own_name() -> None:
+    """Limit smtplib's lookup of the host's own name. If DNS drops that query, it would use up the deadline."""
+    look_up = socket.getfqdn
+
+    def own_name(name: str = "") -> str:
+        found = [""]
+        thread = threading.Thread(target=lambda: found.append(look_up(name)), daemon=True)
+        thread.start()
+        thread.join(_OWN_NAME_S)
+        return found[-1] if "." in found[-1] else "[127.0.0.1]"  # as smtplib does without a name
+
+    socket.getfqdn = own_name
+
+
 def _call_heartbeat(url: str, timeout_s: float) -> str:
     parts = urllib.parse.urlsplit(url)
     login, _, host = parts.netloc.rpartition("@")
@@ -141,6 +157,7 @@ def _serve(request: dict[str, Any]) -> list[str]:
         apprise = import_module("apprise")
     except ImportError:
         return ["missing"] * len(urls)
+    _bound_own_name()
     witness = _Witness()
     logging.getLogger().addHandler(witness)
     witness.watch_answers()

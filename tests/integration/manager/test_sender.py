@@ -107,3 +107,13 @@ def test_without_apprise_only_the_heartbeat_works(
     )
     assert "-m pip install apprise" in hook
     assert heartbeat == ""
+
+
+def test_mail_does_not_wait_for_the_name_of_its_own_host(
+    inbox: Receivers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    silent_dns = "import socket, time\nsocket.gethostbyaddr = socket.gethostbyname = lambda _: time.sleep(60)"
+    (tmp_path / "sitecustomize.py").write_text(silent_dns)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    assert asyncio.run(deliver(Receiver("", inbox.mail), MESSAGE)) == ""
+    assert inbox.titles("mail") == ["Node w1 is down"]
