@@ -61,10 +61,10 @@ class Vm:
         finally:
             subprocess.run([*self._script, "down"], timeout=COMMAND_S, check=True)
 
-    def run(self, command: str) -> str:
+    def run(self, command: str, timeout_s: float = COMMAND_S) -> str:
         """Run a line of shell as root; returns what it prints. It must succeed."""
         done = subprocess.run(
-            [*self._script, "run", command], stdout=subprocess.PIPE, text=True, timeout=COMMAND_S, check=False
+            [*self._script, "run", command], stdout=subprocess.PIPE, text=True, timeout=timeout_s, check=False
         )
         assert done.returncode == 0, f"{command}\n{done.stdout}"
         return done.stdout.strip()

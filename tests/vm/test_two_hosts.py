@@ -18,6 +18,7 @@ COVEY = f"cd /root && {LAPTOP} -H ssh://root@{FIRST}"
 ADD_SECOND = f"{COVEY} node add {OLD} --timeout 10m admin@{SECOND}"
 UPGRADE = f"{COVEY} cluster upgrade {NEW} --timeout 10m root@{FIRST} admin@{SECOND}"
 NODES = "covey node ls --format '{{.Hostname}} {{.Status}} {{.EngineVersion}}' | sort"
+INSTALL_S = 3600  # on a busy machine, an emulated host takes a quarter of an hour for one package
 PIDS = "pgrep -x httpd | xargs"
 BLANK = f"""
 {APT} purge covey >/dev/null 2>&1
@@ -58,7 +59,7 @@ def second(first_host: Vm) -> Iterator[Vm]:
 
 def test_one_command_makes_the_first_host(first_host: Vm, second: Vm) -> None:
     options = f"--advertise-addr {FIRST} --dispatcher-heartbeat 1m --autolock --timeout 10m"
-    told = first_host.run(f"{LAPTOP} node add --init {OLD} {options} root@{FIRST}")
+    told = first_host.run(f"{LAPTOP} node add --init {OLD} {options} root@{FIRST}", INSTALL_S)
     assert f"export COVEY_HOST=ssh://root@{FIRST}" in told
     assert "To unlock a manager" in told
 
@@ -70,7 +71,7 @@ def test_a_sudo_that_asks_for_a_password_is_refused(first_host: Vm, second: Vm) 
 
 def test_a_host_is_added_through_sudo_and_only_once(first_host: Vm, second: Vm) -> None:
     second.run("echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin")
-    assert "second joined the cluster as a worker" in first_host.run(ADD_SECOND)
+    assert "second joined the cluster as a worker" in first_host.run(ADD_SECOND, INSTALL_S)
     assert "second is a worker of this cluster already" in first_host.run(ADD_SECOND)
     log = second.run("journalctl -q -t sudo")
     assert "system dial-stdio coveyd" in log
@@ -83,7 +84,7 @@ def test_an_upgrade_stops_at_a_host_that_does_not_start(first_host: Vm, second: 
         "covey service create --name kept --constraint node.role==manager localhost:5000/demo/web:1"
     )
     second.run("mkdir -p /etc/covey && echo 'typo = 1' >/etc/covey/coveyd.toml")
-    assert f"the installation on ssh://admin@{SECOND} failed" in first_host.run(fails(UPGRADE))
+    assert f"the installation on ssh://admin@{SECOND} failed" in first_host.run(fails(UPGRADE), INSTALL_S)
     assert first_host.run("dpkg-query -W covey").split()[1].startswith("0.2.0-")  # as 0.3.0 calls itself
     first_host.run("test -s /root/covey-backup-*")
 
@@ -91,7 +92,7 @@ def test_an_upgrade_stops_at_a_host_that_does_not_start(first_host: Vm, second: 
 def test_it_goes_on_after_the_repair_and_unlocks_the_manager(first_host: Vm, second: Vm) -> None:
     pids = first_host.run(PIDS)
     second.run("rm /etc/covey/coveyd.toml")
-    told = first_host.run(UPGRADE)
+    told = first_host.run(UPGRADE, INSTALL_S)
     assert told.index("second: is ready") < told.index("vm: upgrading")
     version = first_host.run("coveyd --version").split()[-1]
     assert first_host.run(NODES) == f"second Ready {version}\nvm Ready {version}"

@@ -188,7 +188,7 @@ def test_flags_reach_the_processes_under_their_names_there() -> None:
         "--image-gc-high-threshold 90 --image-gc-max-age 1h --log-opt max-file=2 --unlock-key-file /keys"
     )
     flags = main.make_context("coveyd", words.split()).params
-    del flags["config"], flags["stop_tasks"]
+    del flags["config"], flags["stop_tasks"], flags["wait"]
     assert host_config(load(None, flags)) == NodeConfig(
         "/var/lib/covey",
         "/run/covey",
