@@ -24,7 +24,7 @@ from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.ca.admission import get_cluster
-from manager.notifications.io.delivery import deliver, find_faults, lacks_apprise
+from manager.notifications.io.delivery import IN_CALL_S, deliver, find_faults, lacks_apprise
 from manager.notifications.messages import trial_message
 from manager.notifications.notifier import Delivery, Notifier, is_notifying
 from manager.notifications.receivers import Receiver, is_notify_secret, read_receivers, receivers_in, refusal
@@ -165,7 +165,9 @@ class Notifications:
         if words := pause_words(cluster):
             raise FailedPrecondition("; ".join(words))
         _, receivers = receivers_in(self._store, cluster.spec.notify_secret)
-        errors = await asyncio.gather(*(deliver(each, trial_message(cluster.id)) for each in receivers))
+        errors = await asyncio.gather(
+            *(deliver(each, trial_message(cluster.id), total_s=IN_CALL_S) for each in receivers)
+        )
         results = list(zip(receivers, errors, strict=True))
         if (notifier := self._notifier) is not None:
             for receiver, error in results:

@@ -3,9 +3,11 @@
 import importlib
 import importlib.util
 import os
+import signal
 import ssl
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -18,6 +20,8 @@ from ..messages import Message
 from ..receivers import Receiver
 
 INSTALL_APPRISE = f"{sys.executable} -m pip install apprise"
+TOTAL_S = 120
+IN_CALL_S = 25  # below `limits.rpc_timeout_s`
 
 _SENDER = Path(__file__).with_name("sender.py")
 _PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
@@ -38,16 +42,34 @@ _WORDS = {
 }
 
 
+class _Progress:
+    """Tells a process that computes from one that waits."""
+
+    def __init__(self) -> None:
+        self._ticks = ["0", "0"]
+
+    def advances(self, pid: int) -> bool:
+        before = self._ticks
+        with suppress(OSError):  # it has just ended
+            self._ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+        return self._ticks != before
+
+
 def lacks_apprise() -> bool:
     """Tell whether the package is missing. It can be installed while the manager runs."""
     importlib.invalidate_caches()
     return importlib.util.find_spec("apprise") is None
 
 
-async def deliver(receiver: Receiver, message: Message, timeout_s: float = limits.notify_timeout_s) -> str:
-    """Send a message, or call a heartbeat. Returns why that has failed, or nothing."""
+async def deliver(
+    receiver: Receiver, message: Message, timeout_s: float = limits.notify_timeout_s, total_s: int = TOTAL_S
+) -> str:
+    """Send a message, or call a heartbeat. Returns why that has failed, or nothing.
+
+    `timeout_s` is for waiting. On an overloaded host, loading Apprise alone takes longer; `total_s` bounds that too.
+    """
     try:
-        (error,) = await _run([receiver], message, timeout_s)
+        (error,) = await _run([receiver], message, timeout_s, total_s)
     except process.ProcessTimeout:
         return _WORDS["timeout"]
     except Unavailable as failure:
@@ -58,21 +80,30 @@ async def deliver(receiver: Receiver, message: Message, timeout_s: float = limit
 async def find_faults(receivers: Sequence[Receiver]) -> list[str]:
     """Name the receivers that Apprise cannot use, and say why. Nothing is sent. Raises `Unavailable`."""
     asked = [each for each in receivers if not each.is_heartbeat]
-    errors = await _run(asked, None, limits.notify_timeout_s) if asked else []
+    errors = await _run(asked, None, limits.notify_timeout_s, IN_CALL_S) if asked else []
     return [f"{each.name}: {error}" for each, error in zip(asked, errors, strict=True) if error]
 
 
-async def _run(receivers: Sequence[Receiver], message: Message | None, timeout_s: float) -> list[str]:
+async def _run(
+    receivers: Sequence[Receiver], message: Message | None, timeout_s: float, total_s: int
+) -> list[str]:
     request = {
         "urls": [each.url for each in receivers],
         "is_heartbeat": receivers[0].is_heartbeat,
         "message": message,
         "timeout_s": timeout_s,
+        "total_s": total_s,
     }
     argv = [sys.executable, "-P", "-B", str(_SENDER)]
     result = await process.run(
-        argv, timeout_s=timeout_s, env=_environment(), stdin=msgspec.json.encode(request)
+        argv,
+        timeout_s=timeout_s,
+        env=_environment(),
+        advances=_Progress().advances,
+        stdin=msgspec.json.encode(request),
     )
+    if result.code == -signal.SIGALRM:
+        raise process.ProcessTimeout(f"the process that uses the URLs did not end within {total_s} s", b"")
     if result.code:  # its traceback may quote a URL
         raise Unavailable(f"the process that uses the URLs has ended with code {result.code}")
     return [

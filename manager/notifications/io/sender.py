@@ -168,10 +168,11 @@ def _serve(request: dict[str, Any]) -> list[str]:
 def main() -> None:
     """Serve the request on standard input."""
     request = json.load(sys.stdin)
-    signal.alarm(int(request["timeout_s"]) + 5)  # the manager, which would kill it, may be gone
+    signal.alarm(request["total_s"])  # also if the manager is gone
     answer, sys.stdout = sys.stdout, sys.stderr
     answer.write(json.dumps(_serve(request)))
     answer.flush()
+    os._exit(0)  # unloading Apprise takes time, in which a delivered message could still count as failed
 
 
 if __name__ == "__main__":

@@ -117,3 +117,15 @@ def test_mail_does_not_wait_for_the_name_of_its_own_host(
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     assert asyncio.run(deliver(Receiver("", inbox.mail), MESSAGE)) == ""
     assert inbox.titles("mail") == ["Node w1 is down"]
+
+
+def test_a_slow_host_is_no_silent_receiver(
+    inbox: Receivers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "sitecustomize.py").write_text(
+        "import time\nend = time.time() + 3\nwhile time.time() < end: pass"
+    )
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    assert asyncio.run(deliver(Receiver("", inbox.hook), MESSAGE, timeout_s=2)) == ""
+    hanging = Receiver("", f"{inbox.hook}/hang?rto=100")
+    assert asyncio.run(deliver(hanging, MESSAGE, timeout_s=100, total_s=1)) == "it does not answer in time"
