@@ -61,6 +61,7 @@ def trust_the_backup(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(
         "manager.group.bootstrap.content.with_doubts", lambda cluster, objects, _: (cluster, objects)
     )
+    await_no_backups(patch)  # or that wait would hide it
 
 
 def await_no_backups(patch: pytest.MonkeyPatch) -> None:

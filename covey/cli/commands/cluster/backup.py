@@ -28,7 +28,7 @@ from covey.model.quantity import size_text
 F = TypeVar("F", bound=Callable[..., Any])
 
 FILE = click.Path(dir_okay=False, path_type=Path)
-_PAUSED_LATER = (f"notifications, if you set them up, are paused until you run `{RESUME_COMMAND}`",)
+_PAUSED_LATER = (f"notifications and backups, if you set them up, are paused until you run `{RESUME_COMMAND}`",)
 
 
 def _read_passphrase(path: str) -> str:
@@ -161,8 +161,8 @@ async def _say_what_next(host: Host, in_etcd: bool) -> None:
         async with open_manager(host) as channel:
             if images := [each.image.title for each in await ClusterImages(channel).list()]:
                 echo(
-                    f"- the backup has no layers of the cluster's images ({listed(images)}); load those again whose "
-                    "holders do not return, which `covey cluster status` names"
+                    f"- the backup has no layers of the cluster's images ({listed(images)}); if their holders do not "
+                    "return, load them again, or restore their scheduled backups: covey backup restore cluster.images"
                 )
     except CoveyError:  # the cluster has been restored in any case
         return
