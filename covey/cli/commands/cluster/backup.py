@@ -28,7 +28,9 @@ from covey.model.quantity import size_text
 F = TypeVar("F", bound=Callable[..., Any])
 
 FILE = click.Path(dir_okay=False, path_type=Path)
-_PAUSED_LATER = (f"notifications and backups, if you set them up, are paused until you run `{RESUME_COMMAND}`",)
+_PAUSED_LATER = (
+    f"notifications and backups, if you set them up, are paused until you run `{RESUME_COMMAND}`",
+)
 
 
 def _read_passphrase(path: str) -> str:
