@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 
-from . import managers, nodes, notifications, pause, routes, services, stored_data
+from . import backups, managers, nodes, notifications, pause, routes, services, stored_data
 from .facts import Finder, ProblemFacts
 
 ADVICE_FINDERS: tuple[Finder, ...] = (
@@ -36,6 +36,8 @@ FINDERS: tuple[Finder, ...] = (
     routes.failing,
     routes.certificates,
     routes.blocked_networks,
+    backups.of_series,
+    backups.unloaded_dumps,
 )
 
 _SEVERITIES: Mapping[str, int] = {each: rank for rank, each in enumerate(ProblemSeverity)}

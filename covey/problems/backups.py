@@ -1,0 +1,66 @@
+"""The problems of scheduled backups. They go by the time since a backup was due, and not by errors."""
+
+from collections.abc import Iterator
+
+from covey.model.backups import is_overdue, overdue_at_ns, source_text
+from covey.model.objects import BackupSeries, Service
+from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.quantity import age
+
+from .facts import ProblemFacts
+
+
+def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the series that are overdue, or whose old backups stay."""
+    all_series = list(facts.view.all(BackupSeries))
+    if all_series and not facts.cluster.backups.secret_id:
+        yield ClusterProblem(
+            "backup-destination",
+            ProblemKind.BACKUP_OVERDUE,
+            ProblemSeverity.WARNING,
+            "Backups have no destination",
+            "services have --backup, but nothing is saved",
+            "name a destination: covey backup destination SECRET",
+        )
+        return
+    for series in all_series:
+        # What a command has said stands below the first line of an error, and may hold data.
+        error, _, said = (series.error or series.schedule.error).partition("\n")
+        what, key, service = source_text(series.source), f"backup:{series.id}", series.source.service
+        if is_overdue(series, facts.now_ns) or series.schedule.error:
+            last = age((facts.now_ns - series.good_at_ns) / 1e9).lower()
+            good = (
+                f"the last good one was made {last} ago" if series.good_at_ns else "there is no good one yet"
+            )
+            yield ClusterProblem(
+                key,
+                ProblemKind.BACKUP_OVERDUE,
+                ProblemSeverity.WARNING,
+                f"The backup of {what} is overdue",
+                f"{good}: {error or 'it has not had its turn'}",
+                f"to try at once: covey backup run {service}",
+                said,
+                overdue_at_ns(series),
+                facts.outage_of([series.node_id]),
+                service,
+                node_id=series.node_id,
+            )
+        elif error and not series.failures:
+            title, kind = f"Old backups of {what} pile up", ProblemKind.BACKUP_RETENTION
+            yield ClusterProblem(key, kind, ProblemSeverity.WARNING, title, error, service=service)
+
+
+def unloaded_dumps(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the services with tasks that get no clients until a dump is loaded."""
+    for service in facts.view.all(Service):
+        if service.unloaded and not service.pending_delete:
+            yield ClusterProblem(
+                f"dump:{service.id}",
+                ProblemKind.DUMP_NOT_LOADED,
+                ProblemSeverity.CRITICAL,
+                f"Service {service.name} gets no clients",
+                "the restore of its dump is under way, or has not succeeded",
+                f"if it has failed, stop the service and restore again with --force, or go on with what it has: "
+                f"covey service start --empty {service.name}",
+                service=service.name,
+            )

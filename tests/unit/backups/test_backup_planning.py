@@ -1,0 +1,290 @@
+"""What is saved when, which series it goes to, and where a restore puts it."""
+
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from covey.errors import CoveyError, FailedPrecondition
+from covey.model.backups import Backup, SeriesEntry, is_overdue
+from covey.model.objects import BackupSeries, BackupSettings, Endpoint
+from covey.model.specs import NetworkAttachmentSpec, StoredFileSpec
+from covey.model.states import EndpointState, NodeState
+from covey.parse.backup import backup_policy
+from covey.problems.backups import of_series, unloaded_dumps
+from covey.problems.facts import ProblemFacts
+from manager.api.status.current_problems import StoreView
+from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success, request_backups
+from manager.backups.restore_plan import RestorePlan, note_loaded, note_written, plan_restore, set_unloaded
+from manager.backups.selection import ChosenBackup
+from manager.control.files.changes import create_file
+from manager.control.volumes.empty_start import start_empty
+from manager.metrics.cluster_metrics import cluster_families
+from manager.store.view import BY_TASK
+from tests.support.data_cluster import mount
+from tests.support.moving_cluster import MovingCluster
+
+MINUTE_S = 60
+
+
+class BackupCluster(MovingCluster):
+    """The test ends each attempt itself."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self.planner = BackupPlanner(self.rng)
+        self.running_attempts = dict[str, BackupAttempt]()
+        secret = self.call(
+            lambda draft: create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 0)
+        )
+        self.set_cluster(backups=BackupSettings(secret.id, "s3:there"))
+
+    def back_up(self, id: str, text: str = "* * * * * keep-last=1", command: str = "") -> str:
+        self.update(id, lambda spec: replace(spec, backup=backup_policy(text), backup_command=command))
+        self.run(1)
+        self.begun()
+        return id
+
+    def begun(self, after_s: float = 0) -> list[BackupAttempt]:
+        self.now_ms += int(after_s * 1000)
+        busy = {name: each.feed for name, each in self.running_attempts.items()}
+        begun = self.call(lambda draft: self.planner.plan(draft, busy, self.now_ms, self.now_ns()))
+        self.running_attempts |= {each.series.id: each for each in begun}
+        return begun
+
+    def finish(self, attempt: BackupAttempt, error: str = "") -> None:
+        del self.running_attempts[attempt.series.id]
+        if error:
+            self.planner.note_failure(attempt, self.now_ms)
+        else:
+            self.write(
+                lambda draft: record_success(draft, attempt, "s3:there", Backup("0123abcd", self.now_ns()))
+            )
+        self.write(lambda draft: record_end(draft, attempt, error, failed=bool(error)))
+
+    def saved(self) -> list[tuple[str, str]]:
+        """Let the next backups succeed, and return the series and the node of each."""
+        begun = self.begun() + self.begun(MINUTE_S)
+        for each in begun:
+            assert not each.obstacle
+            self.finish(each)
+        return [(each.series.id, each.feed.node_id) for each in begun]
+
+    def series(self) -> list[BackupSeries]:
+        return list(self.tables.all(BackupSeries))
+
+    def problems(self) -> list[str]:
+        facts = ProblemFacts(StoreView(self.tables), self.now_ns())
+        return [f"{each.kind}: {each.text}" for each in (*of_series(facts), *unloaded_dumps(facts))]
+
+    def restore(self, series: BackupSeries, node: str = "", *, force: bool = False) -> RestorePlan:
+        """Do as the leader does, up to the command of a dump."""
+        chosen = [ChosenBackup(SeriesEntry(series.id, series.source), Backup("0123abcd"))]
+        plan = plan_restore(self.tables, chosen, node, "" if series.source.volume else "psql", force=force)
+        if plan.dump:
+            self.write(lambda draft: set_unloaded(draft, plan, True))
+        (volume,) = plan.volumes
+        self.volume(plan.node.id, volume.name, used=True, restored_ns=self.now_ns())
+        self.write(lambda draft: note_written(draft, plan, volume, is_whole=plan.dump is None))
+        self.run(8)
+        return plan
+
+
+@pytest.fixture
+def cluster() -> BackupCluster:
+    return BackupCluster()
+
+
+def test_backups_replace_no_task_and_missed_times_count_as_one(cluster: BackupCluster) -> None:
+    id = cluster.deploy()
+    tasks = cluster.running(id)
+    cluster.back_up(id, command="dump")
+    assert cluster.running(id) == tasks
+    (attempt,) = cluster.begun(10 * MINUTE_S)
+    assert cluster.begun(2 * MINUTE_S) == [], "one at a time"
+    cluster.finish(attempt)
+    assert cluster.begun() == []
+    assert len(cluster.begun(MINUTE_S)) == 1
+
+
+def test_a_failure_is_tried_again_and_is_a_problem_only_by_its_age(cluster: BackupCluster) -> None:
+    cluster.back_up(cluster.deploy(), "@daily")
+    (attempt,) = cluster.begun(24 * 60 * MINUTE_S)
+    cluster.finish(attempt, "a file shrank\nit said: a row")
+    assert (cluster.begun(9), cluster.problems()) == ([], [])
+    cluster.finish(cluster.begun(1)[0], "a file shrank\nit said: a row")
+    assert cluster.begun(19) == []
+    (attempt,) = cluster.begun(15 * MINUTE_S)
+    assert cluster.problems() == [
+        "backup-overdue: there is no good one yet: a file shrank; to try at once: covey backup run db"
+    ]
+    cluster.finish(attempt)
+    assert cluster.problems() == []
+    metrics = {each.name: each for each in cluster_families(cluster.tables.objects(), "a")}
+    assert str(cluster.now_ms / 1000) in repr(metrics["covey_backup_last_success_timestamp_seconds"])
+
+
+def test_a_backup_that_never_begins_is_overdue_and_a_long_first_attempt_is_not(
+    cluster: BackupCluster,
+) -> None:
+    cluster.back_up(cluster.deploy(), "* * * * * time-limit=1h")
+    assert is_overdue(cluster.series()[0], cluster.now_ns() + 16 * MINUTE_S * 10**9)
+    cluster.begun(MINUTE_S)
+    assert [is_overdue(cluster.series()[0], cluster.now_ns() + m * MINUTE_S * 10**9) for m in (59, 61)] == [
+        False,
+        True,
+    ]
+
+
+def test_without_a_destination_nothing_begins_and_that_is_a_problem(cluster: BackupCluster) -> None:
+    cluster.set_cluster(backups=BackupSettings())
+    cluster.back_up(cluster.deploy())
+    assert cluster.begun(MINUTE_S) == []
+    assert "covey backup destination" in cluster.problems()[0]
+
+
+def test_a_new_leader_repeats_what_was_asked_for(cluster: BackupCluster) -> None:
+    id = cluster.back_up(cluster.deploy(), "@yearly")
+    cluster.stop(id)
+    cluster.run(2)
+    (asked,) = cluster.call(
+        lambda draft: request_backups(draft, cluster.service(id), cluster.rng, cluster.now_ns())
+    )
+    assert len(cluster.begun()) == 1
+    cluster.planner, cluster.running_attempts = BackupPlanner(cluster.rng), {}
+    (again,) = cluster.begun()
+    assert again.series.finished < asked.wanted
+    cluster.finish(again)
+    assert (cluster.begun(), cluster.series()[0].failures) == ([], 0)
+
+
+@pytest.mark.parametrize("words", ["replicas=3", "mode=global"])
+def test_each_copy_is_a_series(cluster: BackupCluster, words: str) -> None:
+    cluster.back_up(cluster.deploy("db", words))
+    saved = cluster.saved()
+    assert (len(dict(saved)), sorted(node for _, node in saved)) == (3, ["a", "b", "c"])
+
+
+def test_a_slot_that_was_scaled_away_and_a_removed_service_are_not_saved(cluster: BackupCluster) -> None:
+    id = cluster.back_up(cluster.deploy("db", "replicas=2"))
+    both = cluster.saved()
+    cluster.scale(id, 1)
+    cluster.run(2)
+    assert cluster.saved() == both[:1]
+    cluster.remove(id)
+    assert (cluster.saved(), cluster.series()) == ([], [])
+
+
+def test_a_node_makes_two_at_a_time_and_reads_a_volume_once(cluster: BackupCluster) -> None:
+    cluster.only("a")
+    for name, volume in (("one", "data"), ("two", "data"), ("three", "more"), ("four", "yet")):
+        cluster.back_up(cluster.deploy(name, "", mount(volume)))
+    begun = cluster.begun(MINUTE_S)
+    assert len(begun) == len({each.feed.source.volume for each in begun}) == 2
+
+
+@pytest.mark.parametrize("command", ["", "dump"])
+def test_a_series_follows_a_move_but_not_back_to_the_old_copy(cluster: BackupCluster, command: str) -> None:
+    cluster.back_up(cluster.deploy_on_c(), command=command)
+    ((name, _),) = cluster.saved()
+    move = cluster.begin("a")
+    cluster.run(1)
+    (attempt,) = cluster.begun(MINUTE_S)
+    assert "is being moved" in attempt.obstacle
+    cluster.finish(attempt, attempt.obstacle)
+    cluster.now_ms -= MINUTE_S * 1000  # within the lease of the move
+    cluster.complete(move)
+    cluster.now_ms += MINUTE_S * 1000
+    assert cluster.saved() == [(name, "a")]
+    cluster.use("c")
+    cluster.run(8)
+    ((other, node),) = cluster.saved()
+    assert (other != name, node) == (True, "c")
+
+
+@pytest.mark.parametrize("command", ["", "dump"])
+def test_a_task_that_starts_empty_begins_another_series(cluster: BackupCluster, command: str) -> None:
+    id = cluster.back_up(cluster.deploy_on_c(), command=command)
+    ((name, _),) = cluster.saved()
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    (attempt,) = cluster.begun(MINUTE_S)
+    assert "node c is down" in attempt.obstacle
+    cluster.finish(attempt, attempt.obstacle)
+    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.run(8)
+    cluster.set_node("c", NodeState.READY)
+    cluster.run(2)
+    ((other, node),) = cluster.saved()
+    assert (other != name, node != "c") == (True, True), "and the superseded copy is not saved"
+
+
+def test_an_older_agent_is_named(cluster: BackupCluster) -> None:
+    cluster.back_up(cluster.deploy_on_c())
+    cluster.describe("c", feature_level=3)
+    assert "older release" in cluster.begun(MINUTE_S)[0].obstacle
+
+
+def test_a_rollback_brings_back_the_same_series(cluster: BackupCluster) -> None:
+    id = cluster.back_up(cluster.deploy())
+    before = cluster.saved()
+    cluster.update(id, lambda spec: replace(spec, backup=None))
+    assert cluster.saved() == []
+    cluster.roll_back(id)
+    assert cluster.saved() == before
+
+
+def test_a_task_that_waits_goes_to_the_restored_volume_and_its_series_goes_on(cluster: BackupCluster) -> None:
+    id = cluster.back_up(cluster.deploy_on_c())
+    cluster.saved()
+    (series,) = cluster.series()
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    node = cluster.restore(series).node.id
+    assert (cluster.where(id), cluster.saved()) == ([node], [(series.id, node)])
+
+
+@pytest.mark.parametrize("loads", [True, False])
+def test_a_task_gets_no_clients_and_no_backup_until_its_dump_is_loaded(
+    cluster: BackupCluster, loads: bool
+) -> None:
+    id, networks = cluster.deploy_on_c(), (NetworkAttachmentSpec(cluster.network("backend")),)
+    cluster.update(id, lambda spec: replace(spec, task=replace(spec.task, networks=networks)))
+    cluster.run(8)
+    cluster.back_up(id, command="dump")
+    cluster.saved()
+    (series,) = cluster.series()
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    plan = cluster.restore(series, "b")
+
+    def state() -> EndpointState:
+        (task,) = cluster.running(id)
+        return cluster.tables.find(Endpoint, BY_TASK, task.id)[0].state
+
+    for disturb in (cluster.new_leader, lambda: cluster.crash(id)):
+        disturb()
+        cluster.run(8)
+        assert (cluster.where(id), state(), cluster.saved()) == (["b"], EndpointState.DRAINING, [])
+    assert cluster.problems()[0].startswith("dump-not-loaded")
+    cluster.write(lambda draft: note_loaded(draft, plan) if loads else start_empty(draft, id))
+    cluster.run(1)
+    assert (state(), cluster.problems()) == (EndpointState.ACTIVE, [])
+    assert (cluster.saved() == [(series.id, "b")]) is loads, "half a dump does not go on with the series"
+
+
+@pytest.mark.parametrize("command", ["", "dump"])
+def test_a_restore_overwrites_only_with_force_and_never_under_a_task(
+    cluster: BackupCluster, command: str
+) -> None:
+    id = cluster.back_up(cluster.deploy_on_c(), command=command)
+    (series,) = cluster.series()
+    with pytest.raises(FailedPrecondition, match="covey service stop db"):
+        cluster.restore(series, force=True)
+    cluster.stop(id)
+    cluster.run(2)
+    with pytest.raises(FailedPrecondition, match="has data on node c; --force"):
+        cluster.restore(series)
+    with pytest.raises(CoveyError, match="no node 'x'"):
+        cluster.restore(series, "x")
+    assert cluster.restore(series, force=True).node.id == "c"
