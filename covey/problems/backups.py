@@ -2,12 +2,16 @@
 
 from collections.abc import Iterator
 
-from covey.model.backups import is_overdue, overdue_at_ns, source_text
+from covey.model.backups import is_overdue, overdue_at_ns, run_command, source_text
+from covey.model.canaries import stable_revision
 from covey.model.objects import BackupSeries, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age
+from covey.model.states import TaskState
 
 from .facts import ProblemFacts
+
+_SERIES_BEGUN_NS = 60 * 10**9  # by then, the leader has long made the series of a task that runs
 
 
 def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
@@ -38,16 +42,45 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.WARNING,
                 f"The backup of {what} is overdue",
                 f"{good}: {error or 'it has not had its turn'}",
-                f"to try at once: covey backup run {service}",
+                f"to try at once: {run_command(series.source)}",
                 said,
                 overdue_at_ns(series),
-                facts.outage_of([series.node_id]),
+                ProblemKind.PAUSED if facts.cluster.is_paused else facts.outage_of([series.node_id]),
                 service,
                 node_id=series.node_id,
             )
         elif error and not series.failures:
             title, kind = f"Old backups of {what} pile up", ProblemKind.BACKUP_RETENTION
             yield ClusterProblem(key, kind, ProblemSeverity.WARNING, title, error, service=service)
+
+
+def without_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the services that run and are to save volumes, but feed no series, which could be overdue."""
+    if not facts.cluster.backups.secret_id:
+        return
+    saved = {each.source.service for each in facts.view.all(BackupSeries)}
+    for service in facts.view.all(Service):
+        if service.name in saved or service.unloaded or service.pending_delete:
+            continue
+        stable = stable_revision(service, facts.revision)
+        if stable.spec.backup is None or stable.spec.backup_command:
+            continue
+        starts = [
+            max(each.status.at_ns, stable.meta.created_at_ns)
+            for each in facts.view.tasks_of(service.id)
+            if each.status.state is TaskState.RUNNING and each.desired_state.wants_up and not each.canary
+        ]
+        if starts and min(starts) + _SERIES_BEGUN_NS <= facts.now_ns:
+            yield ClusterProblem(
+                f"backup:{service.id}",
+                ProblemKind.BACKUP_OVERDUE,
+                ProblemSeverity.WARNING,
+                f"Nothing of {service.name} is saved",
+                "it has --backup, but its tasks use no volume on a node's disk, only on a file server or in memory",
+                f"give it a --backup-command, or end its backups: covey service update --backup none {service.name}",
+                began_at_ns=min(starts),
+                service=service.name,
+            )
 
 
 def unloaded_dumps(facts: ProblemFacts) -> Iterator[ClusterProblem]:

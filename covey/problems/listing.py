@@ -37,6 +37,7 @@ FINDERS: tuple[Finder, ...] = (
     routes.certificates,
     routes.blocked_networks,
     backups.of_series,
+    backups.without_series,
     backups.unloaded_dumps,
 )
 

@@ -64,8 +64,7 @@ class BackupPlanner:
             elif (
                 series.ends_by_ns and series.id not in busy
             ):  # it was cancelled, or begun by an earlier leader
-                error = "it was interrupted by another command or an election, and is tried again"
-                draft.put(replace(series, ends_by_ns=0, failures=series.failures + 1, error=error))
+                draft.put(_interrupted(series))
         self._retry_at_ms = {
             name: at for name, at in self._retry_at_ms.items() if name in feeds and at > now_ms
         }
@@ -134,6 +133,13 @@ def _keep_fed(
     return feeds
 
 
+def _interrupted(series: BackupSeries) -> BackupSeries:
+    if not series.owed_ns and series.wanted <= series.finished:  # the backup is good; the next one prunes
+        return replace(series, ends_by_ns=0, error="")
+    error = "it was interrupted by another command or an election, and is tried again"
+    return replace(series, ends_by_ns=0, failures=series.failures + 1, error=error)
+
+
 def _has_turn(feed: Feed, running: Collection[Feed]) -> bool:
     """Tell whether there is room for another attempt. Services may share a volume, which is read by one at a time."""
     on_node = Counter(each.source.volume for each in running if each.node_id == feed.node_id)
@@ -156,7 +162,7 @@ def _obstacle(view: View, feed: Feed) -> str:
     if node.description.feature_level < BACKUPS.level:
         return f"node {node_name(node)} runs an older release, which makes no backups; upgrade it"
     if moving := next((each for each in feed.slot.copies if each.move), None):
-        return f"volume {moving.name} is being moved; the backup is tried again"
+        return f"volume {moving.name} is being moved; a backup has to wait for that"
     if doubted := next((each for each in feed.slot.copies if _is_in_doubt(view, each)), None):
         return f"volume {doubted.name} may be an old copy since the cluster was restored; see `covey cluster status`"
     if not feed.source.volume and (task is None or not is_ready(task) or task.node_id != node.id):

@@ -120,7 +120,7 @@ def feeds_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[Feed]:
                 yield Feed(
                     BackupSource(service.name, slot.place, copy.name, copy.lineage), spec, copy.node_id, slot
                 )
-        elif len(ready) == len(slot.copies) and (ready or not saved_mounts(spec)):
+        elif len(ready) == len(slot.copies) and (ready or not _needs_copies(view, spec, slot)):
             node_id = ready[0].node_id if ready else slot.task.node_id if slot.task else ""
             lineage = "+".join(each.lineage for each in ready) or (
                 node_id if _has_files_of_node(spec) else ""
@@ -138,6 +138,17 @@ def cluster_feeds(view: View, cluster: Cluster) -> list[Feed]:
         ServiceSpec(backup=cluster.spec.backup),
     )
     return [Feed(each, spec, "", SlotCopies(each.place, None, ())) for each in sources]
+
+
+def _needs_copies(view: View, spec: ServiceSpec, slot: SlotCopies) -> bool:
+    """Tell whether a slot has local volumes, or will. Only its node knows of one that was created for a file server."""
+    node = view.get(Node, slot.task.node_id) if slot.task else None
+    if node is None:
+        return bool(saved_mounts(spec))
+    found = (
+        view.get(VolumeLocation, location_id(node.id, name)) for name in mounts_on(spec, slot.place, node)
+    )
+    return not all(each is not None and each.shared for each in found)
 
 
 def _has_files_of_node(spec: ServiceSpec) -> bool:

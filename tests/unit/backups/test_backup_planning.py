@@ -5,24 +5,26 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from covey.backups.selection import ChosenBackup
 from covey.errors import CoveyError, FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, is_overdue
 from covey.model.objects import BackupSeries, BackupSettings, Endpoint
-from covey.model.specs import NetworkAttachmentSpec, StoredFileSpec
+from covey.model.specs import Canary, NetworkAttachmentSpec, ServiceSpec, StoredFileSpec
 from covey.model.states import EndpointState, NodeState
 from covey.parse.backup import backup_policy
-from covey.problems.backups import of_series, unloaded_dumps
+from covey.problems.backups import of_series, unloaded_dumps, without_series
 from covey.problems.facts import ProblemFacts
 from manager.api.status.current_problems import StoreView
 from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success, request_backups
 from manager.backups.restore_plan import RestorePlan, note_loaded, note_written, plan_restore, set_unloaded
-from manager.backups.selection import ChosenBackup
 from manager.control.files.changes import create_file
+from manager.control.services import update_service
 from manager.control.volumes.empty_start import start_empty
 from manager.metrics.cluster_metrics import cluster_families
 from manager.store.view import BY_TASK
-from tests.support.data_cluster import mount
+from tests.support.data_cluster import mount, with_mounts
 from tests.support.moving_cluster import MovingCluster
+from tests.support.problems import problems_of
 
 MINUTE_S = 60
 
@@ -75,7 +77,10 @@ class BackupCluster(MovingCluster):
 
     def problems(self) -> list[str]:
         facts = ProblemFacts(StoreView(self.tables), self.now_ns())
-        return [f"{each.kind}: {each.text}" for each in (*of_series(facts), *unloaded_dumps(facts))]
+        return [
+            f"{each.kind}: {each.text}"
+            for each in (*of_series(facts), *without_series(facts), *unloaded_dumps(facts))
+        ]
 
     def restore(self, series: BackupSeries, node: str = "", *, force: bool = False) -> RestorePlan:
         """Do as the leader does, up to the command of a dump."""
@@ -156,6 +161,62 @@ def test_a_new_leader_repeats_what_was_asked_for(cluster: BackupCluster) -> None
     assert again.series.finished < asked.wanted
     cluster.finish(again)
     assert (cluster.begun(), cluster.series()[0].failures) == ([], 0)
+
+
+@pytest.mark.parametrize("is_saved", [True, False])
+def test_an_interrupted_attempt_has_failed_only_if_its_backup_was_not_made(
+    cluster: BackupCluster, is_saved: bool
+) -> None:
+    cluster.back_up(cluster.deploy(), "@daily")
+    (attempt,) = cluster.begun(24 * 60 * MINUTE_S)
+    if is_saved:  # and old ones are being removed
+        made = Backup("0123abcd", cluster.now_ns())
+        cluster.write(lambda draft: record_success(draft, attempt, "s3:there", made))
+    cluster.running_attempts.clear()
+    again, (series,) = cluster.begun(), cluster.series()
+    assert (len(again), series.failures, bool(series.error)) == ((0, 0, False) if is_saved else (1, 1, True))
+
+
+def test_what_is_overdue_in_a_paused_cluster_is_a_consequence_of_the_pause(cluster: BackupCluster) -> None:
+    cluster.back_up(cluster.deploy())
+    cluster.set_cluster(is_paused=True)
+    assert cluster.begun(20 * MINUTE_S) == []
+    assert [(each.kind, each.caused_by) for each in problems_of(cluster)] == [
+        ("paused", ""),
+        ("backup-overdue", "paused"),
+    ]
+
+
+def test_a_volume_that_turns_out_to_be_on_a_file_server_is_a_problem_and_hinders_no_dump(
+    cluster: BackupCluster,
+) -> None:
+    cluster.only("a")
+    cluster.volume("a", "data", shared=True)
+    id = cluster.back_up(cluster.deploy())
+    assert (cluster.problems(), cluster.saved()) == ([], [])
+    (problem,) = cluster.problems()
+    assert "no volume on a node's disk" in problem
+    cluster.back_up(id, command="dump")
+    assert (len(cluster.saved()), cluster.problems()) == (1, [])
+
+
+def test_a_canary_changes_no_backup_until_it_is_promoted(cluster: BackupCluster) -> None:
+    id = cluster.deploy()
+    cluster.update(id, lambda spec: replace(with_mounts(spec), canary=Canary(1)))
+    cluster.run(8)
+    cluster.back_up(id, command="old")
+    (stable,) = cluster.running(id)
+
+    def changed(spec: ServiceSpec) -> ServiceSpec:
+        task = replace(spec.task, container=replace(spec.task.container, image="db:2"))
+        return replace(spec, task=task, backup_command="new")
+
+    service, spec = cluster.service(id), changed(cluster.revision(id).spec)
+    cluster.write(lambda draft: update_service(draft, id, service.meta.version, spec, cluster.rng))
+    cluster.run(8)
+    assert cluster.service(id).trial is not None
+    (attempt,) = cluster.begun(MINUTE_S)
+    assert (attempt.feed.spec.backup_command, attempt.feed.slot.task) == ("old", stable)
 
 
 @pytest.mark.parametrize("words", ["replicas=3", "mode=global"])
