@@ -126,7 +126,10 @@ class BackupOperations:
             filled = (each.name for each in report.volumes if each.used or each.shared)
             if not request.overwrite and name in (*filled, *report.unreadable):
                 raise FailedPrecondition(f"volume {name} has data; --force replaces that")
-            archive = _read(request, VOLUME_FILE) if request.snapshot_id else _empty_archive()
+            if request.only_empty:  # the data stays unless the dump that is to replace it can be read here
+                async with aclosing(_read(request, DUMP_FILE)) as dump:
+                    await anext(dump, b"")
+            archive = _empty_archive() if request.only_empty else _read(request, VOLUME_FILE)
             async with aclosing(archive):
                 return list(await self._volumes.restore(name, archive, uses))
 

@@ -149,15 +149,17 @@ class SavedBackup(_message.Message):
     def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
-    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command")
+    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     OVERWRITE_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
+    ONLY_EMPTY_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     snapshot_id: str
     volume: str
     overwrite: bool
     command: str
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ...) -> None: ...
+    only_empty: bool
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ...) -> None: ...

@@ -134,7 +134,10 @@ class Restorer:
 
     async def _write(self, volume: RestoredVolume) -> list[str]:
         node_id, mount = self._plan.node.id, volume.mount
-        load = pb.LoadBackup() if volume.chosen is None else await self._load_request(volume.chosen)
+        chosen = volume.chosen or self._plan.dump
+        assert chosen is not None, "a volume is emptied only for a dump"
+        load = await self._load_request(chosen)
+        load.only_empty = volume.chosen is None
         load.volume, load.overwrite = volume.name, self._force
         try:
             if mount is not None:  # as its task would create it

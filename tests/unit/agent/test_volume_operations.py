@@ -1,6 +1,7 @@
 """What calls can do with the volumes of a node, and who counts as a user of one."""
 
 import asyncio
+import shutil
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, cast
 
@@ -14,6 +15,7 @@ from agent.tasks.events import AssignmentsReceived
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.specs import Mount
 from covey.model.states import MountKind
+from covey.v1.backups_pb2 import LoadBackup, Repository
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import (
     BackUpVolume,
@@ -71,6 +73,24 @@ class VolumesOfNode:
             await self.runtime.start("t1")
 
         asyncio.run(main())
+
+
+def test_a_volume_is_not_emptied_for_a_dump_that_the_node_cannot_read(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    node = VolumesOfNode()
+    before = node.create("data")
+    monkeypatch.setattr(shutil, "which", lambda name, path: None if name == "restic" else f"/usr/bin/{name}")
+    load = LoadBackup(
+        repository=Repository(address="/backups"),
+        snapshot_id="1",
+        volume="data",
+        overwrite=True,
+        only_empty=True,
+    )
+    with pytest.raises(Unavailable, match="install the package restic"):
+        node.call(NodeCallRequest(load_backup=load))
+    assert node.create("data") == before
 
 
 def test_a_task_that_will_get_the_volume_keeps_it() -> None:
