@@ -26,8 +26,8 @@ from manager.control.networks.network_server import GetAppliedVersions, NetworkS
 from manager.control.paging import split_pages
 from manager.control.services.details import task_message
 from manager.control.services.service_server import ServiceServer
-from manager.control.services.spec_checker import RequireFeature, ResolveImage, SpecChecker
-from manager.control.stacks.stack_server import FindImageVolumes, StackServer
+from manager.control.services.spec_checker import FindImageVolumes, RequireFeature, ResolveImage, SpecChecker
+from manager.control.stacks.stack_server import StackServer
 from manager.control.volumes.volume_server import VolumeServer
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.draft import Draft
@@ -66,7 +66,7 @@ class ControlServer:
     ) -> None:
         self._store = store
         self._rng = rng
-        self._services = ServiceServer(store, rng, resolve_image, node_id, require_feature)
+        self._services = ServiceServer(store, rng, resolve_image, node_id, require_feature, image_volumes)
         specs = SpecChecker(store, resolve_image, require_feature)
         self._stacks = StackServer(store, rng, specs, node_id, require_feature, image_volumes)
         self._networks = NetworkServer(store, rng, applied_versions, require_feature)

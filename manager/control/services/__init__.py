@@ -2,7 +2,8 @@
 
 * `changes` does this in a draft. Its functions are called again if what they read has changed in the meantime, so they
   must do nothing else.
-* `details` collects what people see of a service and its history; `notes` has the notes and warnings about it.
+* `details` collects what people see of a service and its history; `notes` has the notes and warnings about it,
+  and `access_notes` and `backup_notes` those about its limits and its backups.
 * `service_server` serves the requests. `spec_checker` checks specs and finds the image's digest before anything changes.
 
 Every change of a service's spec makes a new revision. Stored revisions never change.

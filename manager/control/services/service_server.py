@@ -32,8 +32,9 @@ from manager.store.watch_queue import Lagged
 
 from . import changes, details
 from .access_notes import rollback_warnings
+from .backup_notes import ended_backups_warnings
 from .notes import kept_replicas_warnings, port_warnings
-from .spec_checker import RequireFeature, ResolveImage, SpecChecker
+from .spec_checker import FindImageVolumes, RequireFeature, ResolveImage, SpecChecker
 
 WATCH_BATCH_MS = 50
 WATCH_REST_FACTOR = 10  # pause after each update to a watcher, as a multiple of the time it took to send
@@ -52,8 +53,9 @@ class ServiceServer:
         resolve_image: ResolveImage,
         node_id: str,
         require_feature: RequireFeature = lambda _level, _what: None,
+        image_volumes: FindImageVolumes | None = None,
     ) -> None:
-        self._specs = SpecChecker(store, resolve_image, require_feature)
+        self._specs = SpecChecker(store, resolve_image, require_feature, image_volumes)
         self._store = store
         self._rng = rng
         self._node_id = node_id
@@ -149,7 +151,7 @@ class ServiceServer:
                 with_replicas=request.with_replicas,
                 automatic=request.automatic,
             )
-            warnings = chain.from_iterable(map(rollback_warnings, specs(), before))
+            warnings = chain.from_iterable(map(_rollback_warnings, specs(), before))
             return pb.RollBackServiceResponse(revision=restored[0].number, warnings=warnings)
 
         return await self._store.update(roll_back)
@@ -187,7 +189,7 @@ class ServiceServer:
         before = result.before if result.before is not None else ServiceSpec()
         names = {network.id: network.spec.name for network in self._store.all(Network)}
         found = difference.changes(before, result.after, names) if request.service_id else []
-        warnings += rollback_warnings(result.after, before) if request.roll_back else []
+        warnings += _rollback_warnings(result.after, before) if request.roll_back else []
         return pb.PlanServiceResponse(
             steps=result.steps[: limits.plan_steps_max],
             changes=[to_message(change, pb.FieldChange) for change in found],
@@ -340,6 +342,10 @@ def _concerns(item: object, service_id: str) -> bool:
             return True
         case _:
             return False
+
+
+def _rollback_warnings(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
+    return rollback_warnings(restored, before) + ended_backups_warnings(restored, before)
 
 
 def _left_out(steps: int) -> list[str]:

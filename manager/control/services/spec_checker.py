@@ -3,12 +3,13 @@
 # shell: asks registries for digests
 
 import asyncio
+import logging
 from collections.abc import Awaitable, Callable
 
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import Refused, Unavailable
+from covey.errors import CoveyError, Refused, Unavailable
 from covey.feature_level import FEATURE_LEVEL, needed_by_managers
 from covey.images.registry import ResolvedImage
 from covey.model import reference
@@ -20,7 +21,6 @@ from covey.parse.labelled_options import misspelled_labels
 from covey.v1 import specs_pb2
 from covey.validation import validate
 from covey.wire.codec import from_message
-from manager.backups.destination import settings_of
 from manager.control.files.references import variable_warnings
 from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
 from manager.store.revisions import current_revision
@@ -28,6 +28,7 @@ from manager.store.store import Store
 
 from . import changes
 from .access_notes import access_warnings, misplaced_label_warnings
+from .backup_notes import backup_warnings, has_new_backups
 from .last_image import last_image
 from .notes import dependency_warnings, volume_warnings
 from .older_clients import with_unknown_fields
@@ -37,11 +38,23 @@ RequireFeature = Callable[[int, str], None]
 
 ResolveImage = Callable[[reference.Reference, RegistryAuth | None], Awaitable[ResolvedImage]]
 
+FindImageVolumes = Callable[[ServiceSpec], Awaitable[tuple[str, ...]]]
+"""Return the paths that the image of a service declares as volumes."""
+
+log = logging.getLogger(__name__)
+
 
 class SpecChecker:
     """Checks specs before anything changes. `resolve_image` asks a registry for an image's digest and platforms."""
 
-    def __init__(self, store: Store, resolve_image: ResolveImage, require_feature: RequireFeature) -> None:
+    def __init__(
+        self,
+        store: Store,
+        resolve_image: ResolveImage,
+        require_feature: RequireFeature,
+        image_volumes: FindImageVolumes | None = None,
+    ) -> None:
+        self._image_volumes = image_volumes
         self._store = store
         self._resolve_image = resolve_image
         self._require_feature = require_feature
@@ -55,7 +68,7 @@ class SpecChecker:
                 asked[image, login] = asyncio.ensure_future(self._resolve_image(image, login))
             return await asked[image, login]
 
-        return SpecChecker(self._store, resolve, self._require_feature)
+        return SpecChecker(self._store, resolve, self._require_feature, self._image_volumes)
 
     def check(self, spec: ServiceSpec) -> None:
         """Check a spec, except for what depends on other objects."""
@@ -93,10 +106,8 @@ class SpecChecker:
         known_doubts = [] if before is None else validate.doubts_about(before)
         warnings += [": ".join(each) for each in validate.doubts_about(spec) if each not in known_doubts]
         own = before if spec.one_off is None else None  # a one-off task is only like that service
-        if spec.backup is not None and not settings_of(self._store).secret_id:
-            warnings.append(
-                "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
-            )
+        declared = await self._declared_volumes(spec) if has_new_backups(spec, own) else ()
+        warnings += backup_warnings(self._store, spec, own, declared)
         new_labels = (label for label in spec.labels if before is None or label not in before.labels)
         warnings += [
             f"label {label} has no effect; did you mean {meant}?"
@@ -104,6 +115,16 @@ class SpecChecker:
         ]
         warnings += misplaced_label_warnings(spec, own)
         return spec, warnings + volume_warnings(spec, before) + access_warnings(self._store, spec, own)
+
+    async def _declared_volumes(self, spec: ServiceSpec) -> tuple[str, ...]:
+        """Without a digest, no registry was to be asked, or none has answered."""
+        if self._image_volumes is None or not spec.task.container.image_digest:
+            return ()
+        try:
+            return await self._image_volumes(spec)
+        except CoveyError as error:
+            log.info("the volumes of the image of %s are unknown: %s", spec.name, error)
+            return ()
 
     async def with_digest(
         self, spec: ServiceSpec, resolve: bool, known: ResolvedImage | None = None

@@ -30,6 +30,7 @@ from manager.control.files.references import variable_warnings
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
 from manager.control.services.access_notes import access_warnings
+from manager.control.services.backup_notes import backup_warnings
 from manager.control.services.changes import (
     claim_endpoint,
     create_service,
@@ -159,6 +160,7 @@ class _StackWriter:
             self._warnings += dependency_warnings(self._draft, spec)
             self._warnings += access_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
+            self._warnings += self._backup_warnings(spec, before.get(spec.name))
             self._note_suspension(spec)
         return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)))
 
@@ -335,6 +337,12 @@ class _StackWriter:
 
         declared = self._stack.image_volumes.get(spec.name, ())
         return with_named_volumes(spec, None if before is None else before.spec, declared, keeps_tasks)
+
+    def _backup_warnings(self, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+        """They go by the stored spec, in which the anonymous volumes of a project have names."""
+        service = next(iter(self._draft.find(Service, BY_NAME, spec.name)), None)
+        stored = spec if service is None else current_revision(self._draft, service).spec
+        return backup_warnings(self._draft, stored, before, self._stack.image_volumes.get(spec.name) or ())
 
     def _warn_of_volumes(self, spec: ServiceSpec, *, has_new_tasks: bool) -> None:
         self._warnings += volume_warnings(spec, None)

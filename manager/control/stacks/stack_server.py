@@ -5,7 +5,7 @@
 import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from random import Random
 
@@ -26,10 +26,11 @@ from covey.wire.services import ControlService
 from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
+from manager.control.services.backup_notes import has_new_backups
 from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of
 from manager.control.services.older_clients import with_unknown_fields
-from manager.control.services.spec_checker import RequireFeature, SpecChecker
+from manager.control.services.spec_checker import FindImageVolumes, RequireFeature, SpecChecker
 from manager.images.catalog import image_meant_by
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -42,9 +43,6 @@ from .parts import parts_of
 
 # At the same time, so that an unreachable registry delays a deployment only once.
 STACK_IMAGE_LOOKUPS_MAX = 64
-
-FindImageVolumes = Callable[[ServiceSpec], Awaitable[tuple[str, ...]]]
-"""Return the paths that the image of a service declares as volumes."""
 
 log = logging.getLogger(__name__)
 
@@ -154,7 +152,8 @@ class StackServer:
             service = present.get(spec.name)
             before = None if service is None else current_revision(self._store, service).spec
             is_new = before is None or not has_same_digest(before, spec)
-            is_needed = keeps or (is_new and bool(spec.task.container.image_digest))
+            may_warn = is_new or has_new_backups(spec, before)
+            is_needed = keeps or (may_warn and bool(spec.task.container.image_digest))
             if self._image_volumes is None or spec.mode.kind.job or not is_needed:
                 return ()
             try:

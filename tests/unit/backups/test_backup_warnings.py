@@ -1,0 +1,89 @@
+"""A change says so if it ends backups, or if they leave out a volume that only the image declares."""
+
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+
+from covey.images.registry import ResolvedImage
+from covey.model.objects import BackupSettings, Cluster, Service
+from covey.model.specs import ServiceSpec
+from covey.model.stacks import StackMaker
+from covey.parse.backup import backup_policy
+from covey.v1 import control_pb2 as pb
+from covey.v1 import specs_pb2
+from covey.wire.codec import to_message
+from covey.wire.method import Caller, Role
+from manager.control.services.service_server import ServiceServer
+from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog
+from tests.support.cluster_objects import change
+from tests.support.data_cluster import mount, with_mounts
+from tests.unit.stacks.test_anonymous_volumes import Project
+from tests.unit.stacks.test_deploy_stack import service
+
+PLAIN = with_mounts(service("db"), mount("files"))
+SAVED = replace(PLAIN, backup=backup_policy("@daily keep-last=1"))
+ENDED = f"service {PLAIN.name}: this ends its backups (@daily keep-last=1); the old ones stay"
+THERE = BackupSettings("secret", "s3:there")
+
+
+def deployed(project: Project, spec: ServiceSpec, maker: StackMaker = StackMaker.STACK) -> str:
+    return "\n".join(project.up(spec, ("/data",), maker).warnings)
+
+
+@pytest.fixture
+def project() -> Project:
+    made = Project()
+    (cluster,) = made.tables.all(Cluster)
+    change(made.tables, replace(cluster, backups=THERE))
+    return made
+
+
+def test_a_deploy_names_the_volumes_of_the_image_once_and_the_end_of_backups(project: Project) -> None:
+    deployed(project, PLAIN)
+    assert "its backups leave out /data" in deployed(project, SAVED)
+    assert deployed(project, SAVED) == ""
+    assert deployed(project, PLAIN) == ENDED
+
+
+def test_a_project_saves_the_volumes_of_its_image(project: Project) -> None:
+    assert deployed(project, SAVED, StackMaker.COMPOSE) == ""
+
+
+def test_a_deploy_says_that_there_is_no_destination() -> None:
+    assert "covey backup destination" in deployed(Project(), SAVED)
+
+
+def test_dumps_of_data_that_goes_with_its_task_are_warned_of(project: Project) -> None:
+    dumped = replace(SAVED, backup_command="dump")
+    assert "push out" not in deployed(project, dumped)
+    assert "push out the older ones" in deployed(project, with_mounts(dumped))
+
+
+@pytest.mark.anyio
+async def test_an_update_names_the_volumes_of_the_image_and_a_rollback_the_end_of_backups() -> None:
+    async def resolve(*_: object) -> ResolvedImage:
+        return ResolvedImage("sha256:" + "a" * 64)
+
+    async def declared(_: ServiceSpec) -> tuple[str, ...]:
+        return "/data", mount("files").target
+
+    store, caller = await Store.start(FakeLog()), Caller(Role.LOCAL)
+    await store.update(lambda draft: draft.put(Cluster(id="c", backups=THERE, feature_level=4)))
+    server = ServiceServer(store, Random(1), resolve, "", image_volumes=declared)
+    plain, saved = (
+        to_message(replace(each, labels={}, task=replace(each.task, networks=())), specs_pb2.ServiceSpec)
+        for each in (PLAIN, SAVED)
+    )
+    id = (await server._create_service(pb.CreateServiceRequest(spec=plain), caller)).service_id
+
+    def version() -> int:
+        return next(iter(store.all(Service))).meta.version
+
+    update = pb.UpdateServiceRequest(service_id=id, version=version(), spec=saved, resolve_image=True)
+    (warning,) = (await server._update_service(update, caller)).warnings
+    assert "its backups leave out /data, where" in warning
+    back = pb.RollBackServiceRequest(service_id=id, version=version())
+    assert list((await server._roll_back_service(back, caller)).warnings) == [ENDED]
+    await store.close()
