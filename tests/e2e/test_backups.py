@@ -21,16 +21,22 @@ RARELY = "@yearly keep-last=2"
 
 
 @pytest.fixture
-def root(dev: DevCluster, tmp_path: Path) -> Iterator[Path]:
-    """The cluster's destination."""
+def secret(dev: DevCluster, tmp_path: Path) -> Iterator[str]:
+    """The secret of a destination, which the test names."""
     (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
     dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
-    dev.covey("backup", "destination", "backups")
-    yield tmp_path / "root"
+    yield "backups"
     dev.power_on()
     dev.sweep()
     dev.covey("backup", "destination", "--rm")
     dev.covey("secret", "rm", "backups")
+
+
+@pytest.fixture
+def root(dev: DevCluster, secret: str, tmp_path: Path) -> Path:
+    """The cluster's destination."""
+    dev.covey("backup", "destination", secret)
+    return tmp_path / "root"
 
 
 def files(dev: DevCluster, node: str) -> Path:
@@ -41,11 +47,12 @@ def series(dev: DevCluster) -> list[BackupSeries]:
     return dev.call(lambda client: BackupClient(client.channel).series())
 
 
-def test_a_volume_is_saved_on_its_schedule_and_restored_on_another_node(dev: DevCluster, root: Path) -> None:
+def test_a_volume_is_saved_on_its_schedule_and_restored_on_another_node(dev: DevCluster, secret: str) -> None:
     dev.create("app", *MOUNT, *ON_W1, dev.tools)
     (files(dev, "w1") / "rows").write_text("1 2 3")
     tasks, soon = dev.running("app"), time.gmtime(time.time() + 3)
     dev.covey("service", "update", "--detach", "--backup", f"{soon.tm_sec} * * * * * keep-last=1", "app")
+    dev.covey("backup", "destination", secret)  # while the time comes; a backup that is due stays owed
     (done,) = dev.until("a backup", lambda: [each for each in series(dev) if each.finished], 120)
     assert (done.error, dev.running("app")) == ("", tasks)
     assert dev.covey("backup", "restore", "app", "--node", "w2").startswith(f"{done.id}:")

@@ -92,3 +92,14 @@ def test_the_troubles_of_a_node_keep_their_beginning() -> None:
     ]
     report(cluster, "a", 9, conditions=())
     assert not cluster.tables.get(Node, "a").troubles_began_ns
+
+
+def test_a_route_whose_tasks_do_not_answer_says_so() -> None:
+    cluster, _ = routed()
+    report(cluster, "a", 5, route_faults=(replace(REFUSED, reason="no-answer"),))
+    (problem,) = problems_of(cluster)
+    assert (problem.severity, problem.cause) == (
+        "critical",
+        "connections to port 81 of the tasks of api get no answer (seen on a)",
+    )
+    assert "whether the tasks hang" in problem.remedy
