@@ -57,6 +57,8 @@ _UNRECORDED_NODE_CALLS = frozenset(
         "find_blobs",
     )
 )
+_LAST_RESPONSES = (None, "archive_written", "volumes", "removed", "images", "missing_blobs", "processes")
+"""They say that a call to a node has succeeded, so its caller may hang up before the end."""
 _SHOWN = re.compile(
     r"(\w+_)?(service|task|node|network|file)_id|names?|kind|role|availability|registry|image|references?|digest|host"
     r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|secret"
@@ -75,7 +77,7 @@ class AuditLine:
         self._caller = caller
         self._name_of = name_of
         self._text = ""
-        self._result = "ok"
+        self._result = ""  # if a response has told it
 
     def asked(self, request: Message) -> None:
         """Note the first request, before it is carried out: what it removes has no name afterwards."""
@@ -94,12 +96,12 @@ class AuditLine:
 
     def answered(self, response: Message) -> None:
         """Note a response."""
-        if (
-            self._text
-            and isinstance(response, node_calls_pb2.NodeCallResponse)
-            and response.exited.HasField("code")
-        ):
+        if not self._text or not isinstance(response, node_calls_pb2.NodeCallResponse):
+            return
+        if response.exited.HasField("code"):
             self._result = f"exit code {response.exited.code}"
+        elif response.WhichOneof("kind") in _LAST_RESPONSES:
+            self._result = "ok"
 
     def __enter__(self) -> "AuditLine":
         return self
@@ -109,8 +111,13 @@ class AuditLine:
             return
         if isinstance(error, Refused):
             log.debug("%s was refused %s: %s", self._caller, self._method.name, redact(str(error)))
-        is_over = error is None or self._result != "ok"  # callers hang up once they have the exit code
-        log.info("%s: %s", self._text, self._result if is_over else _failure(error))
+        if error is None:
+            result = self._result or "ok"
+        elif isinstance(error, asyncio.CancelledError | GeneratorExit):
+            result = self._result or "the caller hung up"
+        else:
+            result = _failure(error)
+        log.info("%s: %s", self._text, result)
 
     def _words(self, message: Message) -> Iterator[str]:
         for field, value in message.ListFields():
@@ -142,9 +149,7 @@ def _is_recorded(method: Method[Any, Any], request: Any) -> bool:
     return Role.VIEWER not in method.roles and method.path not in _UNRECORDED and not is_plan
 
 
-def _failure(error: BaseException | None) -> str:
-    if isinstance(error, asyncio.CancelledError | GeneratorExit):
-        return "the caller hung up"
+def _failure(error: BaseException) -> str:
     about = f" in {_quoted(error.field)}" if isinstance(error, InvalidArgument) and error.field else ""
     return f"{'refused' if isinstance(error, Refused) else 'failed'} ({type(error).__name__}{about})"
 

@@ -109,6 +109,15 @@ def test_a_line_says_who_from_where_what_and_how_it_ended(tmp_path, caplog) -> N
     ]
 
 
+def test_a_caller_that_hangs_up_with_the_result_has_not_failed(caplog) -> None:
+    line = AuditLine(NodeCallsService.call_node, ROOT, lambda _: "")
+    with caplog.at_level("INFO"):
+        line.asked(calls.NodeCallRequest(restore_volume={"name": "data"}))
+        line.answered(calls.NodeCallResponse(volumes={}))
+        line.__exit__(GeneratorExit, GeneratorExit(), None)
+    assert lines(caplog)[-1] == "root on this host: RestoreVolume name=data: ok"
+
+
 def test_nodes_and_passed_on_calls_get_no_line(caplog) -> None:
     method, request = ControlService.remove_service, pb.RemoveServiceRequest()
     assert written(caplog, method, request)
