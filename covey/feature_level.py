@@ -94,6 +94,7 @@ COMPOSE = Feature(3, "covey compose")
 EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program
 SERVICE_INPUT = Feature(4, "open-stdin for services")  # earlier managers refuse each update of such a service
 WILDCARD_HOSTS = Feature(4, "a wildcard host")
+CREATED_STOPPED = Feature(4, "a service that is created stopped")
 PROJECT_DATA = Feature(4, "anonymous volumes and folders that stay with the services of a project")
 PROBLEMS = Feature(4, "the list of problems")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")

@@ -296,13 +296,19 @@ class ClusterClient:
         return [from_message(each, VolumeLocation) for each in answer.volumes]
 
     async def create_service(
-        self, spec: ServiceSpec, resolve_image: bool = True, *, docker_wording: str = ""
+        self,
+        spec: ServiceSpec,
+        resolve_image: bool = True,
+        *,
+        docker_wording: str = "",
+        stopped: bool = False,
     ) -> tuple[str, Sequence[str]]:
-        """Create a service; returns its id and the manager's warnings."""
+        """Create a service; returns its id and the manager's warnings. One that is `stopped` gets no task yet."""
         request = pb.CreateServiceRequest(
             spec=to_message(spec, specs_pb2.ServiceSpec),
             resolve_image=resolve_image,
             docker_wording=docker_wording,
+            stopped=stopped,
         )
         answer = await self._change(ControlService.create_service, request)
         return answer.service_id, list(answer.warnings)

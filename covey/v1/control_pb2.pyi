@@ -561,14 +561,16 @@ class RemoveNodeResponse(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
 
 class CreateServiceRequest(_message.Message):
-    __slots__ = ("spec", "resolve_image", "docker_wording")
+    __slots__ = ("spec", "resolve_image", "docker_wording", "stopped")
     SPEC_FIELD_NUMBER: _ClassVar[int]
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
     DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
     spec: _specs_pb2.ServiceSpec
     resolve_image: bool
     docker_wording: str
-    def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., docker_wording: _Optional[str] = ...) -> None: ...
+    stopped: bool
+    def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., docker_wording: _Optional[str] = ..., stopped: _Optional[bool] = ...) -> None: ...
 
 class CreateServiceResponse(_message.Message):
     __slots__ = ("service_id", "warnings")

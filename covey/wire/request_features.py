@@ -7,6 +7,7 @@ from google.protobuf.message import Message
 from covey.feature_level import (
     CLIENT_CERTIFICATES,
     CLUSTER_IMAGES,
+    CREATED_STOPPED,
     FILES,
     REGISTRY_LOGINS,
     ROOT_ROTATION,
@@ -53,6 +54,8 @@ def _features_in(message: Message) -> Iterator[Feature]:
     """Yield what a request needs itself, and what each spec in it needs."""
     if type(message) in _FEATURES_OF_REQUESTS:
         yield _FEATURES_OF_REQUESTS[type(message)]
+    if isinstance(message, pb.CreateServiceRequest) and message.stopped:
+        yield CREATED_STOPPED
     if (kind := _SPECS.get(message.DESCRIPTOR.name)) is not None:
         yield needed_by_managers(from_message(message, kind))
         return

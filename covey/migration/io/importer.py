@@ -19,7 +19,7 @@ from covey.model.cluster_images import ClusterImage
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.specs import RegistryAuth, ServiceSpec
-from covey.model.states import FileKind, NodeState, ServiceModeKind
+from covey.model.states import FileKind, NodeState
 
 from ..exported import SwarmExport, SwarmService
 from ..options import ImportOptions
@@ -30,8 +30,6 @@ from .service_data import ServiceData
 from .source_host import SourceHost
 from .source_swarm import SwarmActivity, find_activity
 from .volume_copier import VolumeCopier, VolumeTransfer
-
-_NOWHERE = "node.id==not-started-yet"
 
 
 @dataclass(frozen=True, slots=True)
@@ -350,12 +348,6 @@ class Importer:
             if detail
             else await self._create_service(source, spec, held=name in record.held)
         )
-        if not record.made[key] and name in record.held:
-            await self._cluster.stop_service(id)
-            now = await self._cluster.get_service(id)
-            await self._cluster.update_service(
-                id, now.service.meta.version, _with_place_of(now.revision.spec, spec)
-            )
         record.made[key] = id
         if starts and name in record.held:
             await self._store.save()
@@ -365,7 +357,7 @@ class Importer:
         return id
 
     async def _create_service(self, source: SwarmService, spec: ServiceSpec, *, held: bool) -> str:
-        """Create a service with the image that it ran. One that is `held` gets no task, until it has been stopped."""
+        """Create a service with the image that it ran. One that is `held` is stopped from the start."""
         container = spec.task.container
         if source.image_id:
             name = next(each.name for each in self._export.images if each.id == source.image_id)
@@ -374,24 +366,10 @@ class Importer:
             container = replace(container, registry_auth=self._tell.login(container.image))
         spec = replace(spec, task=replace(spec.task, container=container))
         resolves = not container.image_digest and "@" not in container.image
-        id, warnings = await self._cluster.create_service(_without_tasks(spec) if held else spec, resolves)
+        id, warnings = await self._cluster.create_service(spec, resolves, stopped=held)
         for warning in warnings:
             self._tell.warn(f"service {spec.name}: {warning}")
         return id
-
-
-def _without_tasks(spec: ServiceSpec) -> ServiceSpec:
-    """Return a spec of which no task starts. Rollbacks skip a revision that differs only in its replicas."""
-    if spec.mode.kind is ServiceModeKind.REPLICATED:
-        return replace(spec, mode=replace(spec.mode, replicas=0))
-    placement = replace(spec.task.placement, constraints=(*spec.task.placement.constraints, _NOWHERE))
-    return replace(spec, task=replace(spec.task, placement=placement))
-
-
-def _with_place_of(stored: ServiceSpec, wanted: ServiceSpec) -> ServiceSpec:
-    """Undo `_without_tasks` in the spec that the managers have stored."""
-    placement = replace(stored.task.placement, constraints=wanted.task.placement.constraints)
-    return replace(stored, mode=wanted.mode, task=replace(stored.task, placement=placement))
 
 
 async def _pieces(part: Iterator[bytes]) -> AsyncIterator[bytes]:

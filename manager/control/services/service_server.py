@@ -91,11 +91,15 @@ class ServiceServer:
             request.spec, request.resolve_image, keep_platforms=bool(request.docker_wording)
         )
         check_member(self._store, spec.labels)
-        service = await self._store.update(
-            lambda draft: changes.create_service(
-                draft, spec, self._rng, self._author(draft, caller), docker_wording=request.docker_wording
-            )
-        )
+
+        def create(draft: Draft) -> Service:
+            author, wording = self._author(draft, caller), request.docker_wording
+            service = changes.create_service(draft, spec, self._rng, author, docker_wording=wording)
+            if request.stopped:
+                changes.stop_service(draft, service.id)
+            return service
+
+        service = await self._store.update(create)
         warnings += port_warnings(self._store, spec)
         return pb.CreateServiceResponse(service_id=service.id, warnings=warnings)
 
