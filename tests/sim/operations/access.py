@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from covey.model.objects import FileContent, content_id
+from covey.model.objects import FileContent, Node, content_id
 from covey.model.route_logins import login_digests
 from covey.model.specs import EndpointSpec
 from covey.model.tables import ServiceRow
@@ -55,8 +55,13 @@ class LimitsHoldAtOnce(Promise):
             revisions = (each for (kind, _), each in agent.disk.items() if kind == "revision")
             for limits in (*rows, *(each.spec.endpoint for each in revisions if each.service_id == told.id)):
                 yield from self._of_list(told, _admitted(limits))
+            logins, node = agent.session.certificates.logins, self.world.tables.get(Node, agent.name)
+            if node is not None and node.spec.routes_denied:
+                if logins:
+                    yield "has its login on a node that is denied routes"
+                continue
             for row in (each for each in rows if each.routes):
-                yield from self._of_login(told, row.route_login, agent.session.certificates.logins)
+                yield from self._of_login(told, row.route_login, logins)
 
     def _before(self, told: Told) -> list[EndpointSpec | None]:
         """List what served before the holds that a service is in; None where the operator cannot know that."""
