@@ -173,6 +173,14 @@ groups:
           summary: "A backup of {{ $labels.service }} is overdue: {{ $labels.series }}"
           runbook: docs/how-to/answer-alerts.md#coveybackupoverdue
 
+      - alert: CoveyDiskSlow
+        expr: max by (node) (covey_node_disk_slow) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.node }} is slow"
+          runbook: docs/how-to/answer-alerts.md#coveydiskslow
+
       - alert: CoveyDiskNearlyFull
         expr: >-
           (covey_node_disk_free_bytes / covey_node_disk_size_bytes < 0.1)

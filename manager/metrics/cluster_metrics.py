@@ -9,7 +9,7 @@ from covey import limits
 from covey.metrics.family import MetricFamily, gauge
 from covey.model.backups import overdue_at_ns
 from covey.model.canaries import canary_count, stable_revision
-from covey.model.conditions import in_effect
+from covey.model.conditions import DISK_SLOW, in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name
 from covey.model.objects import (
@@ -70,7 +70,7 @@ def cluster_families(objects: ObjectsByKind, node_id: str) -> Iterator[MetricFam
         ("state",),
     )
     yield _findings(nodes)
-    yield _conditions(nodes)
+    yield from _conditions(nodes)
     yield from _certificate_families([each for each in _all(objects, RouteCertificate) if not each.unused])
     yield from _backup_families(_all(objects, BackupSeries))
     yield from _service_families(objects, tasks)
@@ -89,16 +89,24 @@ def _findings(nodes: Iterable[Node]) -> MetricFamily:
     )
 
 
-def _conditions(nodes: Iterable[Node]) -> MetricFamily:
-    most = limits.metrics_conditions_max
-    return gauge(
+def _conditions(nodes: Iterable[Node]) -> Iterator[MetricFamily]:
+    """A slow disk stands apart: the rules that people have deployed take every condition for critical."""
+    most, found = limits.metrics_conditions_max, in_effect(nodes)
+    others = [each for each in found if each.condition.kind != DISK_SLOW]
+    yield gauge(
         "covey_node_condition",
-        f"1 for each condition of a node, for {most} at most. `peer` is the other node of a broken path.",
+        f"1 for each condition of a node but a slow disk, for {most} at most. `peer` is the other node of a broken path.",
         {
             (node_name(node), each.kind, node_name(peer) if peer else "", each.cause, each.remedy): 1
-            for node, each, peer in in_effect(nodes)[:most]
+            for node, each, peer in others[:most]
         },
         ("node", "kind", "peer", "cause", "remedy"),
+    )
+    yield gauge(
+        "covey_node_disk_slow",
+        "1 for each node that has the condition `disk-slow`.",
+        {(node_name(node),): 1 for node, each, _ in found if each.kind == DISK_SLOW},
+        ("node",),
     )
 
 

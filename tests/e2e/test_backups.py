@@ -2,7 +2,6 @@
 
 import os
 import re
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -48,11 +47,12 @@ def series(dev: DevCluster) -> list[BackupSeries]:
 
 
 def test_a_volume_is_saved_on_its_schedule_and_restored_on_another_node(dev: DevCluster, secret: str) -> None:
-    dev.create("app", *MOUNT, *ON_W1, dev.tools)
+    dev.create("app", *MOUNT, *ON_W1, "--backup", "* * * * * * keep-last=1", dev.tools)
     (files(dev, "w1") / "rows").write_text("1 2 3")
-    tasks, soon = dev.running("app"), time.gmtime(time.time() + 3)
-    dev.covey("service", "update", "--detach", "--backup", f"{soon.tm_sec} * * * * * keep-last=1", "app")
-    dev.covey("backup", "destination", secret)  # while the time comes; a backup that is due stays owed
+    tasks = dev.running("app")
+    dev.until("a backup that is due", lambda: [each for each in series(dev) if each.owed_ns])
+    dev.covey("service", "update", "--detach", "--backup", RARELY, "app")  # that one stays owed
+    dev.covey("backup", "destination", secret)
     (done,) = dev.until("a backup", lambda: [each for each in series(dev) if each.finished], 120)
     assert (done.error, dev.running("app")) == ("", tasks)
     assert dev.covey("backup", "restore", "app", "--node", "w2").startswith(f"{done.id}:")

@@ -8,6 +8,7 @@ from covey.model.specs import EndpointSpec, HttpRoute
 from covey.model.states import NodeState, TaskState
 from manager.dispatcher.events import WriteNode
 from manager.dispatcher.node_writes import write_node
+from manager.metrics.cluster_metrics import cluster_families
 from tests.support.data_cluster import DataCluster
 from tests.support.problems import problems_of, summary
 from tests.support.scenario import FRESH
@@ -78,6 +79,18 @@ def test_older_managers_get_nothing_that_they_cannot_read() -> None:
     node = cluster.tables.get(Node, "a")
     assert (node.description.route_faults, node.troubles_began_ns) == ((), {})
     assert summary(cluster) == ["disk-slow:a node-condition warning"]
+
+
+def test_a_slow_disk_is_not_in_the_metric_that_raises_a_critical_alert() -> None:
+    cluster = DataCluster()
+    report(cluster, "a", 5, conditions=(NodeCondition("disk-slow", "cause", "remedy"),))
+    report(cluster, "b", 5, conditions=(NodeCondition("disk-full", "cause", "remedy"),))
+    shown = {each.name: repr(each) for each in cluster_families(cluster.tables.objects(), "a")}
+    assert ["disk-slow" in shown["covey_node_condition"], "disk-full" in shown["covey_node_condition"]] == [
+        False,
+        True,
+    ]
+    assert ["'a'" in shown["covey_node_disk_slow"], "'b'" in shown["covey_node_disk_slow"]] == [True, False]
 
 
 def test_the_troubles_of_a_node_keep_their_beginning() -> None:

@@ -173,6 +173,16 @@ tests:
       - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="CoveyNodeCondition"}', value: 1}]}
       - {expr: *firing, eval_time: 20m}
 
+  - name: A disk is slow for a quarter of an hour.
+    interval: 1m
+    input_series:
+      - {series: 'covey_manager_has_leader{instance="m1"}', values: 1x30}
+      - {series: 'covey_node_disk_slow{node="w1", instance="m1"}', values: 1x15 _x15}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - {expr: *firing, eval_time: 12m, exp_samples: [{labels: '{alertname="CoveyDiskSlow"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m}
+
   - name: A backup is overdue after ten minutes, and made after twenty.
     interval: 1m
     input_series:
