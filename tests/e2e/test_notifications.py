@@ -101,12 +101,13 @@ def test_every_door_checks_the_urls_and_a_restored_cluster_is_silent(tmp_path: P
 
 
 @pytest.mark.campaign
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1_200)
 def test_a_night_gives_the_expected_messages_and_no_others(tmp_path: Path) -> None:
     with several_managers("notify") as dev, inbox_of(dev, tmp_path) as inbox:
         urls = written(tmp_path / "urls", inbox.hook, inbox.mail, f"heartbeat={inbox.heartbeat}")
         dev.covey("secret", "create", "alerts", urls)
-        dev.covey("cluster", "update", "--notify", "alerts", "--notify-after", "12s")
+        # Longer than a new leader waits before it marks the old one as down.
+        dev.covey("cluster", "update", "--notify", "alerts", "--notify-after", "30s")
         create, manager = ("service", "create", "--detach", "--name"), ("--constraint", "node.role==manager")
         dev.create(
             "db", "--constraint", "node.hostname==w1", "--mount", "source=rows,target=/d", f"{dev.web}:1"
@@ -121,7 +122,7 @@ def test_a_night_gives_the_expected_messages_and_no_others(tmp_path: Path) -> No
                 return min(len(inbox.got(way)) for way in ("POST", "mail")) >= len(expected)
 
             expected.append(title)
-            dev.until(title, has_arrived, 120)
+            dev.until(title, has_arrived, 180)
             assert inbox.titles("POST") == inbox.titles("mail") == expected
 
         expect("Route shop.test fails", lambda: client.get(SHOP))
