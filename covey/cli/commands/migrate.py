@@ -180,8 +180,9 @@ def import_(
     its data has not moved, and the exit code is 1 then. Repeat the command: it does only what is left.
     """
     passphrase = passphrase or _ask_passphrase(file, twice=False)
-    pairs = {key: dict(given[key]) for key in ("addresses", "renamed", "volume_nodes")}
-    options = ImportOptions(**given | pairs | {"address": given["address"] or ""})
+    given |= {key: dict(given[key]) for key in ("addresses", "renamed", "volume_nodes")}
+    given["address"] = given["address"] or ""
+    options = ImportOptions(**given)
     found = options.applied_to(read_export(file, passphrase), socket.gethostname())
     reopen = partial(open_export, file, passphrase)
     login = cache(

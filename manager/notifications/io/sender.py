@@ -70,9 +70,12 @@ class _Witness(logging.Handler):
                 is_read = arguments[2] & os.O_ACCMODE == os.O_RDONLY
                 is_allowed = is_read and os.path.abspath(os.fsdecode(arguments[0])).startswith(readable)
             else:
-                is_unix = (
-                    event in ("socket.connect", "socket.sendto") and arguments[0].family == socket.AF_UNIX
+                family = (
+                    getattr(arguments[0], "family", None)
+                    if event in ("socket.connect", "socket.sendto")
+                    else None
                 )
+                is_unix = family == socket.AF_UNIX
                 is_allowed = not is_unix and event not in _STARTS_PROGRAM
             if not is_allowed:
                 self.is_local = True
