@@ -20,6 +20,7 @@ ALLOWED = {
     "covey/wire/channel.py": "_SENDING_FAILED",
     # These shorten or split a message that is then shown, and decide nothing:
     "agent/device_watcher.py": '.rpartition("; ")',
+    "covey/problems/backups.py": '.partition("\\n")',
     "manager/certificates/io/acme_client.py": ".partition(';')[0]",
     "manager/control/diagnostics/task_summary.py": ".removeprefix('stopped: ')",
     "manager/orchestrator/rebalancer.py": ".removeprefix(CALLED_OFF)",
