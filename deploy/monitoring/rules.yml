@@ -170,7 +170,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A backup of {{ $labels.service }} is overdue: {{ $labels.series }}"
+          summary: 'A backup of {{ or $labels.service "the cluster" }} is overdue: {{ $labels.series }}'
           runbook: docs/how-to/answer-alerts.md#coveybackupoverdue
 
       - alert: CoveyDiskSlow

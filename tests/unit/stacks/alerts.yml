@@ -193,6 +193,24 @@ tests:
       - {expr: *firing, eval_time: 14m, exp_samples: [{labels: '{alertname="CoveyBackupOverdue"}', value: 1}]}
       - {expr: *firing, eval_time: 24m}
 
+  - name: An overdue backup names its service, or else the cluster.
+    interval: 1m
+    input_series:
+      - {series: 'covey_backup_overdue_timestamp_seconds{service="db", series="s", instance="m1"}', values: 1x9}
+      - {series: 'covey_backup_overdue_timestamp_seconds{series="cluster.state.0", instance="m1"}', values: 1x9}
+    alert_rule_test:
+      - alertname: CoveyBackupOverdue
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, service: db, series: s}
+            exp_annotations:
+              summary: "A backup of db is overdue: s"
+              runbook: docs/how-to/answer-alerts.md#coveybackupoverdue
+          - exp_labels: {severity: warning, series: cluster.state.0}
+            exp_annotations:
+              summary: "A backup of the cluster is overdue: cluster.state.0"
+              runbook: docs/how-to/answer-alerts.md#coveybackupoverdue
+
   - name: Orders fail for half an hour, for a certificate that ends soon. A short one that is renewed is no alert.
     interval: 1m
     input_series:
