@@ -1,6 +1,6 @@
 """What people are told of the allow list and the login of a service, a sentence each. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from covey.model import network_options
 from covey.model.access import ALLOW_FROM_LABEL, ROUTE_LOGIN_LABEL, Access, access_of, admitted_anew
@@ -44,14 +44,42 @@ def rollback_warnings(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
 
 def loosening_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
     """Say which limits a spec removes or widens."""
-    had, has, found = access_of(before), access_of(spec), list[str]()
+    return [f"service {spec.name}: this {text}" for text in _loosenings(access_of(before), access_of(spec))]
+
+
+def takeover_warnings(spec: ServiceSpec, specs_before: Mapping[str, ServiceSpec]) -> list[str]:
+    """Warn if a deploy gives a service routes or ports of others, and it admits more clients than those did."""
+    gained, warnings = _entrances(spec) - _entrances(specs_before.get(spec.name, ServiceSpec())), list[str]()
+    for other in specs_before.values() if gained else ():
+        if moved := sorted(gained & _entrances(other)):
+            had = access_of(other)
+            if not any(route_key(each) in moved for each in other.endpoint.routes):
+                had = had._replace(route_login="")  # ports never ask for it
+            warnings += [
+                f"service {spec.name}: it takes {listed(moved)} from {other.name}; there, this {text}"
+                for text in _loosenings(had, access_of(spec))
+            ]
+    return warnings
+
+
+def _entrances(spec: ServiceSpec) -> set[str]:
+    """Name the routes and the fixed ports of a service."""
+    ports = (each for each in spec.endpoint.ports if each.published_port)
+    return {
+        *map(route_key, spec.endpoint.routes),
+        *(f"port {each.published_port}/{each.protocol.name.lower()}" for each in ports),
+    }
+
+
+def _loosenings(had: Access, has: Access) -> list[str]:
+    found = list[str]()
     if had.allow_from and not has.allow_from:
         found.append(f"removes its allow list ({listed(had.allow_from)}), so everybody may connect")
     elif anew := admitted_anew(had.allow_from, has.allow_from):
         found.append(f"changes its allow list, so more clients may connect from {listed(anew)}")
     if had.route_login and not has.route_login:
         found.append(f"removes its login ({had.route_login}), so its routes ask for no password")
-    return [f"service {spec.name}: this {text}" for text in found]
+    return found
 
 
 def _unaware_nodes(view: View, spec: ServiceSpec, before: ServiceSpec) -> Iterator[str]:

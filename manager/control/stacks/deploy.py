@@ -29,7 +29,7 @@ from manager.control.files.changes import create_file, roll_services, update_fil
 from manager.control.files.references import variable_warnings
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
-from manager.control.services.access_notes import access_warnings
+from manager.control.services.access_notes import access_warnings, takeover_warnings
 from manager.control.services.backup_notes import backup_warnings
 from manager.control.services.changes import (
     claim_endpoint,
@@ -159,6 +159,7 @@ class _StackWriter:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
             self._warnings += access_warnings(self._draft, spec, before.get(spec.name))
+            self._warnings += takeover_warnings(spec, before)
             self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += self._backup_warnings(spec, before.get(spec.name))
             self._note_suspension(spec)

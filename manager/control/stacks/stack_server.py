@@ -175,8 +175,8 @@ class StackServer:
     async def _commit(self, stack: WantedStack, author: str) -> list[Deployment]:
         """Change everything at once, if a log entry can hold it."""
         done, parts = list[Deployment](), parts_of(stack)
-        if len(parts) > 1:  # what cannot be done must not be half done
-            self._write(Draft(self._store), stack, author)
+        # What cannot be done must not be half done, and only the whole shows what moves from one part to another.
+        warnings = self._write(Draft(self._store), stack, author).warnings if len(parts) > 1 else ()
         for part in parts:
             try:
                 done.append(await self._store.update(partial(self._write, stack=part, author=author)))
@@ -189,7 +189,7 @@ class StackServer:
                     f"{error}. The stack is too large to be changed at once, and {len(done)} of {len(parts)} steps were "
                     "done before this; deploy it again to finish"
                 ) from error
-        return done
+        return [*done, Deployment((), warnings)]
 
     def _write(self, draft: Draft, stack: WantedStack, author: str) -> Deployment:
         return deploy_stack(draft, stack, self._rng, time.time_ns(), author)

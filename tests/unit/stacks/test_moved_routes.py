@@ -6,10 +6,12 @@ from msgspec.structs import replace
 from covey.errors import Refused
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Node
-from covey.model.specs import EndpointSpec
+from covey.model.specs import EndpointSpec, ServiceSpec
 from covey.parse.routes import routes
+from manager.control.services.access_notes import takeover_warnings
 from manager.control.stacks.deploy import deploy_stack
 from manager.store.routes import current_routes
+from tests.unit.stacks.test_anonymous_volumes import Project
 from tests.unit.stacks.test_deploy_stack import service, stack
 from tests.unit.stacks.test_moved_ports import Shop, mesh
 
@@ -51,3 +53,36 @@ def test_a_redirect_turns_around_in_one_deploy_but_closes_no_loop() -> None:
         "a.test": "b.test",
         "b.test": "",
     }
+
+
+def routed(name: str, allow_from: tuple[str, ...] = (), login: str = "") -> ServiceSpec:
+    endpoint = EndpointSpec(routes=routes("a.test"), allow_from=allow_from, route_login=login)
+    return replace(service(name), endpoint=endpoint)
+
+
+@pytest.mark.parametrize("others", [(), (service("a"),)])
+def test_a_deploy_says_that_a_route_leaves_its_limits_behind(others: tuple[ServiceSpec, ...]) -> None:
+    project = Project()
+
+    def warnings(*specs: ServiceSpec) -> list[str]:
+        done = project.deploy(stack(*specs, prune=True))
+        return [each for each in done.warnings if each.startswith("service shop_b")]
+
+    warnings(routed("a", ("192.0.2.0/24",)))
+    assert warnings(routed("b"), *others) == [
+        "service shop_b: it takes a.test from shop_a; there, this removes its allow list (192.0.2.0/24), so everybody "
+        "may connect"
+    ]
+    assert warnings(routed("b"), *others) == []
+
+
+def test_only_limits_that_held_for_what_moves_and_are_gone_are_named() -> None:
+    office = ("192.0.2.0/24",)
+    before = routed("a", office, "staff")
+    assert takeover_warnings(routed("b", office, "staff"), {before.name: before}) == []
+    (warning,) = takeover_warnings(routed("b", office), {before.name: before})
+    assert "removes its login (staff)" in warning
+    port = service("b", port=8080)
+    before = replace(before, endpoint=replace(before.endpoint, ports=port.endpoint.ports))
+    (warning,) = takeover_warnings(port, {before.name: before})
+    assert "takes port 8080/tcp from shop_a; there, this removes its allow list" in warning
