@@ -192,7 +192,8 @@ SINGLE_OPTIONS = (
         "--backup",
         ParsedType("settings", BACKUP.checked),
         "Save the named local volumes at these times, as in '30 2 * * * keep-daily=7 keep-weekly=4'. Also: keep-last, "
-        "-hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h. none ends it.",
+        "-hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h, and data=external for "
+        "dumps of data that outlives the task without a named volume. none ends it.",
     ),
     SingleOption(
         "--backup-command",

@@ -77,7 +77,8 @@ def policy_text(policy: BackupPolicy) -> str:
     """Return the settings as `--backup` takes them."""
     keep = [f"keep-{period}={count}" for period, count in asdict(policy.keep).items() if count]
     limit = [f"time-limit={duration_text(policy.time_limit_ns)}"] if policy.time_limit_ns else []
-    return " ".join((schedule_text(policy.schedule), *keep, *limit))
+    data = ["data=external"] if policy.external_data else []
+    return " ".join((schedule_text(policy.schedule), *keep, *limit, *data))
 
 
 def attempt_limit_ns(policy: BackupPolicy) -> int:

@@ -886,7 +886,7 @@ class BackupSource(Part, frozen=True):
     """What a series of backups is of: a volume of a slot or, without `volume`, the dumps of its task.
 
     `place` is the slot's number or, in a global service, the node's id. `lineage` is the volume's; for dumps, those
-    of all volumes with `+` between them.
+    of all volumes with `+` between them. Without volumes it is the task's id or, for external data, the node's or none.
     """
 
     service: str = ""

@@ -626,7 +626,10 @@ class Retention(Spec, frozen=True):
 
 
 class BackupPolicy(Spec, frozen=True):
-    """When the data of a service is saved, how many backups stay, and how long an attempt may take."""
+    """When the data of a service is saved, how many backups stay, and how long an attempt may take.
+
+    `external_data` says that what is dumped outlives the task, although that has no named local volume.
+    """
 
     cron: str = ""
     zone: str = ""
@@ -634,6 +637,7 @@ class BackupPolicy(Spec, frozen=True):
     time_limit_ns: Annotated[
         int, Option(label="backup time-limit", bounds=not_negative("0 means the default"))
     ] = 0
+    external_data: bool = False
 
     @property
     def schedule(self) -> Schedule:

@@ -20,18 +20,22 @@ def backup_policy(text: str) -> BackupPolicy | None:
         key, equals, value = word.partition("=")
         if not equals or (key := key.lower()) in _ZONE:
             times.append(word)
-        elif key not in (*_KEEP, "time-limit"):
+        elif key not in (*_KEEP, "time-limit", "data"):
             raise InvalidArgument(
-                f"{text!r}: {key!r} is no setting of backups; there are {', '.join(_KEEP)}, zone and time-limit"
+                f"{text!r}: {key!r} is no setting of backups; there are {', '.join(_KEEP)}, zone, time-limit and data"
             )
         elif settings.setdefault(key, value) != value:
             raise InvalidArgument(f"{text!r} has {key} twice; give it once")
     if all("=" in word for word in times) or (when := schedule(" ".join(times))) is None:
         raise InvalidArgument(f"{text!r} has no times; write it like '30 2 * * * keep-daily=7', or none")
     keep = Retention(*(_count(key, settings[key]) if key in settings else 0 for key in _KEEP))
-    return BackupPolicy(
-        when.cron, when.zone, keep, _limit_ns(settings["time-limit"]) if "time-limit" in settings else 0
-    )
+    if settings.get("data", "external").lower() != "external":
+        raise InvalidArgument(
+            f"data={settings['data']} is not known; write data=external if what is dumped outlives the task, or leave "
+            "it out"
+        )
+    limit_ns = _limit_ns(settings["time-limit"]) if "time-limit" in settings else 0
+    return BackupPolicy(when.cron, when.zone, keep, limit_ns, external_data="data" in settings)
 
 
 def _count(key: str, text: str) -> int:

@@ -565,16 +565,18 @@ class Canary(_message.Message):
     def __init__(self, count: _Optional[int] = ..., preview: _Optional[str] = ..., promote_ns: _Optional[int] = ...) -> None: ...
 
 class BackupPolicy(_message.Message):
-    __slots__ = ("cron", "zone", "keep", "time_limit_ns")
+    __slots__ = ("cron", "zone", "keep", "time_limit_ns", "external_data")
     CRON_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
     KEEP_FIELD_NUMBER: _ClassVar[int]
     TIME_LIMIT_NS_FIELD_NUMBER: _ClassVar[int]
+    EXTERNAL_DATA_FIELD_NUMBER: _ClassVar[int]
     cron: str
     zone: str
     keep: Retention
     time_limit_ns: int
-    def __init__(self, cron: _Optional[str] = ..., zone: _Optional[str] = ..., keep: _Optional[_Union[Retention, _Mapping]] = ..., time_limit_ns: _Optional[int] = ...) -> None: ...
+    external_data: bool
+    def __init__(self, cron: _Optional[str] = ..., zone: _Optional[str] = ..., keep: _Optional[_Union[Retention, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., external_data: _Optional[bool] = ...) -> None: ...
 
 class Retention(_message.Message):
     __slots__ = ("last", "hourly", "daily", "weekly", "monthly", "yearly")

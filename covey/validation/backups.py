@@ -49,6 +49,8 @@ def backup_doubts(spec: ServiceSpec) -> list[str]:
     doubts = step_doubts(policy.schedule.cron)
     if not spec.backup_command and (left_out := _left_out(spec)):
         doubts.append(f"not saved: {'; '.join(left_out)}")
+    if policy.external_data and not spec.backup_command:
+        doubts.append("data=external has no effect without --backup-command")
     if policy.keep == Retention():
         doubts.append("all backups are kept for ever; add settings like keep-daily=7 to remove old ones")
     return doubts

@@ -13,7 +13,7 @@ from covey.feature_level import BACKUPS
 from covey.ids import new_id
 from covey.model.backups import Backup, attempt_limit_ns, series_name, slot_name
 from covey.model.names import node_name
-from covey.model.objects import BackupSeries, Cluster, Node, Service, VolumeLocation
+from covey.model.objects import BackupSeries, BackupSource, Cluster, Node, Service, VolumeLocation
 from covey.model.schedules import due_ns, following, past_due
 from covey.model.specs import BackupPolicy, ServiceSpec
 from covey.model.states import NodeState
@@ -121,7 +121,7 @@ def _keep_fed(
         spec = feed.spec
         assert spec.backup is not None, "it has backups"
         before = draft.get(BackupSeries, name)
-        series = replace(before or BackupSeries(name, source=feed.source), node_id=feed.node_id)
+        series = replace(before or _new_series(draft, name, feed.source), node_id=feed.node_id)
         if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
             series = replace(series, address="", good_id="", good_at_ns=0)
         times = following(series.schedule, spec.backup.schedule, now_ns, stopped=stopped)
@@ -131,6 +131,16 @@ def _keep_fed(
         if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
             draft.put(series)
     return feeds
+
+
+def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
+    """Begin a series. A dump that the slot owes stays owed, or tasks that keep failing would never be overdue."""
+    if source.service and not source.volume:
+        for old in view.all(BackupSeries):
+            if replace(old.source, lineage=source.lineage) == source:
+                new = BackupSeries(name, source=source, schedule=old.schedule, owed_ns=old.owed_ns)
+                return replace(new, failures=old.failures, error=old.error if old.failures else "")
+    return BackupSeries(name, source=source)
 
 
 def _interrupted(series: BackupSeries) -> BackupSeries:
@@ -156,6 +166,9 @@ def _obstacle(view: View, feed: Feed) -> str:
         for each in awaited_backups(view)
     ):
         return f"{slot_name(feed.source)} waits for its restore; see `covey service why {service}`"
+    no_task = f"{slot_name(feed.source)} has no running task to dump; `covey service why {service}` says why"
+    if not feed.node_id:
+        return no_task
     if node is None or node.status.state is NodeState.DOWN:
         name = feed.node_id if node is None else node_name(node)
         return f"node {name} is down; start it, or go on from the last backup: covey backup restore {service}"
@@ -166,7 +179,7 @@ def _obstacle(view: View, feed: Feed) -> str:
     if doubted := next((each for each in feed.slot.copies if _is_in_doubt(view, each)), None):
         return f"volume {doubted.name} may be an old copy since the cluster was restored; see `covey cluster status`"
     if not feed.source.volume and (task is None or not is_ready(task) or task.node_id != node.id):
-        return f"{slot_name(feed.source)} has no running task to dump; `covey service why {service}` says why"
+        return no_task
     return ""
 
 

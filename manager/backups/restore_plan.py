@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS
@@ -50,6 +51,8 @@ class RestorePlan(NamedTuple):
     dump: ChosenBackup | None
     awaited: Sequence[AwaitedBackup] = ()
     """What the slot has waited for since the cluster was restored."""
+    load_limit_ns: int = limits.backup_time_limit_ns
+    """For the command that loads the dump. A short limit of backups does not shorten it: loading takes longer."""
 
 
 def plan_restore(
@@ -97,7 +100,8 @@ def plan_restore(
             RestoredVolume(n, None, each, mounts[n]) for n, each in zip(sorted(mounts), lineages, strict=True)
         ]
     _check_node(view, node, [each.name for each in volumes], source.service, force=force)
-    return RestorePlan(node, service.id if service else "", place, volumes, dump, awaited)
+    limit_ns = max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0)
+    return RestorePlan(node, service.id if service else "", place, volumes, dump, awaited, limit_ns)
 
 
 def _names_on_node(

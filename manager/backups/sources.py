@@ -35,7 +35,7 @@ class SlotCopies(NamedTuple):
 
 
 class Feed(NamedTuple):
-    """What feeds a series: a volume of a node or, for a dump, the `task`."""
+    """What feeds a series: a volume of a node or, for a dump, the slot's task, which may have no node yet."""
 
     source: BackupSource
     spec: ServiceSpec
@@ -120,13 +120,12 @@ def feeds_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[Feed]:
                 yield Feed(
                     BackupSource(service.name, slot.place, copy.name, copy.lineage), spec, copy.node_id, slot
                 )
-        elif len(ready) == len(slot.copies) and (ready or not _needs_copies(view, spec, slot)):
-            node_id = ready[0].node_id if ready else slot.task.node_id if slot.task else ""
-            lineage = "+".join(each.lineage for each in ready) or (
-                node_id if _has_files_of_node(spec) else ""
-            )
-            if node_id:
-                yield Feed(BackupSource(service.name, slot.place, "", lineage), spec, node_id, slot)
+        elif ready and len(ready) == len(slot.copies):
+            lineage = "+".join(each.lineage for each in ready)
+            yield Feed(BackupSource(service.name, slot.place, "", lineage), spec, ready[0].node_id, slot)
+        elif slot.task is not None and not slot.copies and not _needs_copies(view, spec, slot):
+            lineage = _lineage_without_volumes(spec, slot.task)
+            yield Feed(BackupSource(service.name, slot.place, "", lineage), spec, slot.task.node_id, slot)
 
 
 def cluster_feeds(view: View, cluster: Cluster) -> list[Feed]:
@@ -151,6 +150,12 @@ def _needs_copies(view: View, spec: ServiceSpec, slot: SlotCopies) -> bool:
     return not all(each is not None and each.shared for each in found)
 
 
-def _has_files_of_node(spec: ServiceSpec) -> bool:
-    """Tell whether a task may find other data on another node, although it has no local volume."""
-    return any(each.kind is MountKind.BIND and not each.read_only for each in spec.task.container.mounts)
+def _lineage_without_volumes(spec: ServiceSpec, task: Task) -> str:
+    """Name what the data of a dump lasts as long as: the task, unless people say otherwise.
+
+    Mounts prove nothing: a bind may hold only the settings of a database whose data is in its container.
+    """
+    if spec.backup is None or not spec.backup.external_data:
+        return task.id
+    has_bind = any(each.kind is MountKind.BIND and not each.read_only for each in spec.task.container.mounts)
+    return task.node_id if has_bind else ""  # another node has other files there

@@ -2,6 +2,7 @@
 
 # shell: calls the node, and waits for the task
 
+import asyncio
 from collections.abc import AsyncGenerator
 from functools import partial
 
@@ -14,8 +15,9 @@ from covey.model.backups import slot_name
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name
 from covey.model.objects import Service, Task, VolumeLocation, location_id
+from covey.model.quantity import duration_text
 from covey.v1 import backups_pb2 as pb
-from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume
 from covey.wire.codec import to_message
 from manager.backups.restore_plan import (
@@ -106,9 +108,7 @@ class Restorer:
             task = await self._wait_for_task(slot)
             yield pb.BackupProgress(note=f"loading the dump into {slot}")
             is_changed = True
-            load = await self._load_request(dump)
-            load.command = command
-            answer = await last_response(self._call_node, NodeCallRequest(task_id=task.id, load_backup=load))
+            answer = await self._load_in_time(task, dump, command)
         except CoveyError as error:
             if not is_changed:
                 await self._store.update(partial(set_unloaded, plan=plan, unloaded=False))
@@ -122,6 +122,21 @@ class Restorer:
         for warning in answer.volumes.warnings:
             yield pb.BackupProgress(warning=warning)
         yield pb.BackupProgress(result=f"{dump.series.name}:{dump.backup.id}")
+
+    async def _load_in_time(self, task: Task, dump: ChosenBackup, command: str) -> NodeCallResponse:
+        """Run the command. The node kills it when the call ends."""
+        load, limit_ns = await self._load_request(dump), self._plan.load_limit_ns
+        load.command = command
+        try:
+            async with asyncio.timeout(limit_ns / 1e9):
+                return await last_response(
+                    self._call_node, NodeCallRequest(task_id=task.id, load_backup=load)
+                )
+        except TimeoutError:
+            raise Unavailable(
+                f"the command exceeded its time limit of {duration_text(limit_ns)}; if it needs longer, raise "
+                "time-limit= in the service's --backup"
+            ) from None
 
     async def _wait_for_stops(self) -> None:
         """Wait for the tasks that still have the volumes. If that does not help, the node refuses, and names them."""

@@ -1,14 +1,16 @@
 """What people are warned of when a change concerns the backups of a service, a sentence each. Pure."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from covey.model.backups import policy_text
 from covey.model.names import listed
+from covey.model.objects import VolumeLocation
 from covey.model.project_data import anonymous_targets
-from covey.model.specs import ServiceSpec
+from covey.model.specs import Mount, ServiceSpec
 from covey.validation.backups import saved_mounts
 from manager.backups.destination import settings_of
-from manager.store.view import View
+from manager.store.lookup import name_of_node
+from manager.store.view import BY_VOLUME, View
 
 
 def backup_warnings(
@@ -17,7 +19,14 @@ def backup_warnings(
     """Say what a new spec does not save. `image_volumes` only count if `has_new_backups`."""
     if spec.backup is None:
         return [] if before is None else ended_backups_warnings(spec, before)
-    warnings = _of_anonymous_volumes(spec, image_volumes) if has_new_backups(spec, before) else []
+    warnings = list[str]()
+    if has_new_backups(spec, before):
+        texts = (
+            _of_dumps(view, spec, image_volumes)
+            if spec.backup_command
+            else _of_volumes(view, spec, image_volumes)
+        )
+        warnings += [f"service {spec.name}: {text}" for text in texts]
     if not settings_of(view).secret_id:
         warnings.append(
             "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
@@ -37,25 +46,52 @@ def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:
 
     def basis(each: ServiceSpec) -> object:
         container = each.task.container
-        return container.image, container.image_digest, container.mounts, bool(each.backup_command)
+        is_external = each.backup is not None and each.backup.external_data
+        return (
+            container.image,
+            container.image_digest,
+            container.mounts,
+            bool(each.backup_command),
+            is_external,
+        )
 
     return spec.backup is not None and (
         before is None or before.backup is None or basis(before) != basis(spec)
     )
 
 
-def _of_anonymous_volumes(spec: ServiceSpec, image_volumes: Iterable[str]) -> list[str]:
-    targets, remedy = anonymous_targets(spec, image_volumes), "mount a named volume there"
-    if spec.backup_command:
-        if not targets or saved_mounts(spec):
-            return []
-        return [
-            f"service {spec.name}: each new task starts without the files in {listed(targets)}, and its dumps push out "
-            f"the older ones; if its data is in those files, {remedy}"
-        ]
-    if of_image := sorted(set(targets) - set(anonymous_targets(spec))):  # `backup_doubts` names the others
-        return [
-            f"service {spec.name}: its backups leave out {listed(of_image)}, where its image declares an anonymous "
-            f"volume; if the files matter, {remedy}"
-        ]
-    return []
+def _of_dumps(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> Iterator[str]:
+    if spec.backup is not None and spec.backup.external_data:
+        return
+    if all(_nodes_without_files(view, each) for each in saved_mounts(spec)):
+        yield (
+            "it has no named local volume, so each new task may start empty, and its dumps begin a new series, which "
+            "stays until `covey backup rm`; keep the data in a named volume or, if it is in another service, on a file "
+            "server or in a bind mount, add data=external to --backup"
+        )
+    elif targets := anonymous_targets(spec, image_volumes):
+        yield (
+            f"each new task starts without the files in {listed(targets)}, and its dumps push out the older ones; if "
+            "its data is in those files, mount a named volume there"
+        )
+
+
+def _of_volumes(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> Iterator[str]:
+    """Name what is left out although the spec does not show it. `backup_doubts` names the rest."""
+    if of_image := sorted(set(anonymous_targets(spec, image_volumes)) - set(anonymous_targets(spec))):
+        yield (
+            f"its backups leave out {listed(of_image)}, where its image declares an anonymous volume; if the files "
+            "matter, mount a named volume there"
+        )
+    for mount in saved_mounts(spec):
+        if nodes := _nodes_without_files(view, mount):
+            yield (
+                f"its backups leave out {mount.target} on {listed(nodes)}, where volume {mount.source} is on a file "
+                "server or in memory; if the files matter, save them at that server, or with --backup-command"
+            )
+
+
+def _nodes_without_files(view: View, mount: Mount) -> list[str]:
+    """Name the nodes on which the volume of a mount was created for a file server, or in memory."""
+    copies = view.find(VolumeLocation, BY_VOLUME, mount.source)
+    return sorted(name_of_node(view, each.node_id) for each in copies if each.shared)

@@ -1,19 +1,25 @@
 """What is saved when, which series it goes to, and where a restore puts it."""
 
+import asyncio
+from collections.abc import AsyncGenerator
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
 
+from covey.backups.destination import Repository
 from covey.backups.selection import ChosenBackup
 from covey.errors import CoveyError, FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, is_overdue
 from covey.model.objects import BackupSeries, BackupSettings, Endpoint
-from covey.model.specs import Canary, NetworkAttachmentSpec, ServiceSpec, StoredFileSpec
-from covey.model.states import EndpointState, NodeState
+from covey.model.specs import Canary, Mount, NetworkAttachmentSpec, ServiceSpec, StoredFileSpec
+from covey.model.states import EndpointState, MountKind, NodeState
 from covey.parse.backup import backup_policy
 from covey.problems.backups import of_series, unloaded_dumps, without_series
 from covey.problems.facts import ProblemFacts
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from manager.api.backup.restorer import Restorer
 from manager.api.status.current_problems import StoreView
 from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success, request_backups
 from manager.backups.restore_plan import RestorePlan, note_loaded, note_written, plan_restore, set_unloaded
@@ -27,6 +33,7 @@ from tests.support.moving_cluster import MovingCluster
 from tests.support.problems import problems_of
 
 MINUTE_S = 60
+BIND = Mount(MountKind.BIND, source="/srv/db", target="/etc/db")
 
 
 class BackupCluster(MovingCluster):
@@ -278,6 +285,79 @@ def test_a_task_that_starts_empty_begins_another_series(cluster: BackupCluster, 
     cluster.run(2)
     ((other, node),) = cluster.saved()
     assert (other != name, node != "c") == (True, True), "and the superseded copy is not saved"
+
+
+def without_volumes(cluster: BackupCluster, *mounts: Mount) -> str:
+    id = cluster.deploy()
+    cluster.update(id, lambda spec: with_mounts(spec, *mounts))
+    cluster.run(8)
+    return id
+
+
+@pytest.mark.parametrize("mounts", [(), (Mount(MountKind.VOLUME, target="/data"),), (BIND,)])
+@pytest.mark.parametrize("external", ["", "data=external"])
+def test_without_a_local_volume_each_task_has_its_own_dumps_unless_the_data_is_external(
+    cluster: BackupCluster, mounts: tuple[Mount, ...], external: str
+) -> None:
+    cluster.only("a")
+    id = cluster.back_up(without_volumes(cluster, *mounts), f"* * * * * {external}", "dump")
+    (first,) = cluster.saved()
+    assert cluster.saved() == [first]
+    cluster.crash(id)
+    cluster.run(8)
+    (second,) = cluster.saved()
+    assert (second == first) is bool(external)
+
+
+@pytest.mark.parametrize("mounts", [(), (BIND,)])
+def test_external_data_is_other_data_on_another_node_only_in_a_bind(
+    cluster: BackupCluster, mounts: tuple[Mount, ...]
+) -> None:
+    cluster.back_up(without_volumes(cluster, *mounts), "* * * * * data=external", "dump")
+    ((name, node),) = cluster.saved()
+    cluster.set_node(node, NodeState.DOWN)
+    cluster.run(8)
+    ((other, _),) = cluster.saved()
+    assert (other != name) is bool(mounts)
+
+
+def test_a_dump_stays_owed_from_task_to_task_and_without_a_node(cluster: BackupCluster) -> None:
+    id = cluster.back_up(without_volumes(cluster), "@daily", "dump")
+    (attempt,) = cluster.begun(24 * 60 * MINUTE_S)
+    cluster.finish(attempt, "it has crashed")
+    cluster.only()
+    cluster.crash(id)
+    cluster.run(8)
+    (again,) = cluster.begun(16 * MINUTE_S)
+    assert (again.series.id != attempt.series.id, "no running task" in again.obstacle) == (True, True)
+    assert cluster.problems()[0].startswith("backup-overdue")
+
+
+@pytest.mark.parametrize(("limit", "hours"), [("", 6), ("time-limit=1m", 6), ("time-limit=9h", 9)])
+@pytest.mark.anyio
+async def test_the_command_that_loads_a_dump_has_a_time_limit(
+    cluster: BackupCluster, limit: str, hours: int
+) -> None:
+    cluster.back_up(without_volumes(cluster), f"@daily {limit}", "dump")
+    (series,) = cluster.series()
+    dump = ChosenBackup(SeriesEntry(series.id, series.source), Backup("0123abcd"))
+    plan = plan_restore(cluster.tables, [dump], "", "psql", force=True)
+    assert plan.load_limit_ns == hours * 3_600 * 10**9
+    ended = list[str]()
+
+    async def hanging(request: NodeCallRequest) -> AsyncGenerator[NodeCallResponse, None]:
+        try:
+            await asyncio.sleep(10)
+            yield NodeCallResponse()
+        finally:
+            ended.append(request.load_backup.command)
+
+    store = Mock(wraps=cluster.tables, update=AsyncMock(side_effect=cluster.call))
+    catalog = Mock(repository=AsyncMock(return_value=Repository("s3:there", "key")))
+    restorer = Restorer(store, catalog, hanging, plan._replace(load_limit_ns=10**7), force=True)
+    with pytest.raises(FailedPrecondition, match=r"exceeded its time limit of 10ms.*gets no clients now"):
+        _ = [step async for step in restorer.load_dump(dump, "psql")]
+    assert (ended, cluster.service(plan.service_id).unloaded) == (["psql"], ("1",))
 
 
 def test_an_older_agent_is_named(cluster: BackupCluster) -> None:

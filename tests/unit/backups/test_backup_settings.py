@@ -41,7 +41,7 @@ S3 = "RESTIC_REPOSITORY=s3:https://s3.example.com/b\nRESTIC_PASSWORD=hunter2\nAW
 
 
 def test_flags_and_labels_set_and_remove_backups() -> None:
-    text = "30 2 * * * zone=Europe/Berlin keep-daily=7 keep-weekly=4 time-limit=2h"
+    text = "30 2 * * * zone=Europe/Berlin keep-daily=7 keep-weekly=4 time-limit=2h data=external"
     spec = update_spec(DB, {"backup": text, "backup_command": " pg_dumpall "})
     assert spec.backup is not None
     assert (policy_text(spec.backup), spec.backup_command) == (text, "pg_dumpall")
@@ -64,6 +64,7 @@ def test_flags_and_labels_set_and_remove_backups() -> None:
         ("@daily keep-daily=0", "not a number of backups"),
         ("@daily keep-daily=7,keep-weekly=4", "followed by a space"),
         ("@daily keep-daily=7 keep-daily=8", "twice"),
+        ("@daily data=nfs", "write data=external"),
         ("@daily time-limit=5", "not a time limit"),
         ("61 * * * *", "61"),
         ("@daily zone=Mars/Olympus", "Mars/Olympus"),

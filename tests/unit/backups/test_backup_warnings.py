@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.images.registry import ResolvedImage
-from covey.model.objects import BackupSettings, Cluster, Service
+from covey.model.objects import BackupSettings, Cluster, Service, VolumeLocation, location_id
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker
 from covey.parse.backup import backup_policy
@@ -57,8 +57,21 @@ def test_a_deploy_says_that_there_is_no_destination() -> None:
 
 def test_dumps_of_data_that_goes_with_its_task_are_warned_of(project: Project) -> None:
     dumped = replace(SAVED, backup_command="dump")
-    assert "push out" not in deployed(project, dumped)
-    assert "push out the older ones" in deployed(project, with_mounts(dumped))
+    assert "without the files in /data, and its dumps push out the older ones" in deployed(project, dumped)
+    assert deployed(project, with_mounts(dumped, replace(mount("files"), target="/data"))) == ""
+    external = replace(with_mounts(dumped), backup=backup_policy("@daily keep-last=1 data=external"))
+    assert "data=external" not in deployed(project, external)
+    assert "its dumps begin a new series" in deployed(project, with_mounts(dumped))
+
+
+def test_a_volume_that_was_created_for_a_file_server_is_named_beside_a_local_one(project: Project) -> None:
+    change(project.tables, VolumeLocation(location_id("w1", "nfs"), name="nfs", node_id="w1", shared=True))
+    remote = replace(mount("nfs"), target="/data")
+    (warning,) = deployed(project, with_mounts(SAVED, mount("files"), remote)).splitlines()
+    assert "leave out /data on w1, where volume nfs is on a file server" in warning
+    assert "add data=external" in deployed(
+        project, with_mounts(replace(SAVED, backup_command="dump"), remote)
+    )
 
 
 @pytest.mark.anyio

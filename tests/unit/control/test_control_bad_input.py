@@ -486,6 +486,7 @@ BAD: dict[str, object] = {
     "backup.cron": "61 * * * *",
     "backup.zone": "Mars/Olympus",
     "backup.time_limit_ns": -1,
+    "backup.external_data": None,
     "backup_command": "a\0b",
     **{f"task.placement.rules.{name}": ("a b",) for name in ("near", "away")},
     "task.placement.rules.pack": True,  # without reservations

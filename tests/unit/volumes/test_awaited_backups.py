@@ -65,11 +65,11 @@ class RecoveredCluster(MovingCluster):
             self.write(lambda draft, name=name: remove_node(draft, name, force=True))
         self.wait(400)
 
-    def load(self, series: BackupSeries, node: str = "") -> str:
+    def load(self, series: BackupSeries, node: str = "", *, force: bool = False) -> str:
         """Do as the leader does for `backup restore`, and return the node."""
         chosen = [ChosenBackup(SeriesEntry(series.id, series.source), Backup("0123abcd"))]
         is_dump = not series.source.volume
-        plan = plan_restore(self.tables, chosen, node, "psql" * is_dump, force=not series.source.lineage)
+        plan = plan_restore(self.tables, chosen, node, "psql" * is_dump, force=force)
         if is_dump:
             self.write(lambda draft: set_unloaded(draft, plan, True))
         for volume in plan.volumes:
@@ -187,7 +187,7 @@ def test_a_dumped_service_without_a_volume_waits_too(cluster: RecoveredCluster, 
     cluster.begun()
     cluster.lose_all(removed=removed)
     assert (cluster.new_nodes(id), len(cluster.waiting(id))) == ([], 1)
-    cluster.load(cluster.old_series[0], "y")
+    cluster.load(cluster.old_series[0], "y", force=True)
     assert (len(cluster.new_nodes(id)), cluster.waiting(id)) == (1, [])
 
 
