@@ -50,8 +50,12 @@ def own_root(
     days: tuple[int, int] = (-1, 800),
     is_ca: bool = True,
     issuer: str = "Example Root",
+    strict: bool = False,
 ) -> tuple[str, str]:
-    """Create a root as people bring it, valid in this range of days from now; returns certificate and key as PEM."""
+    """Create a root as people bring it, valid in this range of days from now; returns certificate and key as PEM.
+
+    A `strict` one has the extensions that Python's clients demand from 3.13 on.
+    """
     key = key or ec.generate_private_key(ec.SECP384R1())
     start, end = (datetime.now(UTC) + timedelta(days=each) for each in days)
     builder = x509.CertificateBuilder(
@@ -62,6 +66,9 @@ def own_root(
         start,
         end,
     )
+    if strict:
+        builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), False)
+        extensions += (x509.KeyUsage(False, False, False, False, False, True, True, False, False),)
     for extension in (x509.BasicConstraints(is_ca, None), *extensions):
         builder = builder.add_extension(extension, critical=True)
     certificate = builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM)

@@ -85,7 +85,7 @@ class ProxyBed:
         self.run, self.namespace = run, run / "netns"
         self.api = RuntimeApi(HaproxyProcess(run).socket)
         self.tasks = dict[int, subprocess.Popen[bytes]]()
-        self._stack, self._root = stack, own_root()
+        self._stack, self._root = stack, own_root(strict=True)
         (run / "root.pem").write_text(self._root[0])
         self.client = RouteClient(self.namespace, "127.0.0.1", run / "root.pem")
         self._loop = stack.enter_context(closing(asyncio.new_event_loop()))
@@ -194,7 +194,12 @@ def certificate_of(authority: tuple[str, str], name: str) -> bytes:
         now - timedelta(days=1),
         now + timedelta(days=1),
     ).add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), critical=False)
-    chain = made.sign(root_key, hashes.SHA256()).public_bytes(Encoding.PEM)
+    issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(
+        root_key.public_key()
+    )  # Python 3.13 demands it
+    chain = (
+        made.add_extension(issuer, critical=False).sign(root_key, hashes.SHA256()).public_bytes(Encoding.PEM)
+    )
     return chain + b"\n" + key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
