@@ -6,6 +6,7 @@ from covey.errors import PermissionDenied, Unauthenticated
 from covey.wire.authorization import authorize
 from covey.wire.method import Caller, Role
 from covey.wire.services import (
+    BackupsService,
     BootstrapService,
     ClusterImagesService,
     ControlService,
@@ -38,10 +39,11 @@ def test_only_the_roles_of_a_method_can_call_it(method: object, role: Role) -> N
 
 
 def test_operators_may_do_to_the_cluster_what_root_on_a_manager_may() -> None:
-    """That is the control API, logs, images and calls to nodes, but nothing for nodes, nor for one host only."""
+    """That is the control API, logs, images, backups and calls to nodes, but nothing for nodes, nor for one host only."""
     allowed = {method.path for method in all_methods() if Role.OPERATOR in method.roles}
     services = (ControlService.name, LogsService.name, NodeCallsService.name, ClusterImagesService.name)
     wanted = {method.path for method in all_methods() if method.service in services}
-    wanted |= {method.path for method in all_methods() if method.service == RouteCertificatesService.name}
+    others = (RouteCertificatesService.name, BackupsService.name)
+    wanted |= {method.path for method in all_methods() if method.service in others}
     wanted -= {ClusterImagesService.list_held_images.path, ClusterImagesService.report_blobs.path}
     assert allowed == wanted - {ControlService.issue_server_certificate.path}
