@@ -3,6 +3,7 @@
 import http.client
 import json
 import shutil
+from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 
 from covey.errors import Unavailable
@@ -41,12 +42,17 @@ def push_samples(paths: ClusterPaths) -> None:
     """Push the sample images that the registry does not have."""
     samples.write_all(image_cache())
     enter = namespaces.command(paths.netns(REGISTRY), [])
-    with ThreadPoolExecutor(max_workers=len(samples.available())) as pushing:
-        for pushed in [
-            pushing.submit(samples.push, reference, image_cache(), paths.registry, enter)
-            for reference in samples.available()
-        ]:
-            pushed.result()
+    repositories = defaultdict[str, list[str]](list)
+    for reference in samples.available():
+        repositories[reference.partition(":")[0]].append(reference)
+
+    def push(references: list[str]) -> None:
+        """One after the other: the registry fails with 500 if a repository gets the same layer twice at once."""
+        for reference in references:
+            samples.push(reference, image_cache(), paths.registry, enter)
+
+    with ThreadPoolExecutor(max_workers=len(repositories)) as pushing:
+        list(pushing.map(push, repositories.values()))
 
 
 def catalogue(paths: ClusterPaths) -> list[str] | None:

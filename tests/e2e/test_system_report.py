@@ -65,7 +65,7 @@ def test_a_report_says_what_is_wrong_and_no_log_has_a_secret(dev: DevCluster, tm
         assert names >= {"host.txt", "node.json", "agent.log", "coveyd.log", "agent.metrics"}
     (manager,) = (text for name, text in report.items() if name.endswith("/manager.log"))
     assert "calls CreateService" in manager, "the level for covey is debug"
-    assert "created service shop" in manager
+    assert "CreateService name=shop: ok" in manager
     assert "was refused CreateService: name: 'two words'" in manager
     assert "cannot be placed: no suitable node" in manager
 
