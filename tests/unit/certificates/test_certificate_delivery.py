@@ -166,13 +166,13 @@ def test_an_older_node_has_only_the_keys_of_the_hosts_that_it_serves(
         assert nodes.held["old"] == nodes.held["a"]
         nodes.cluster.route(*routes, login=login)
         nodes.deliver()
-        assert (list(nodes.held["old"].by_host), nodes.held["old"].logins) == (served, {})
-        assert list(nodes.held["a"].by_host) == ["one.test", "two.test"]
+        assert (sorted(nodes.held["old"].by_host), nodes.held["old"].logins) == (served, {})
+        assert sorted(nodes.held["a"].by_host) == ["one.test", "two.test"]
         nodes.elect()
         assert not nodes.sent
     nodes.held["old"] = ProxyCertificates()  # as one that joins now
     nodes.elect()
-    assert list(nodes.held["old"].by_host) == served
+    assert sorted(nodes.held["old"].by_host) == served
     nodes.cluster.write(
         lambda draft: remove_service(draft, "web")
     )  # its certificates stay until the next plan

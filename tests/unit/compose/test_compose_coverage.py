@@ -84,7 +84,7 @@ services:
     x-allow-from: [192.0.2.0/24]
     x-route-login: staff
     x-backup: "@daily keep-last=1 keep-hourly=1 keep-daily=1
-      keep-weekly=1 keep-monthly=1 keep-yearly=1 time-limit=1h zone=UTC"
+      keep-weekly=1 keep-monthly=1 keep-yearly=1 time-limit=1h zone=UTC data=external"
     x-backup-command: dump
     x-place: pack,near=a,away=b
     x-update-canary: 2,preview=next,promote=1m
