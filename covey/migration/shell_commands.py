@@ -3,8 +3,8 @@
 import shlex
 from collections.abc import Iterator, Sequence
 
-from covey import limits
 from covey.client.remote_address import RemoteAddress
+from covey.client.ssh_tunnel import ssh_to
 
 from .exported import SwarmService, SwarmVolume
 
@@ -18,10 +18,7 @@ _UNPACK = (
 
 def over_ssh(address: RemoteAddress, command: Sequence[str]) -> list[str]:
     """Return what runs a command on another host. Its words stay text for the shell over there."""
-    options = ["-T", "-o", f"ConnectTimeout={limits.ssh_connect_timeout_s}"]
-    options += ["-l", address.user] if address.user else []
-    options += ["-p", str(address.port)] if address.port else []
-    return ["ssh", *options, "--", address.name, shlex.join(command)]
+    return ssh_to(address, shlex.join(command))
 
 
 def in_swarm(address: str, services: Sequence[SwarmService], *, running: bool) -> Iterator[str]:
