@@ -122,17 +122,29 @@ class AddressPools:
         return any(pool.holds(number) for pool in self._pools.get(network_id, ()))
 
     def differences(self, right: "AddressPools") -> Iterator[str]:
-        """Compare this cache with a correct one, `right`, and describe each difference."""
+        """Compare this cache with a correct one, `right`, and describe each difference.
+
+        The words name the values, so that two changes in progress do not read like one difference that lasts.
+        """
+        described: set[HeldNumber] = set()
         for holder in sorted(self._held.keys() | right._held.keys()):
             here, there = self._held.get(holder, ()), right._held.get(holder, ())
             if here != there:
+                described.update(here, there)
                 yield f"{holder} has {_text(there)}, but the allocator believes {_text(here)}"
-        for network_id in sorted(self._pools.keys() | right._pools.keys()):
-            pools = zip(self._pools.get(network_id, ()), right._pools.get(network_id, ()), strict=False)
-            if self._subnets.get(network_id) != right._subnets.get(network_id):
-                yield f"network {network_id} has other subnets than the allocator believes"
-            elif not all(mine.same_as(other) for mine, other in pools):
-                yield f"network {network_id} has other free addresses than the allocator believes"
+        for id in sorted(self._pools.keys() | right._pools.keys()):
+            mine, other = self._subnets.get(id, ()), right._subnets.get(id, ())
+            if mine != other:
+                yield f"network {id} has {_cidrs(other)}, but the allocator believes {_cidrs(mine)}"
+                continue
+            for pool, right_pool in zip(self._pools[id], right._pools[id], strict=True):
+                for number in pool.differing(right_pool):
+                    if (id, number) not in described:
+                        yield f"the allocator has miscounted the users of number {number} of network {id}"
+
+
+def _cidrs(subnets: tuple[Subnet, ...]) -> str:
+    return ", ".join(f"subnet {subnet.cidr}" for subnet in subnets) or "no subnet"
 
 
 def _text(held: tuple[HeldNumber, ...]) -> str:

@@ -54,9 +54,12 @@ class Pool:
             assert self._held[index], f"number {number} was held"
             self._held[index] -= 1
 
-    def same_as(self, other: "Pool") -> bool:
-        """Tell whether the same numbers are in use as in another pool of the same subnet."""
-        return self._held == other._held
+    def differing(self, other: "Pool") -> list[int]:
+        """List the numbers that have more or fewer users than in another pool of the same subnet."""
+        if self._held == other._held:
+            return []
+        pairs = enumerate(zip(self._held, other._held, strict=True), self._first)
+        return [number for number, (mine, theirs) in pairs if mine != theirs]
 
     def continue_after(self, number: int) -> None:
         """Set the cursor after this number, which was allocated last."""

@@ -148,6 +148,13 @@ class PortNotYetFree(ResourceExhausted):
     """The service that has a port is being removed."""
 
 
+def _text(ports: tuple[PortConfig, ...]) -> str:
+    return (
+        ", ".join(f"{port.published_port}:{port.target_port}/{port.protocol.name}" for port in ports)
+        or "nothing"
+    )
+
+
 class PublishedPorts:
     """Which service publishes which port: a cache of `Service.ports`. Observing is idempotent.
 
@@ -186,12 +193,17 @@ class PublishedPorts:
     def differences(self, right: "PublishedPorts") -> Iterator[str]:
         """Compare this cache with a correct one, `right`, and describe each difference."""
         for id in sorted(self._by_service.keys() | right._by_service.keys()):
-            if self._by_service.get(id) != right._by_service.get(id):
-                yield f"service {id} has other published ports than the allocator believes"
+            here, there = self._by_service.get(id, ()), right._by_service.get(id, ())
+            if here != there:
+                yield f"service {id} publishes {_text(there)}, but the allocator believes {_text(here)}"
         for mine, other in ((self._ingress, right._ingress), (self._host, right._host)):
             for protocol, number in sorted(mine.keys() | other.keys()):
-                if mine.get((protocol, number)) != other.get((protocol, number)):
-                    yield f"port {number}/{protocol.name} belongs to other services than the allocator believes"
+                believed, owners = (
+                    ", ".join(sorted(holders.get((protocol, number), ()))) or "nobody"
+                    for holders in (mine, other)
+                )
+                if believed != owners:
+                    yield f"port {number}/{protocol.name} belongs to {owners}, but the allocator believes {believed}"
 
     def _holders_by_number(self, port: PortConfig) -> dict[PortNumber, set[str]]:
         return self._ingress if port.publish_mode is PublishMode.INGRESS else self._host

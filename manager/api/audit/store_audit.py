@@ -91,7 +91,9 @@ def _table(view: View, table: NetworkTable) -> Iterator[Finding]:
     sent = {row.endpoint_id: row for row in table.endpoints}
     for row in expected.endpoints:
         if sent.pop(row.endpoint_id, None) != row:
-            yield Finding("table", name, f"the row of endpoint {row.endpoint_id} is missing or outdated")
+            # With the state: two steps of one endpoint must not read like one difference that lasts.
+            what = f"{row.state.name.lower()} endpoint {row.endpoint_id}"
+            yield Finding("table", name, f"the row of {what} is missing or outdated")
     for id in sent:
         yield Finding("table", name, f"it has a row of endpoint {id}, which was removed")
     services = {each.service_id: each for each in table.services}

@@ -24,9 +24,11 @@ from covey.model.objects import (
     Node,
     NodeDescription,
     NodeStatus,
+    Service,
+    Subnet,
     Task,
 )
-from covey.model.specs import NetworkSpec
+from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import EndpointState, NodeState, TaskState
 from covey.v1 import audit_pb2
 from covey.v1 import control_pb2 as pb
@@ -68,7 +70,7 @@ def test_an_outdated_table_is_found() -> None:
     e1 = new.get(Endpoint, "e1")
     assert e1 is not None
     change(new, replace(e1, state=EndpointState.DRAINING))
-    assert tables_found(look(new, old)) == ["the row of endpoint e1 is missing or outdated"]
+    assert tables_found(look(new, old)) == ["the row of draining endpoint e1 is missing or outdated"]
     draft = Draft(new)
     draft.delete(Endpoint, "e1")
     new.commit(draft.transaction())
@@ -148,6 +150,53 @@ def test_errors_in_the_allocators_cache_are_found() -> None:
     wrong.observe([Change(Endpoint, None, gone)])
     assert list(wrong.differences(right)) == [
         "gone has none, but the allocator believes number 77 of network net"
+    ]
+
+
+NETWORK = Network(id="net", vni=4096, subnets=(Subnet(cidr="10.0.0.0/24", gateway="10.0.0.1"),))
+FIRST_NUMBER = 10 << 24
+
+
+def allocator_of(*objects: Network | Endpoint | Service) -> Allocator:
+    allocator = Allocator(Random(1))
+    allocator.observe([Change(type(each), None, each) for each in objects])
+    return allocator
+
+
+def at(number: int) -> Endpoint:
+    return Endpoint(id=f"e{number}", network_id="net", number=FIRST_NUMBER + number)
+
+
+def publishing(id: str, number: int) -> Service:
+    return Service(id=id, ports=(PortConfig(published_port=number, target_port=80),))
+
+
+@pytest.mark.parametrize(
+    ("first", "between", "second"),
+    [
+        ([NETWORK], [NETWORK, at(5)], [NETWORK, at(5), at(6)]),
+        ([NETWORK], [NETWORK, at(5)], [NETWORK]),
+        ([NETWORK, at(5)], [NETWORK], [NETWORK, replace(at(5), id="other")]),
+        ([], [NETWORK], []),
+        ([], [publishing("web", 8080)], []),
+        ([publishing("web", 8080)], [publishing("web", 8081)], [publishing("web", 8082)]),
+        ([], [publishing("web", 8080)], [publishing("shop", 8080)]),
+    ],
+)
+def test_two_changes_in_progress_are_no_lasting_difference(first: list, between: list, second: list) -> None:
+    """The leader's allocator is ahead of the copy of the store, in both audits."""
+    found = set(allocator_of(*between).differences(allocator_of(*first)))
+    again = set(allocator_of(*second).differences(allocator_of(*between)))
+    assert found
+    assert again
+    assert not found & again
+
+
+def test_an_address_that_nobody_holds_and_that_is_not_free_is_found() -> None:
+    wrong = allocator_of(NETWORK, at(5), at(6))
+    wrong._addresses._pools["net"][0].hold(FIRST_NUMBER + 9)
+    assert list(wrong.differences(allocator_of(NETWORK, at(5))))[1:] == [
+        f"the allocator has miscounted the users of number {FIRST_NUMBER + 9} of network net"
     ]
 
 
