@@ -10,7 +10,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign clients newest deb vm sim proto docs screenshots clean lock gates python
+.PHONY: help setup demo test check bench campaign clients newest deb vm sim everything proto docs screenshots clean lock gates python
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -61,6 +61,9 @@ vm: setup  ## what only a host with systemd can show, on one that is emulated he
 sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_FIRST=seed
 	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
+
+everything: setup  ## every kind of test in turn, from where the last run stopped: many hours (as root, on an idle machine)
+	@$(BIN)/python -m tests.everything
 
 proto: python  ## generate covey/v1 from proto/covey/v1
 	@$(BIN)/python -m grpc_tools.protoc -Iproto --python_out=. --pyi_out=. $(PROTOS)
