@@ -96,9 +96,9 @@ class _PageServer:
         if self._page is None:
             self._page = await asyncio.to_thread(_new_page)
             self._metering = asyncio.create_task(self._meter.run(), name="event loop lag")
-        compute, errors = self._read(), [call_errors.family()]
+        compute, errors, tasks = self._read(), [call_errors.family()], len(asyncio.all_tasks())
         return await asyncio.to_thread(
-            self._page.render, lambda: chain(compute(), self._meter.families(), errors)
+            self._page.render, lambda: chain(compute(), self._meter.families(tasks), errors)
         )
 
 

@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from .family import MetricFamily, histogram
+from .family import MetricFamily, gauge, histogram
 from .timings import Timings
 
 EVENT_LOOP_LAG_PERIOD_S = 0.25  # how often it is measured, from the first scrape on
@@ -42,8 +42,13 @@ class RuntimeMeter:
         else:
             self._collections.add(time.perf_counter() - self._began_s)
 
-    def families(self) -> Iterator[MetricFamily]:
-        """Return what was measured."""
+    def families(self, tasks: int = 0) -> Iterator[MetricFamily]:
+        """Return what was measured, and the number of `tasks`, which only the loop's own thread can count."""
+        yield gauge(
+            "covey_event_loop_tasks",
+            "Unfinished tasks of the event loop. A number that keeps growing under the same load is a leak.",
+            tasks,
+        )
         yield histogram(
             "covey_event_loop_lag_seconds",
             "How late the event loop was, measured four times a second since the first scrape.",

@@ -90,6 +90,24 @@ async def ask(
     return head.partition(b"\r\n")[0].decode(), body
 
 
+def test_the_tasks_of_the_event_loop_are_counted(tmp_path: Path) -> None:
+    async def counted() -> float:
+        reader, writer = await asyncio.open_unix_connection(tmp_path / "socket")
+        with closing(writer):
+            return samples(await reader.read())["covey_event_loop_tasks",]
+
+    async def test() -> None:
+        async with serving_metrics(tmp_path / "socket"):
+            before, end = await counted(), asyncio.Event()
+            waiting = [asyncio.create_task(end.wait()) for _ in range(50)]
+            assert 49 <= await counted() - before <= 51  # the scrape before may not have ended yet
+            end.set()
+            await asyncio.wait(waiting)
+            assert await counted() <= before + 1
+
+    asyncio.run(test())
+
+
 def test_neither_silent_processes_nor_lazy_scrapers_hold_others_up(tmp_path: Path) -> None:
     config = NodeConfig(str(tmp_path), str(tmp_path), metrics_address=f"127.0.0.1:{(port := free_port())}")
     many = {f"{number:10000}": 1 for number in range(1_000)}  # more than sockets can buffer
