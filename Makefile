@@ -10,7 +10,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign clients newest deb vm sim everything proto docs screenshots clean lock gates python
+.PHONY: help setup demo test check bench campaign clients newest deb vm soak sim everything proto docs screenshots clean lock gates python
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -57,6 +57,9 @@ deb:  ## build the Debian package of hosts into dist/, for the release of this m
 
 vm: setup  ## what only a host with systemd can show, on one that is emulated here: half an hour or more (as root)
 	@$(PYTEST) -x -s $(call tests,vm)
+
+soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
+	@$(PYTEST) -s --tb=short $(call tests,soak)
 
 sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_FIRST=seed
 	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}

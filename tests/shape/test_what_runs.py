@@ -66,4 +66,5 @@ def test_make_test_runs_each_case() -> None:
 
 
 def test_the_tests_that_make_test_leaves_out_have_their_fixtures() -> None:
-    dry_run("--setup-plan", *(f"tests/{each}" for each in ("e2e", "clients", "vm", "bench")), campaign=True)
+    folders = ("e2e", "clients", "vm", "soak", "bench")
+    dry_run("--setup-plan", *(f"tests/{each}" for each in folders), campaign=True)

@@ -1,0 +1,135 @@
+"""A month's work in an hour, after which nothing may still be growing; only `make soak` runs this.
+
+`shop` has what runs all the time, `work` and `events` what is done to it, and `rounds` their order. After each round,
+`readings` takes a sample, and `growth` judges them at the end.
+"""
+
+import os
+import time
+import traceback
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from devcluster.paths import CHECKOUT
+from tests.soak.events import ELECTION, EVENTS
+from tests.soak.growth import SAMPLES_MIN, Outcome, Sample, Verdict, judge, table
+from tests.soak.readings import take_sample
+from tests.soak.rounds import FIRST_ROUNDS, Round, rounds
+from tests.soak.shop import FAULTY, Shop, open_shop
+from tests.soak.vanishing import watching
+from tests.soak.work import WORK, browse
+from tests.support import warm_covey
+from tests.support.campaign import SEED
+from tests.support.managers import MANAGERS
+
+LENGTH_S = 60 * float(os.environ.get("COVEY_SOAK_MINUTES", "60"))
+RESULTS = CHECKOUT / "build" / "soak"
+AT_ONCE = 4  # kinds of work
+PLANTED = {("m2 agent", measure) for measure in ("memory bytes", "descriptors", "threads", "loop tasks")}
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(LENGTH_S + 3600)]
+
+
+class Soak:
+    """Takes the steps. One that fails is noted in `failures`, and the soak goes on, so that the hour is not lost."""
+
+    def __init__(self, shop: Shop) -> None:
+        self.shop = shop
+        self.failures = list[str]()
+        self._began_s = time.monotonic()
+
+    @property
+    def at_s(self) -> float:
+        return time.monotonic() - self._began_s
+
+    def run(self) -> list[Sample]:
+        samples = list[Sample]()
+        with (RESULTS / "samples.jsonl").open("wb", buffering=0) as file:
+            for each in rounds(SEED, list(WORK), list(EVENTS), MANAGERS):
+                self._take(each)
+                with self.shop.quiet() as tasks:
+                    self._step("check", self.shop.check)
+                    sample, details = take_sample(self.shop, tasks, self.at_s)
+                samples.append(sample)
+                file.write(msgspec.json.encode({"sample": sample, "details": details}) + b"\n")
+                print(
+                    f"{self.at_s:6.0f} s  round {each.number} has ended, at commit {sample.commits}",
+                    flush=True,
+                )
+                if self.at_s >= LENGTH_S and len(samples) >= SAMPLES_MIN:
+                    break
+        return samples
+
+    def _take(self, round: Round) -> None:
+        with ThreadPoolExecutor(AT_ONCE) as pool:
+            steps = [
+                pool.submit(self._step, f"{name} by {manager}", WORK[name], self.shop, round.number, manager)
+                for name, manager in round.work
+            ]
+            self._step("browse", browse, self.shop)
+            for step in steps:
+                step.result()
+        for name in round.events:
+            # A leader that steps down drops what it holds, and so would hide its leaks.
+            if name != ELECTION or round.number <= FIRST_ROUNDS or self.at_s < LENGTH_S * 0.4:
+                self._step(name, self._event, name, round.number)
+
+    def _event(self, name: str, number: int) -> None:
+        with watching(self.shop):
+            EVENTS[name](self.shop, number)
+        self.shop.until_whole()
+
+    def _step(self, name: str, step: Callable[..., object], *arguments: object) -> None:
+        began_s = self.at_s
+        try:
+            step(*arguments)
+        except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001  the test fails with it at the end
+            self.failures.append(f"at {began_s:.0f} s, {name}:\n{traceback.format_exc()}")
+            name += f" has FAILED: {str(error)[:1000]}"
+        print(f"{began_s:6.0f} s  {self.at_s - began_s:5.1f} s  {name}\n", end="", flush=True)
+
+
+@pytest.fixture
+def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
+    monkeypatch.setenv(warm_covey.STABLE_MS, "100")
+    RESULTS.mkdir(parents=True, exist_ok=True)
+    print(f"\nCOVEY_E2E_SEED={SEED}; the samples and the logs of the nodes go to {RESULTS}", flush=True)
+    with open_shop(tmp_path) as opened:
+        yield opened
+        for node in opened.dev.config.nodes:
+            (RESULTS / f"{node}.log").write_bytes(opened.dev.paths.log(node).read_bytes())
+
+
+def findings(verdicts: Sequence[Verdict]) -> Iterator[str]:
+    found = {(each.subject, each.measure) for each in verdicts if each.fails}
+    yield from (f"{subject}: {measure}; see the table" for subject, measure in sorted(found - PLANTED))
+    yield from (f"the planted leak of {measure} was not found" for _, measure in sorted(PLANTED - found))
+    restarted = {each.subject for each in verdicts if each.outcome is Outcome.RESTARTED}
+    for subject in sorted(restarted - {"m3 manager"}):
+        if not subject.startswith(f"{FAULTY} "):
+            yield f"{subject} has ended, although no fault has hit it"
+
+
+def test_nothing_grows_and_no_row_is_lost(shop: Shop) -> None:
+    soak, dev = Soak(shop), shop.dev
+    verdicts = judge(soak.run())
+    summary = (
+        f"{table(verdicts)}\n\nThe leak of m2's agent is planted.\n"
+        f"{len(shop.database.acknowledged())} rows, {shop.ca.pebble.issued} certificates by ACME, "
+        f"{len(shop.inbox.got('POST'))} notifications, {len(shop.posts.answered)} requests answered, "
+        f"and {len(shop.posts.lost)} lost.\n"
+    )
+    print(f"\n{summary}")
+    (RESULTS / "table.txt").write_text(summary)
+    failures = [*findings(verdicts), *soak.failures]
+    for node in dev.config.nodes:
+        if "Traceback" in dev.paths.log(node).read_text(errors="replace"):
+            failures.append(f"{RESULTS / node}.log has a traceback")
+    assert not failures, "\n".join(failures)
+    assert shop.inbox.got("mail")
+    assert shop.inbox.got("GET"), "the heartbeat is called"
+    dev.until_audit_is_clean()
