@@ -5,6 +5,7 @@ It is a process of its own, because such clients ask many times a second and mus
 
 * `read_model`: the cluster's state in memory, kept from the managers' change feed.
 * `follower`: receives the feed, and makes sure that answers are as fresh as those of `covey`.
+* `kept_connection`: the connection to the manager that requests share.
 * `docker_api`: Docker's requests, filters and errors. The translation of objects into Docker's JSON is
   `covey.docker_json`, so that other programs can use it, too.
 * `dashboard`: `covey dashboard`, which shares the read model but runs on the caller's machine, not under coveyd.

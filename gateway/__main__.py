@@ -28,6 +28,7 @@ from .docker_api.docker_request import HostFacts
 from .docker_api.registries import Registries
 from .docker_api.server import DockerServer
 from .follower import Follower
+from .kept_connection import KeptConnection
 from .metrics.metrics_server import MetricsServer
 from .socket_file import listen
 from .tls_port import TlsPort
@@ -60,10 +61,11 @@ async def serve(config: NodeConfig) -> None:
 
 async def _serve(config: NodeConfig, stop: asyncio.Event) -> None:
     host = Host(config.daemon_socket)
-    follower = Follower(host)
+    manager = KeptConnection()
+    follower = Follower(host, manager)
     running = list[asyncio.Task[object]]([asyncio.create_task(stop.wait())])
     facts = HostFacts(_describe(config), platform.release(), system_name(), config.container_log.driver)
-    server = DockerServer(host, follower, facts, Registries(config.registries))
+    server = DockerServer(host, manager, follower, facts, Registries(config.registries))
     try:
         if config.docker_socket:
             await server.start(listen(Path(config.docker_socket)))
@@ -83,6 +85,7 @@ async def _serve(config: NodeConfig, stop: asyncio.Event) -> None:
     finally:
         await cancel_and_wait(*running)
         await server.stop()
+        await manager.close()
 
 
 def _describe(config: NodeConfig) -> NodeDescription:

@@ -20,6 +20,7 @@ from covey.client.cluster import connect
 from covey.client.host import Host, RemoteCaller
 from covey.errors import PermissionDenied
 from covey.identity.remote_certificates import read_operator
+from covey.ids import is_id
 from covey.model.names import place_name
 from covey.wire.authentication import role_of_client
 from covey.wire.method import Caller, Role
@@ -43,6 +44,10 @@ class GatewayCaller(Struct, frozen=True):
             if task and revision:
                 return f"{revision.spec.name}.{place_name(revision.spec.mode.kind, task)}"
         return self.name
+
+    def is_unknown_task(self, tables: StateTables) -> bool:
+        """Tell whether the caller may run in a task that the tables do not have yet."""
+        return any(is_id(cgroup) and cgroup not in tables.task for cgroup in self.cgroups)
 
 
 def find_caller(transport: asyncio.BaseTransport | None) -> GatewayCaller:

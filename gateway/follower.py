@@ -4,26 +4,31 @@
 
 import asyncio
 import logging
+from collections.abc import Awaitable
 from contextlib import aclosing
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
 from covey import limits
 from covey.client.change_feed import Changes, follow_changes
-from covey.client.cluster import ClusterClient, connect
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.retry import retry_unavailable
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
-from covey.io.waiting import Broadcast
+from covey.io.waiting import Broadcast, cancel_and_wait
 from covey.model.objects import ClusterVersion, StoredFile
 from covey.model.states import FileKind
 
+from .kept_connection import KeptConnection
 from .read_model import ReadModel, StateTables
 
 GATEWAY_MANAGERS_S = 1.0  # how old the status of each manager may be; the leader is asked for it
 GATEWAY_MANAGER_CHECK_S = 0.5  # how often the gateway looks whether this host has become a manager
+GATEWAY_SLOW_CHANGE_S = 0.25  # until it checks that the managers answer at all
 
+T = TypeVar("T")
 log = logging.getLogger(__name__)
 
 _RETRY_MS = 100  # after the feed has ended
@@ -37,8 +42,9 @@ class Follower:
     time share one such call.
     """
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: Host, manager: KeptConnection) -> None:
         self._host = host
+        self._manager = manager
         self._model = ReadModel()
         self._changed = Broadcast()
         self._problem = ""  # that was logged last
@@ -95,9 +101,26 @@ class Follower:
         status = await asyncio.shield(self._next)
         return self._model.tables, status
 
+    async def unless_silent(self, change: Awaitable[T]) -> T:
+        """Wait for a change that no `read` came before. Raises `Unavailable` if it takes long, and a `read` fails."""
+        answer = asyncio.ensure_future(change)
+        running: list[asyncio.Future[Any]] = [answer]
+        try:
+            await asyncio.wait(running, timeout=GATEWAY_SLOW_CHANGE_S)
+            if not answer.done():
+                running.append(check := asyncio.ensure_future(self.read()))
+                await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
+                if not answer.done() and (error := check.exception()) is not None:
+                    raise Unavailable(
+                        f"{error}; it is not known whether the change was made, so check before trying again"
+                    ) from error
+            return await answer
+        finally:
+            await cancel_and_wait(*running)
+
     async def config_data(self, config: StoredFile) -> bytes:
         """Return the data of the newest version of a config. The read model does not have it."""
-        async with connect(self._host) as cluster:
+        async with self._manager.connect(self._host) as cluster:
             return (await cluster.get_file(FileKind.CONFIG, config.id))[1]
 
     async def _confirm(self, earlier: "asyncio.Task[ClusterStatus] | None") -> ClusterStatus:
@@ -107,7 +130,10 @@ class Follower:
         self._asking, self._next = self._next, None
         try:
             # `connect` has its own bound, which is longer while coveyd starts the manager.
-            async with connect(self._host) as cluster, asyncio.timeout(limits.gateway_read_timeout_s):
+            async with (
+                self._manager.connect(self._host) as cluster,
+                asyncio.timeout(limits.gateway_read_timeout_s),
+            ):
                 found = await cluster.cluster()  # answered once this manager knows all that was acknowledged
                 status = await self._ask_status(cluster)
                 await self._reached(found.id, ClusterVersion(status.epoch, status.applied_index))

@@ -611,6 +611,13 @@ class ClusterClient:
                     )
 
 
+def metadata_of(host: Host) -> Metadata:
+    """Return what each call tells the manager: for whom it is made, and whether stale answers will do."""
+    stale = stale_reads().sent if host.stale is not None else ()
+    called_for = operator_metadata(host.caller.serial, host.caller.address) if host.caller else ()
+    return Metadata((*user_metadata(host.user), *called_for, *stale))
+
+
 @asynccontextmanager
 async def connect(host: Host) -> AsyncIterator[ClusterClient]:
     """Connect to the manager on `host`. Raises FailedPrecondition with the remedy if there is none.
@@ -618,9 +625,7 @@ async def connect(host: Host) -> AsyncIterator[ClusterClient]:
     If the manager is just starting, this waits for it.
     """
     async with open_manager(host) as channel:
-        sent = stale_reads().sent if host.stale is not None else ()
-        called_for = operator_metadata(host.caller.serial, host.caller.address) if host.caller else ()
-        metadata = Metadata((*user_metadata(host.user), *called_for, *sent))
+        metadata = metadata_of(host)
         try:
             yield ClusterClient(channel.with_metadata(metadata))
         finally:

@@ -45,6 +45,11 @@ class Channel:
         """Return this channel with `metadata` added to each call. Only the original channel must be closed."""
         return Channel(self.address, self._channel, metadata, self._own_problem)
 
+    @property
+    def is_connected(self) -> bool:
+        """Whether there is a connection now, on which the server takes new calls."""
+        return self._channel.get_state() is grpc.ChannelConnectivity.READY
+
     async def call(
         self, method: Unary[RequestT, ResponseT], request: RequestT, timeout_s: float = limits.rpc_timeout_s
     ) -> ResponseT:
@@ -225,9 +230,15 @@ def _shape(method: Method[Any, Any]) -> tuple[str, Any, Any]:
     return method.path, method.request.SerializeToString, method.response.FromString
 
 
-def connect_unix(path: Path, name: str = "") -> Channel:
-    """Open a channel to the unix socket of a process on this host. Errors call it `name`, or else by its path."""
-    channel = grpc.aio.insecure_channel(f"unix:{path}", options=tls.channel_options(verified=False))
+def connect_unix(path: Path, name: str = "", *, idle_ms: int = 0) -> Channel:
+    """Open a channel to the unix socket of a process on this host. Errors call it `name`, or else by its path.
+
+    With `idle_ms`, it disconnects after that long without a call.
+    """
+    options = tls.channel_options(verified=False)
+    if idle_ms:
+        options.append(("grpc.client_idle_timeout_ms", idle_ms))
+    channel = grpc.aio.insecure_channel(f"unix:{path}", options=options)
     return Channel(name or str(path), channel)
 
 

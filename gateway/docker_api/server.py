@@ -15,7 +15,6 @@ from aiohttp import web
 from aiohttp.http import HttpProcessingError
 
 from covey import docker_json, limits
-from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import ClusterStatus
 from covey.errors import Bug, CoveyError, Unavailable
@@ -28,8 +27,9 @@ from covey.wire.viewer_shares import ViewerShares
 from ..callers import admit, find_caller
 from ..follower import Follower
 from ..http_server import HttpServer
+from ..kept_connection import KeptConnection
 from . import autolock, local, membership
-from .changes import ChangeRequest, find_handler
+from .changes import UNCONFIRMED, ChangeRequest, find_handler
 from .connection import DockerConnection
 from .docker_request import DockerRequest, HostFacts
 from .errors import http_status, message
@@ -51,8 +51,16 @@ log = logging.getLogger(__name__)
 class DockerServer:
     """Answers Docker's clients from what `follower` knows. `facts` are about this host."""
 
-    def __init__(self, host: Host, follower: Follower, facts: HostFacts, registries: Registries) -> None:
+    def __init__(
+        self,
+        host: Host,
+        manager: KeptConnection,
+        follower: Follower,
+        facts: HostFacts,
+        registries: Registries,
+    ) -> None:
         self._host = host
+        self._manager = manager
         self._follower = follower
         self._facts = facts
         self._registries = registries
@@ -116,7 +124,7 @@ class DockerServer:
         check_served(request.method, path, request.headers.get("User-Agent", ""))
         if route := local.find_route(request.method, path):
             return await route[0](local.LocalRequest(request, host, self._follower, route[1], viewer))
-        problem = await membership.why_no_manager(self._host)
+        problem = "" if self._manager.is_connected else await membership.why_no_manager(self._host)
         if request.method == "GET" and path == "/events":
             found = events(host, self._follower, request.query, manages=not problem)
             return await stream_answer(request, "application/json", found)
@@ -193,17 +201,30 @@ class DockerServer:
         tables, status = await self._follower.read()
         return DockerRequest(tables, status, self._facts, request.query, time.time_ns())
 
-    async def _with_user(self, request: web.BaseRequest, host: Host) -> Host:
-        """Return a host whose calls name the client, for the history of services and for audit lines."""
+    async def _with_user(self, request: web.BaseRequest, host: Host, *, confirm: bool = False) -> Host:
+        """Return a host whose calls name the client, for the history of services and for audit lines.
+
+        With `confirm`, the read model is first brought up to date if the name depends on that.
+        """
         caller = await asyncio.to_thread(find_caller, request.transport)
+        if confirm and caller.is_unknown_task(self._follower.tables):
+            await self._follower.read()
         return replace(host, user=caller.user(self._follower.tables))
 
     async def _change(self, request: web.BaseRequest, path: str, host: Host) -> web.Response:
         handler, wanted = find_handler(request.method, path)
         body = await read_body(request)
-        read = await self._read(request)
-        async with connect(await self._with_user(request, host)) as cluster:
-            done = await handler(ChangeRequest(read, cluster, body, request.headers), wanted)
+        read_again = partial(self._read, request)
+        if unconfirmed := handler in UNCONFIRMED:
+            tables = self._follower.tables
+            read = DockerRequest(tables, ClusterStatus(), self._facts, request.query, time.time_ns())
+        else:
+            read = await read_again()
+        async with self._manager.connect(
+            await self._with_user(request, host, confirm=unconfirmed)
+        ) as cluster:
+            change = handler(ChangeRequest(read, read_again, cluster, body, request.headers), wanted)
+            done = await (self._follower.unless_silent(change) if unconfirmed else change)
         return change_answer(done)
 
     async def _logs(

@@ -23,9 +23,13 @@ class DockerAnswer(Struct, frozen=True):
 
 
 class ChangeRequest(Struct, frozen=True):
-    """A request, the state that it found (`read`), and the manager that is asked for the change."""
+    """A request, the state that it found (`read`), and the manager that is asked for the change.
+
+    `read_again` returns the state with all changes that were acknowledged until then.
+    """
 
     read: DockerRequest
+    read_again: Callable[[], Awaitable[DockerRequest]]
     cluster: ClusterClient
     body: bytes = b""
     headers: Mapping[str, str] = {}

@@ -2,7 +2,7 @@
 
 # shell: asks the manager for changes of services
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -18,7 +18,7 @@ from covey.docker_json.parse.services import (
     updated_service,
     without_effect,
 )
-from covey.errors import FailedPrecondition, NotFound
+from covey.errors import FailedPrecondition, NotFound, Refused
 from covey.ids import abbreviates, short_id_text
 from covey.model.autoscaling import requested_version
 from covey.model.history import previous_revision
@@ -26,6 +26,7 @@ from covey.model.names import default_name
 from covey.model.specs import ServiceSpec
 from covey.model.task_changes import needs_new_tasks
 
+from ..docker_request import DockerRequest
 from ..errors import Outdated
 from .request import ChangeRequest, DockerAnswer, Routes
 
@@ -44,8 +45,22 @@ class Updated(Struct, frozen=True):
 
 
 async def _create(request: ChangeRequest, _: str) -> DockerAnswer:
+    """Create a service. It needs only the ids of networks from the state, and the leader refuses outdated ones."""
     asked = request.decode(DockerServiceSpec)
-    spec = _with_login(request, new_service(asked, _networks(request, asked)))
+    if (known := _known_networks(request.read, asked)) is None:
+        return await _create_on(request, asked, _networks(await request.read_again(), asked))
+    try:
+        return await _create_on(request, asked, known)
+    except Refused:
+        if not known or (present := _networks(await request.read_again(), asked)) == known:
+            raise
+    return await _create_on(request, asked, present)
+
+
+async def _create_on(
+    request: ChangeRequest, asked: DockerServiceSpec, networks: Mapping[str, str]
+) -> DockerAnswer:
+    spec = _with_login(request, new_service(asked, networks))
 
     async def create(name: str) -> tuple[str, Sequence[str]]:
         return await request.cluster.create_service(
@@ -85,7 +100,7 @@ async def _replace_spec(
     and only then: scaling must not start a rollout.
     """
     current, shown = found.revision.spec, revision_spec(found.revision)
-    spec = updated_service(current, asked, _networks(request, asked), shown)
+    spec = updated_service(current, asked, _networks(request.read, asked), shown)
     new_tasks = needs_new_tasks(current, spec) or (spec.mode.kind.job and spec != current)
     warnings = await request.cluster.update_service(
         found.service.id,
@@ -119,9 +134,20 @@ async def _remove(request: ChangeRequest, wanted: str) -> DockerAnswer:
     return DockerAnswer()
 
 
-def _networks(request: ChangeRequest, spec: DockerServiceSpec) -> dict[str, str]:
+def _known_networks(read: DockerRequest, spec: DockerServiceSpec) -> dict[str, str] | None:
+    """Like `_networks`, on a state that may be outdated: None unless it has each by its name or its whole id.
+
+    Neither ever changes, while the beginning of an id may have become the name of another network.
+    """
+    networks = read.present_networks.values()
+    ids = {each.spec.name: each.id for each in networks} | {each.id: each.id for each in networks}
+    names = list(network_names(spec))
+    return {name: ids[name] for name in names} if all(name in ids for name in names) else None
+
+
+def _networks(read: DockerRequest, spec: DockerServiceSpec) -> dict[str, str]:
     """Return the ids of the networks of a service. Clients may give their names, as `docker stack deploy` does."""
-    found = {name: request.read.find_network(name) for name in network_names(spec)}
+    found = {name: read.find_network(name) for name in network_names(spec)}
     for name, network in found.items():
         if name != network.spec.name and not abbreviates(name, network.id):
             raise NotFound(short_id_text("network", name))
@@ -136,6 +162,8 @@ def _with_login(request: ChangeRequest, spec: ServiceSpec) -> ServiceSpec:
     container = replace(spec.task.container, registry_auth=login)
     return replace(spec, task=replace(spec.task, container=container))
 
+
+UNCONFIRMED = frozenset({_create})
 
 ROUTES: Routes = (
     ("POST", "/services/create", _create),

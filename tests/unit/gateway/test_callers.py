@@ -63,3 +63,11 @@ def test_the_kernel_tells_the_user_and_its_cgroups(monkeypatch: pytest.MonkeyPat
     assert caller.name == (f"me,uid={uid}" if uid else "")
     assert caller.cgroups == cgroup_names(Path("/proc/self/cgroup").read_text())
     assert find_caller(None) == GatewayCaller()
+
+
+def test_a_cgroup_with_an_id_that_the_tables_lack_may_be_a_new_task() -> None:
+    id = "t" * 25
+    caller = GatewayCaller("", cgroup_names(f"0::/covey.slice/covey-{id}.scope\n"))
+    assert caller.is_unknown_task(TABLES)
+    assert not caller.is_unknown_task(StateTables(task={id: Task(id=id)}))
+    assert not GatewayCaller("", cgroup_names("0::/user.slice/session-1.scope\n")).is_unknown_task(TABLES)
