@@ -19,7 +19,7 @@ from devcluster.cluster_config import DevClusterConfig
 from tests.bench import figures, pages
 from tests.bench.bench_cluster import dev_cluster
 from tests.bench.docker_swarm import docker_swarm
-from tests.bench.figures import QUICK, Benchmark, Run
+from tests.bench.figures import QUICK, SKIPPED, Benchmark, Run
 from tests.bench.swarm import Swarm, covey_swarm
 
 _HERE = Path(__file__).parent
@@ -36,12 +36,18 @@ def table(request: pytest.FixtureRequest) -> Iterator[Benchmark]:
     print("", benchmark.workload, *figures.table(benchmark), sep="\n")
 
 
+@pytest.fixture(scope="session")
+def versions(request: pytest.FixtureRequest) -> dict[str, str]:
+    """The programs of this run. A test adds those that it starts."""
+    return request.config.stash[_RUN].versions
+
+
 @pytest.fixture(scope="module")
-def clusters(request: pytest.FixtureRequest) -> Iterator[tuple[Swarm, Swarm]]:
+def clusters(request: pytest.FixtureRequest, versions: dict[str, str]) -> Iterator[tuple[Swarm, Swarm]]:
     """Covey and Docker Swarm, each with the nodes of the module's `CLUSTER`."""
     config: DevClusterConfig = request.module.CLUSTER
     with dev_cluster(config) as paths, docker_swarm(config) as docker:
-        request.config.stash[_RUN].versions["Docker Engine"] = docker.get("/version")["Version"]
+        versions["Docker Engine"] = docker.get("/version")["Version"]
         both = covey_swarm(paths, config), docker
         for swarm in both:
             swarm.prepare()
@@ -80,7 +86,7 @@ def pytest_runtest_makereport(
     benchmark = item.stash[_TABLE]
     if call.when != "teardown" and call.excinfo:
         # Not the message, which pytest prints: it may name files of this machine, and the page is published.
-        benchmark.problem = "it was skipped" if report.skipped else f"it failed ({call.excinfo.typename})"
+        benchmark.problem = SKIPPED if report.skipped else f"it failed ({call.excinfo.typename})"
     elif call.when == "call":
         benchmark.problem = ""
     if file := os.environ.get("COVEY_BENCH_JSON"):

@@ -35,9 +35,8 @@ _GOSSIP_PORT = "7946"
 def docker_swarm(config: DevClusterConfig) -> Iterator[Swarm]:
     """A swarm whose nodes have the image. It is removed afterwards."""
     with docker_hosts(config) as swarm:
-        image = _image()
+        load_image(swarm)
         for node in config.nodes:
-            _post(swarm.paths, node, "/images/load", data=image)
             enter(swarm, node)
         swarm.reset()
         yield swarm
@@ -59,6 +58,13 @@ def docker_hosts(config: DevClusterConfig) -> Iterator[Swarm]:
         yield Swarm(DOCKER, paths, config, partial(_socket, paths), boot)
     finally:
         cluster.down(paths)
+
+
+def load_image(hosts: Swarm) -> None:
+    """Put the sample image on each host."""
+    image = _image()
+    for node in hosts.config.nodes:
+        _post(hosts.paths, node, "/images/load", data=image)
 
 
 def enter(swarm: Swarm, node: str) -> None:

@@ -9,8 +9,8 @@ from msgspec import Struct, field
 QUICK = os.environ.get("COVEY_BENCH_QUICK", "") not in ("", "0")
 REPEATS = 1 if QUICK else 3
 
-COVEY, DOCKER = "Covey", "Docker Swarm"
-NOT_RUN = "the run ended before it"
+COVEY, DOCKER, NOMAD = "Covey", "Docker Swarm", "Nomad"
+NOT_RUN, SKIPPED = "the run ended before it", "it was skipped"
 
 
 class Figure(Struct):
@@ -29,7 +29,7 @@ class Benchmark(Struct):
     test: str
     workload: str = ""
     problem: str = NOT_RUN  # empty if the test passed
-    headlines: dict[str, str] = field(default_factory=dict)  # the rows that the README shows, with its words
+    beside: str = ""  # another test, whose table shows these figures in more columns
     figures: list[Figure] = field(default_factory=list)
 
     def add(self, row: str, column: str, unit: str, *values: float) -> None:

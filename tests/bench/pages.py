@@ -8,8 +8,12 @@ import textwrap
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
-from tests.bench.figures import COVEY, DOCKER, Benchmark, Figure, Run, median, table, table_row
+from tests.bench import comparison
+from tests.bench.figures import COVEY, DOCKER, NOMAD, SKIPPED, Benchmark, Figure, Run, median, table
+
+_NOMAD_FILE = "test_nomad.py"  # a run without it is complete
 
 # The files of the benchmarks, in the order in which they run, each with its heading and what follows its tables.
 SECTIONS = {
@@ -26,6 +30,14 @@ SECTIONS = {
     "test_managers.py": (
         "Three managers",
         "The times after a power loss, here and above, mostly show each product's default timeouts.",
+    ),
+    _NOMAD_FILE: (
+        "Nomad",
+        "Nomad does less than the other two here: it has no overlay network and no DNS, and by default neither TLS nor "
+        "access control. Its timeouts are the defaults. Its restart delay is 0 and its reschedule delay the least that "
+        "it takes, 5 s; its jobs have no deployment. It uses its Docker driver with the same Docker Engine, and is "
+        "asked through its own API, in the same run but after the others. Its hosts have no route out, and its cloud "
+        "fingerprinters, update check, and use of Consul and Vault are off.",
     ),
     "test_requests_lost.py": (
         "Requests lost",
@@ -46,6 +58,10 @@ SECTIONS = {
         "Where `net.bridge.bridge-nf-call-iptables` is 1 (Docker sets it), frames of the routing mesh pass the host's "
         "firewall a second time on the task's node. Covey does not change this setting in the host's own namespace.",
     ),
+    "test_route_speed.py": (
+        "Routes",
+        "[What a request costs](../explanation/routes.md#what-a-request-costs) explains these.",
+    ),
     "test_image_speed.py": ("Images without a registry", ""),
     "test_backup_speed.py": ("Scheduled backups", ""),
     "test_dns_speed.py": ("DNS", ""),
@@ -65,6 +81,7 @@ COVEY_BENCH_QUICK=1 make bench      # small workloads, to try the benchmarks the
 ```"""
 _METHOD = (
     "A cell has the median and, in brackets, the range. No benchmark asserts a time.",
+    "[Where time and memory go](../explanation/costs.md) says what the figures consist of.",
     "All nodes of a cluster share the one machine, so three nodes are not three times as fast as one.",
     "**Every figure of Docker Swarm was measured side by side**: both clusters run at the same time, and the same code "
     "measures them in turn, through Docker's API, each once both are idle. An empty cell was not measured. The Docker "
@@ -73,6 +90,13 @@ _METHOD = (
     "no published port, reservation, health check or restart delay, and is stopped by SIGKILL. Its service has no "
     "virtual address (`dnsrr`), for which Docker needs IPVS in the kernel. CPU time is that of everything on the nodes: "
     "daemons, runtime and containers.",
+    "[Nomad](#nomad) and Traefik are measured if `nomad` and `traefik` are on `PATH`. conda-forge has both: `micromamba "
+    "create -p ./build/peers -c conda-forge nomad traefik`, then `PATH=$PATH:$PWD/build/peers/bin make bench`.",
+)
+_REQUESTS_LOST = (
+    "In updates, a rollback, scaling, a drain and a restart, Covey lost {} requests to published ports, virtual "
+    "addresses and `tasks.NAME` ([behind Traefik](docs/how-to/use-docker-clients.md#updates-behind-traefik); an "
+    "[overloaded machine](docs/reference/performance.md#requests-lost) can lose some). No peer was measured."
 )
 _README_FIGURES = re.compile(r"(?<=^## Figures\n).*?(?=^## )", re.MULTILINE | re.DOTALL)
 
@@ -96,30 +120,51 @@ def performance_page(run: Run, note: str) -> str:
         _COMMANDS,
         "\n".join(_wrap(f"- {point}", "  ") for point in _METHOD),
     ]
+    benchmarks = side_by_side(run)
     for file, (heading, remark) in SECTIONS.items():
-        found = [each for each in run.benchmarks if each.file == file]
+        found = [each for each in benchmarks if each.file == file]
         blocks.append(f"## {heading}")
+        if file == _NOMAD_FILE and all(each.problem == SKIPPED for each in found):
+            blocks.append("Nomad was not measured in this run.")
+            continue
         blocks += [block for each in found for block in _blocks(each)]
         blocks += [] if found else [f"**Missing**: `tests/bench/{file}` was not part of this run."]
         blocks += [_wrap(remark)] if remark else []
     return "\n\n".join(blocks) + "\n"
 
 
+def side_by_side(run: Run) -> list[Benchmark]:
+    """Return the benchmarks, with the figures of each that belongs `beside` another moved there, if the run has that."""
+    benchmarks = [replace(each, figures=list(each.figures)) for each in run.benchmarks]
+    tables = {each.test: each for each in benchmarks if each.figures and not each.beside}
+    for each in benchmarks:
+        if each.beside in tables:
+            tables[each.beside].figures += each.figures
+            each.figures = []
+    return benchmarks
+
+
 def readme(run: Run, text: str, note: str) -> str:
     """Return the README's `text` with a new section "Figures"."""
-    lines = [table_row("", COVEY, DOCKER), "|---|---|---|"]
-    for benchmark in run.benchmarks:
-        for row, words in benchmark.headlines.items():
-            found = [benchmark.find(row, column) for column in (COVEY, DOCKER)]
-            lines.append(table_row(words, *(median(each) if each else "not measured" for each in found)))
-    about = f"All nodes on one machine ({run.machine})."
+    about = f"One run, with all nodes on one machine ({run.machine})."
     if docker := run.versions.get("Docker Engine"):
+        about += f" Docker Swarm is Debian's Docker Engine {docker}, measured side by side by the same API requests."
+    if nomad := run.versions.get(NOMAD):
         about += (
-            f" Docker Swarm is Debian's Docker Engine {docker}. Each row with a figure for it was measured side by side, "
-            "in the same run and by the same API requests."
+            f" Nomad {nomad} uses that engine, without an overlay network or TLS "
+            "([what else differs](docs/reference/performance.md#nomad))."
         )
-    about += " [All figures, with their workloads](docs/reference/performance.md)."
-    section = "\n\n".join([note, _wrap(about), *_warnings(run), "\n".join(lines)])
+    about += (
+        " An empty cell was not measured. See [all figures, with their workloads](docs/reference/performance.md), and "
+        "[what they consist of](docs/explanation/costs.md)."
+    )
+    blocks = [note, _wrap(about), *_warnings(run), *comparison.tables(side_by_side(run))]
+    blocks += [
+        _wrap(_REQUESTS_LOST.format(median(lost)))
+        for each in run.benchmarks
+        if (lost := each.find("requests lost", COVEY))
+    ]
+    section = "\n\n".join(blocks)
     written, count = _README_FIGURES.subn(lambda _: f"\n{section}\n\n", text)
     assert count == 1, "the README needs one section '## Figures', with another one after it"
     return written
@@ -127,8 +172,12 @@ def readme(run: Run, text: str, note: str) -> str:
 
 def missing(run: Run) -> list[str]:
     """Return the headings of the sections that lack figures."""
-    ran = {each.file for each in run.benchmarks}
-    failed = {each.file for each in run.benchmarks if each.problem}
+    ran = {each.file for each in run.benchmarks} | {_NOMAD_FILE}
+    failed = {
+        each.file
+        for each in run.benchmarks
+        if each.problem and (each.file, each.problem) != (_NOMAD_FILE, SKIPPED)
+    }
     return [heading for file, (heading, _) in SECTIONS.items() if file in failed or file not in ran]
 
 
@@ -149,6 +198,8 @@ def _blocks(benchmark: Benchmark) -> list[str]:
     if benchmark.figures:
         measured = _how_often(benchmark)
         blocks += [_wrap(f"{benchmark.workload} {measured}"), "\n".join(table(benchmark))]
+    elif benchmark.beside and not benchmark.problem:
+        blocks.append(_wrap(benchmark.workload))
     return blocks
 
 
@@ -157,11 +208,13 @@ def _how_often(benchmark: Benchmark) -> str:
         low, high = min(len(each.values) for each in figures), max(len(each.values) for each in figures)
         return f"{low} to {high} times" if low < high else {1: "once", 2: "twice"}.get(low, f"{low} times")
 
-    docker = [each for each in benchmark.figures if DOCKER in each.column]
-    ours = [each for each in benchmark.figures if DOCKER not in each.column]
-    if ours and docker and times(ours) != times(docker):
-        return f"Measured {times(ours)}, {DOCKER} {times(docker)}."
-    return f"Measured {times(benchmark.figures)}."
+    peers = {peer: [each for each in benchmark.figures if peer in each.column] for peer in (DOCKER, NOMAD)}
+    ours = [each for each in benchmark.figures if not any(peer in each.column for peer in peers)]
+    usual = times(ours or benchmark.figures)
+    others = [
+        f"{peer} {times(figures)}" for peer, figures in peers.items() if figures and times(figures) != usual
+    ]
+    return f"Measured {', '.join([usual, *others])}."
 
 
 def _wrap(text: str, indent: str = "") -> str:

@@ -1,16 +1,17 @@
 """What a request to a route costs the node's proxy, and what it costs Traefik."""
 
 import json
+import shutil
 import subprocess
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 
 from devcluster import namespaces
 from tests.bench.costs import process_cpu_s
 from tests.support.proxy_bed import PORT, ProxyBed, route, table_of
-from tests.support.real_programs import program
+from tests.support.real_programs import search_path
 from tests.support.route_clients import RouteClient
 from tests.support.waiting import wait_until
 
@@ -19,13 +20,22 @@ _TRAEFIK_PORT = 8443
 
 
 @contextmanager
-def both_proxies(bed: ProxyBed) -> Iterator[dict[str, tuple[int, RouteClient]]]:
-    """The process of each proxy and a client of it, by name. Both have the same route, certificate and tasks."""
-    traefik, pem = program("traefik"), bed.certificate(HOST)
-    version = subprocess.check_output([traefik, "version"], text=True).split()[1]
+def running_proxies(bed: ProxyBed) -> Iterator[dict[str, tuple[int, RouteClient]]]:
+    """The process of each proxy and a client of it, by name. Traefik, if installed, has the same route, key and tasks."""
+    pem = bed.certificate(HOST)
     bed.start_tasks(*TASKS)
     bed.apply(table_of({"shop": ([route(HOST)], TASKS)}))
     bed.set_certificates({HOST: pem})
+    proxies = {f"Covey (HAProxy {bed.api.read_info()['Version'].partition('-')[0]})": (bed.pid, bed.client)}
+    with ExitStack() as running:
+        if traefik := shutil.which("traefik", path=search_path()):
+            version = subprocess.check_output([traefik, "version"], text=True).split()[1]
+            proxies[f"Traefik {version}"] = running.enter_context(_traefik(traefik, bed, pem))
+        yield proxies
+
+
+@contextmanager
+def _traefik(traefik: str, bed: ProxyBed, pem: bytes) -> Iterator[tuple[int, RouteClient]]:
     servers = [{"url": f"http://127.0.1.{task}:{PORT}"} for task in TASKS]
     routes = {
         "http": {
@@ -36,7 +46,7 @@ def both_proxies(bed: ProxyBed) -> Iterator[dict[str, tuple[int, RouteClient]]]:
     }
     (bed.run / "traefik.yml").write_text(json.dumps(routes))
     command = [
-        str(traefik),
+        traefik,
         "--global.checknewversion=false",
         "--global.sendanonymoususage=false",
         f"--entrypoints.https.address=127.0.0.1:{_TRAEFIK_PORT}",
@@ -46,8 +56,7 @@ def both_proxies(bed: ProxyBed) -> Iterator[dict[str, tuple[int, RouteClient]]]:
     with subprocess.Popen(namespaces.command(bed.namespace, command), stdout=subprocess.DEVNULL) as process:
         try:
             wait_until("Traefik to answer", lambda: client.get(f"https://{HOST}").task)
-            ours = f"Covey (HAProxy {bed.api.read_info()['Version'].partition('-')[0]})"
-            yield {ours: (bed.pid, bed.client), f"Traefik {version}": (process.pid, client)}
+            yield process.pid, client
         finally:
             process.kill()
 

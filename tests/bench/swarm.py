@@ -143,31 +143,9 @@ class Swarm:
         return time.time()
 
     async def first_accepted_write(self) -> float:
-        """Try to create services without replicas, and return the time at which the first one was accepted.
-
-        An attempt does not wait for those before it, because one that was passed on to a dead leader can hang.
-        """
+        """Try to create services without replicas, and return the time at which the first one was accepted."""
         connector = aiohttp.UnixConnector(str(self.socket_of(self.asked)), limit=0)
-        accepted: list[float] = []
-
-        async def attempt(session: aiohttp.ClientSession) -> None:
-            async with session.post(f"http://docker{_API}/services/create", json=self.spec(0)) as response:
-                assert response.status == 201 or response.status >= 500, await response.text()
-                if response.status == 201:
-                    accepted.append(time.time())
-
-        async with (
-            asyncio.timeout(TIMEOUT_S),
-            aiohttp.ClientSession(connector=connector) as session,
-            asyncio.TaskGroup() as group,
-        ):
-            began_s, attempts = time.monotonic(), []
-            while not accepted:
-                attempts.append(group.create_task(attempt(session)))
-                await asyncio.sleep(max(0.05, pause_s(time.monotonic() - began_s)))
-            for each in attempts:
-                each.cancel()
-        return accepted[0]
+        return await first_accepted(connector, f"http://docker{_API}/services/create", partial(self.spec, 0))
 
     # --- the nodes ---
 
@@ -225,6 +203,33 @@ def covey_swarm(paths: ClusterPaths, config: DevClusterConfig) -> Swarm:
     """Return a dev cluster as a `Swarm`."""
     boot = partial(nodes.boot, paths)
     return Swarm(COVEY, paths, config, paths.docker_socket, boot, f"{paths.registry}/{IMAGE}")
+
+
+async def first_accepted(connector: aiohttp.BaseConnector, url: str, new_body: Callable[[], Json]) -> float:
+    """Post again and again, and return the time at which the first request was accepted.
+
+    An attempt does not wait for those before it, because one that was passed on to a dead leader can hang.
+    """
+    accepted: list[float] = []
+
+    async def attempt(session: aiohttp.ClientSession) -> None:
+        async with session.post(url, json=new_body()) as response:
+            assert response.ok or response.status >= 500, await response.text()
+            if response.ok:
+                accepted.append(time.time())
+
+    async with (
+        asyncio.timeout(TIMEOUT_S),
+        aiohttp.ClientSession(connector=connector) as session,
+        asyncio.TaskGroup() as group,
+    ):
+        began_s, attempts = time.monotonic(), []
+        while not accepted:
+            attempts.append(group.create_task(attempt(session)))
+            await asyncio.sleep(max(0.05, pause_s(time.monotonic() - began_s)))
+        for each in attempts:
+            each.cancel()
+    return accepted[0]
 
 
 def in_turn(swarms: Sequence[Swarm], turns: int = 2) -> Iterator[Swarm]:

@@ -46,7 +46,6 @@ def test_leader_is_lost(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "a service, without waiting for earlier attempts. After the first success it creates one task on that manager."
     )
     row = "the leader loses power, until a change is accepted"
-    table.headlines = {row: "the leader of three managers loses power, until a change is accepted"}
     for swarm in in_turn(swarms, turns=4):
         with swarm.power_loss(ask_a_follower(swarm)) as cut_s:
             table.add(row, swarm.name, "s", asyncio.run(swarm.first_accepted_write()) - cut_s)

@@ -13,13 +13,10 @@ from msgspec.structs import replace
 from agent.tunnels.io.wireguard_probe import find_wireguard
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode
-from tests.bench.costs import pss_mb
-from tests.bench.figures import QUICK, REPEATS, Benchmark
+from tests.bench.figures import QUICK, Benchmark
 from tests.bench.network_paths import SENT_BYTES, NetworkPath, compare, round_trips, sink, throughput
-from tests.bench.route_costs import AT_ONCE, both_proxies, request_cpu_us
 from tests.support.network_bed import OUTSIDE, PUBLISHED, VIP, Bed, run_in
 from tests.support.network_traffic import ask_tcp, seen_by
-from tests.support.proxy_bed import proxy_bed
 from tests.support.tunnel_bed import TunnelBed
 
 pytestmark = pytest.mark.root
@@ -142,25 +139,3 @@ def test_encrypted(table: Benchmark) -> None:
             compare(
                 table, NetworkPath(first.path, second.address, BARE), {"encrypted, task to task": encrypted}
             )
-
-
-@pytest.mark.timeout(1200)
-def test_requests_to_routes(table: Benchmark) -> None:
-    requests = 2_000 if QUICK else 10_000
-    table.workload = (
-        f"Processor time of the proxy for one request to a route, with TLS 1.3 and a P-256 key. curl sends {requests:,} "
-        f"small requests, {AT_ONCE} at a time, or a fiftieth of them on a new connection each. Both proxies have the "
-        "same two servers, on the loopback interface. Traefik has no access log."
-    )
-    ways = {
-        "HTTP/1.1": (requests, "--http1.1"),
-        "HTTP/2": (requests, "--http2"),
-        "with a full handshake": (requests // 50, "--http1.1", "--no-sessionid", "-H", "Connection: close"),
-    }
-    with proxy_bed() as bed, both_proxies(bed) as proxies:
-        for _ in range(REPEATS):
-            for row, (number, *options) in ways.items():
-                for column, (pid, client) in proxies.items():
-                    table.add(row, column, "µs", request_cpu_us(pid, client, number, *options))
-        for column, (pid, _) in proxies.items():
-            table.add("memory afterwards", column, "MB", pss_mb(pid))

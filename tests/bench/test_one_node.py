@@ -33,11 +33,6 @@ def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "own; for Covey, with conmon and the gateway that serves Docker's API. "
         f"*Idle*: over {IDLE_S} s."
     )
-    table.headlines = {
-        f"create {MANY} tasks": f"start {MANY} containers on one node, on an overlay network",
-        "memory, 1 task": "memory of a manager node with 1 task",
-        f"memory, {MANY} tasks": f"memory of a manager node with {MANY} tasks",
-    }
     for swarm in in_turn(swarms, turns=3):
         for size, tasks in ((1, "1 task"), (MANY, f"{MANY} tasks")):
             service, cost = swarm.create(size)

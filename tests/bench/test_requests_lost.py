@@ -24,12 +24,6 @@ def test_requests_lost(table: Benchmark) -> None:
         f"retries, with a pause of {PAUSE_MS} ms: half on new connections and half on reused ones; half from outside to "
         "each node's published port, and half from containers to the virtual address and to `tasks.NAME`."
     )
-    total = "requests lost"
-    table.headlines[total] = (
-        "requests lost in updates, a rollback, scaling, a drain and a restart, sent to published ports, virtual "
-        "addresses and `tasks.NAME` ([behind Traefik](docs/how-to/use-docker-clients.md#updates-behind-traefik); an "
-        "[overloaded machine](docs/reference/performance.md#requests-lost) can lose some)"
-    )
     with dev_cluster(CLUSTER) as paths:
         service = ServiceUnderLoad(DevCluster(paths, CLUSTER), REPLICAS)
         service.begin()
@@ -39,7 +33,7 @@ def test_requests_lost(table: Benchmark) -> None:
                     change()
     phases = load.phases()
     requests = sum(phase.requests for phase in phases)
-    table.add(total, COVEY, f"of {requests:,}", sum(phase.failed for phase in phases))
+    table.add("requests lost", COVEY, f"of {requests:,}", sum(phase.failed for phase in phases))
     table.add("the slowest answer", COVEY, "ms", max(phase.worst_ms for phase in phases))
     print(load.table())
     for source, failure in load.failures()[:20]:

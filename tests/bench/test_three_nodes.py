@@ -89,7 +89,6 @@ def test_worker_loses_power(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "down first, so that no connection is closed."
     )
     row = "until all its tasks run on other nodes"
-    table.headlines = {row: f"a worker with {FEW // 3} of {FEW} tasks loses power, until they run elsewhere"}
     for swarm in in_turn(swarms, turns=3):
         service, _ = swarm.create(FEW)
         lost = swarm.tasks_on(WORKER, service)

@@ -1,32 +1,102 @@
 """The page and the README say what a run of the benchmarks measured, and what it did not."""
 
-import msgspec
+import re
+from pathlib import Path
 
-from tests.bench import pages
-from tests.bench.figures import COVEY, DOCKER, Benchmark, Run
+import msgspec
+import pytest
+
+from tests.bench import comparison, pages
+from tests.bench.figures import COVEY, DOCKER, NOMAD, SKIPPED, Benchmark, Run
 
 README = "# Covey\n\n## Figures\n\nold\n\n## Documentation\n"
+START, WRITES = "create 100 tasks", "services created per second, one client"
 
 
 def complete_run() -> Run:
     run = Run("2026-01-01", "abc", "2 cores", load=0.0, quick=False, versions={"Docker Engine": "20.10.24"})
     run.benchmarks = [Benchmark(file, "test_it", "A workload.", problem="") for file in pages.SECTIONS]
     first = run.benchmarks[0]
-    first.headlines = {"start": "start on both", "lost": "lost by Covey"}
-    first.add("start", COVEY, "s", 1.0, 2.0, 6.0)
-    first.add("start", DOCKER, "s", 24.0)
-    first.add("lost", COVEY, "of 100", 0)
+    first.test = "test_start"
+    first.add(START, COVEY, "s", 1.0, 2.0, 6.0)
+    first.add(START, DOCKER, "s", 24.0)
+    of_file(run, "test_requests_lost.py").add("requests lost", COVEY, "of 100", 0)
     return msgspec.json.decode(msgspec.json.encode(run), type=Run)
+
+
+def of_file(run: Run, file: str) -> Benchmark:
+    return next(each for each in run.benchmarks if each.file == file)
+
+
+def with_nomad(seconds: float) -> Run:
+    run = complete_run()
+    nomad = of_file(run, "test_nomad.py")
+    nomad.beside, nomad.workload = "test_start", "What differs."
+    nomad.add(START, NOMAD, "s", seconds)
+    return run
 
 
 def test_a_complete_run_has_its_medians_and_no_warning() -> None:
     page, readme = pages.performance_page(complete_run(), ""), pages.readme(complete_run(), README, "")
-    assert "| start | 2.0 s (1.0 to 6.0) | 24.0 s |" in page
-    assert "| start on both | 2.0 s | 24.0 s |\n| lost by Covey | 0 of 100 | not measured |" in readme
+    assert "| create 100 tasks | 2.0 s (1.0 to 6.0) | 24.0 s |" in page
+    assert "| start 100 containers on one node | 2.0 s | 24.0 s | |" in readme
+    assert "Covey lost 0 of 100 requests" in readme
     assert "Docker Engine 20.10.24" in readme
-    assert "A workload. Measured 1 to 3 times, Docker Swarm once." in page
+    assert "A workload. Measured 3 times, Docker Swarm once." in page
     assert "old" not in readme
     assert not [word for word in ("Missing", "incomplete", "quick run") if word in page + readme]
+
+
+def test_the_figures_of_nomad_stand_once_beside_the_others() -> None:
+    page = pages.performance_page(with_nomad(50.0), "")
+    assert "| create 100 tasks | 2.0 s (1.0 to 6.0) | 24.0 s | 50.0 s |" in page
+    assert page.count("50.0 s") == 1
+    assert "Measured 3 times, Docker Swarm once, Nomad once." in page
+    assert "## Nomad\n\nWhat differs." in page
+
+
+@pytest.mark.parametrize(("nomad_s", "side"), [(50.0, "ahead"), (2.0, "behind"), (1.5, "behind")])
+def test_covey_is_ahead_only_if_it_beats_every_peer(nomad_s: float, side: str) -> None:
+    row = f"| start 100 containers on one node | 2.0 s | 24.0 s | {nomad_s} s |"
+    table = f"| Covey is {side} | Covey | Docker Swarm | Nomad |\n|---|---|---|---|\n{row}\n\n"
+    assert table in pages.readme(with_nomad(nomad_s), README, "")
+
+
+def test_a_lower_rate_is_behind_and_another_peer_is_named() -> None:
+    run = complete_run()
+    for file, row, column, value in (
+        ("test_managers.py", WRITES, COVEY, 38),
+        ("test_managers.py", WRITES, DOCKER, 86),
+        ("test_route_speed.py", "HTTP/1.1", "Covey (HAProxy 2.6)", 187),
+        ("test_route_speed.py", "HTTP/1.1", "Traefik 3", 114),
+        ("test_route_speed.py", "with a full handshake", "Covey (HAProxy 2.6)", 999),
+    ):
+        of_file(run, file).add(row, column, "", value)
+    readme = pages.readme(run, README, "")
+    behind = readme.partition("| Covey is behind |")[2]
+    assert f"| {WRITES} | 38 | 86 | | |" in behind
+    assert "| 187 | | | Traefik 3: 114 |" in behind
+    assert "999" not in readme, "without a peer, a row is on neither side"
+
+
+@pytest.mark.parametrize(("problem", "missing"), [(SKIPPED, []), ("it failed (Failed)", ["Nomad"])])
+def test_a_run_is_complete_without_nomad_but_not_if_it_failed(problem: str, missing: list[str]) -> None:
+    run = complete_run()
+    of_file(run, "test_nomad.py").problem = problem
+    assert pages.missing(run) == missing
+    assert ("Nomad was not measured" in pages.performance_page(run, "")) == (not missing)
+
+
+def test_each_row_of_the_readme_is_found_in_the_published_run() -> None:
+    """Else a row that a benchmark has renamed would silently leave the README."""
+    run = pages.read(Path(__file__).parents[2] / "docs/reference/performance.json")
+    benchmarks = [each for each in pages.side_by_side(run) if not each.problem]
+    for row in comparison.ROWS:
+        ran = [each for each in benchmarks if each.file == row.file]
+        if len({figure.column for each in ran for figure in each.figures}) > 1:  # else no peer was installed
+            assert comparison.compare(row, ran), row
+            for size in re.findall(r"\d+ MB", row.words):
+                assert any(size in each.workload for each in ran), row
 
 
 def test_what_failed_or_did_not_run_is_named_and_the_rest_stays() -> None:
@@ -35,8 +105,8 @@ def test_what_failed_or_did_not_run_is_named_and_the_rest_stays() -> None:
     run.benchmarks[1] = Benchmark(run.benchmarks[1].file, "test_later")
     absent = run.benchmarks.pop()
     page = pages.performance_page(run, "")
-    assert "**Incomplete**: `test_it` in `tests/bench/test_one_node.py`: it failed (TimeoutError)." in page
-    assert "| start | 2.0 s" in page
+    assert "**Incomplete**: `test_start` in `tests/bench/test_one_node.py`: it failed (TimeoutError)." in page
+    assert "| create 100 tasks | 2.0 s" in page
     assert "**Missing**: `test_later` in `tests/bench/test_three_nodes.py`: the run ended before it." in page
     assert f"`tests/bench/{absent.file}` was not part of this run" in page
     assert "Figures are missing in: One node; Three nodes;" in pages.readme(run, README, "")

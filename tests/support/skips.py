@@ -19,6 +19,7 @@ ALLOWED = {  # the reason that a test gives, as a regular expression: what is no
     r"this host has no loop devices": "that containers get disks, and limits for them",
     r"this kernel has no WireGuard": "devices of the kernel's WireGuard; the other tests of tunnels use wireguard-go",
     r"this machine has no dockerd": "the migration from a real Docker Swarm",
+    r"this machine has no Nomad": "Nomad as a peer in the benchmarks",
     r"this machine has no node or no npm": "sticky sessions with the real Socket.IO",
     r"this machine has no SeaweedFS": "backups to an S3 server, and the restore of a database after a lost disk",
     r"this machine writes no core files": "that daemons write no core files, which would contain secrets",

@@ -1,0 +1,121 @@
+"""The rows that the README compares with peers. The figures decide whether a row is among those that Covey wins."""
+
+import re
+import statistics
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from tests.bench.figures import COVEY, DOCKER, NOMAD, Benchmark, Figure, median, table_row
+
+
+@dataclass(frozen=True)
+class Row:
+    """Where the figures of one row are found. `row` and `other` are regular expressions; `words` may use row's groups."""
+
+    file: str
+    row: str
+    words: str
+    column: str = "{}"  # of a product, from its name
+    ours: str = ""  # how Covey's column begins, in a table with another peer
+    other: str = ""  # that peer's column
+    more_is_better: bool = False
+
+
+_ONE, _THREE, _MANAGERS = "test_one_node.py", "test_three_nodes.py", "test_managers.py"
+_ROUTES, _BY_DOCKER = "test_route_speed.py", "`docker` on {}"
+ROWS = (
+    Row(_ONE, r"create (\d+) tasks", r"start \1 containers on one node"),
+    Row(
+        _THREE,
+        "until all its tasks run on other nodes",
+        "a worker loses power, until its tasks run elsewhere",
+    ),
+    Row(_MANAGERS, "the leader loses power, until a change is accepted", r"\g<0>"),
+    Row(_ONE, "memory, 1 task", "memory of a manager node with 1 task"),
+    Row(_ONE, r"memory, (\d+) tasks", r"memory of a manager node with \1 tasks"),
+    Row(_ONE, "idle, 1 task", "CPU time at rest, one node with 1 task", "{}: CPU time"),
+    Row(_MANAGERS, "CPU time of an idle manager node.*", "CPU time at rest, one of three managers"),
+    Row(_MANAGERS, "services created per second, one client", r"\g<0>", more_is_better=True),
+    Row("test_forming.py", "`init`", r"\g<0>"),
+    Row("test_forming.py", "`join` of a worker", r"\g<0>"),
+    Row(_ONE, "`exec` of `cat`, with the data", "`docker exec` with 100 MB of input", _BY_DOCKER),
+    Row(_ONE, "`cp` into the container", "`docker cp` of 100 MB into a container", _BY_DOCKER),
+    Row(
+        "test_image_speed.py",
+        "`docker save` archive: time",
+        "an image of 200 MB, until it runs on three nodes",
+        ours="`covey image load`",
+        other="A registry.*",
+    ),
+    Row(_ROUTES, "HTTP/1.1", "CPU time of an HTTPS request to a route", ours=COVEY, other="Traefik.*"),
+    Row(
+        _ROUTES,
+        "with a full handshake",
+        "CPU time of one with a full handshake",
+        ours=COVEY,
+        other="Traefik.*",
+    ),
+)
+
+
+@dataclass(frozen=True)
+class Compared:
+    """The figures of one row. `peers` has at least one, by `DOCKER`, `NOMAD`, or "" for another."""
+
+    words: str
+    ours: Figure
+    peers: dict[str, Figure]
+    more_is_better: bool
+
+    def is_ahead(self) -> bool:
+        """Return whether Covey's median is better than that of every peer."""
+        sign = -1 if self.more_is_better else 1
+        ours = sign * statistics.median(self.ours.values)
+        return all(ours < sign * statistics.median(each.values) for each in self.peers.values())
+
+
+def compare(row: Row, benchmarks: Iterable[Benchmark]) -> Compared | None:
+    """Return the figures of a row, or None unless Covey and a peer were measured."""
+    figures = [
+        figure
+        for each in benchmarks
+        for figure in each.figures
+        if each.file == row.file and re.fullmatch(row.row, figure.row)
+    ]
+
+    def find(column: str) -> Figure | None:
+        return next((each for each in figures if re.fullmatch(column, each.column)), None)
+
+    ours = find(f"{re.escape(row.ours)}.*" if row.ours else re.escape(row.column.format(COVEY)))
+    columns = {name: re.escape(row.column.format(name)) for name in (DOCKER, NOMAD)} | {"": row.other}
+    peers = {name: figure for name, column in columns.items() if (figure := find(column))}
+    if ours is None or not peers:
+        return None
+    return Compared(re.sub(row.row, row.words, ours.row, count=1), ours, peers, row.more_is_better)
+
+
+def tables(benchmarks: Sequence[Benchmark]) -> list[str]:
+    """Return a table of the rows that Covey wins, and one of the others. A table without rows is left out."""
+    found = [each for row in ROWS if (each := compare(row, benchmarks))]
+    sides = {
+        "Covey is ahead": [each for each in found if each.is_ahead()],
+        "Covey is behind": [each for each in found if not each.is_ahead()],
+    }
+    return [_table(title, rows) for title, rows in sides.items() if rows]
+
+
+def _table(title: str, rows: Sequence[Compared]) -> str:
+    peers = [DOCKER, NOMAD] + [""] * any("" in each.peers for each in rows)
+    lines = [table_row(title, COVEY, *(peer or "Another peer" for peer in peers))]
+    lines.append("|---" * (2 + len(peers)) + "|")
+    lines += [
+        table_row(each.words, median(each.ours), *(_cell(each, peer) for peer in peers)) for each in rows
+    ]
+    return "\n".join(lines)
+
+
+def _cell(compared: Compared, peer: str) -> str:
+    figure = compared.peers.get(peer)
+    if figure is None:
+        return ""
+    return median(figure) if peer else f"{figure.column}: {median(figure)}"
