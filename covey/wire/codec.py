@@ -104,6 +104,8 @@ class _Field(msgspec.Struct, frozen=True):
     shape: str  # scalar, struct, list, map
     presence: bool
     message_type: type[Message] | None
+    number: int
+    default: Any
 
 
 def _element(annotation: Any) -> tuple[type, str]:
@@ -140,7 +142,8 @@ def fields_of(struct_type: type[msgspec.Struct], message_type: type[Message]) ->
         nested = None
         if issubclass(element, msgspec.Struct):
             nested = GetMessageClass(typing.cast(Descriptor, descriptor.message_type))
-        pairs.append(_Field(field.name, element, shape, descriptor.has_presence, nested))
+        presence = descriptor.has_presence
+        pairs.append(_Field(field.name, element, shape, presence, nested, descriptor.number, field.default))
     return tuple(pairs)
 
 
@@ -170,13 +173,13 @@ def _decode_field(field: _Field) -> Callable[[Any], Any] | None:
 
 def _zero_values(struct_type: type[msgspec.Struct], message_type: type[Message]) -> dict[str, Any]:
     """Return protobuf's zero value for each field without presence whose default in the struct is another value."""
-    defaults = {field.name: field.default for field in msgspec.structs.fields(struct_type)}
     zeros, empty = {}, message_type()
     for field in fields_of(struct_type, message_type):
         if not field.presence and field.shape != "map":
-            convert, value = _decode_field(field), getattr(empty, field.name)
+            convert = tuple if field.shape == "list" else _decode_field(field)
+            value = getattr(empty, field.name)
             value = value if convert is None else convert(value)
-            if value != defaults[field.name]:
+            if value != field.default:
                 zeros[field.name] = value
     return zeros
 
@@ -185,17 +188,21 @@ def _zero_values(struct_type: type[msgspec.Struct], message_type: type[Message])
 def _decoder(
     struct_type: type[msgspec.Struct], message_type: type[Message]
 ) -> Callable[[Any], msgspec.Struct]:
-    numbers = {descriptor.name: descriptor.number for descriptor in message_type.DESCRIPTOR.fields}
-    plan = {numbers[f.name]: (f.name, _decode_field(f)) for f in fields_of(struct_type, message_type)}
+    fields = {field.number: field for field in fields_of(struct_type, message_type)}
+    # Filled when a field first comes: the plans of all structs within a service take a tenth of a command's time.
+    plan = dict[int, tuple[str, Callable[[Any], Any] | None]]()
     zeros = _zero_values(struct_type, message_type)
 
     def decode(message: Message) -> msgspec.Struct:
         present = zeros.copy()
         # Only what is set: most fields of most messages are not.
         for descriptor, value in message.ListFields():
-            if (field := plan.get(descriptor.number)) is not None:
-                name, convert = field
-                present[name] = value if convert is None else convert(value)
+            if (step := plan.get(descriptor.number)) is None:
+                if (field := fields.get(descriptor.number)) is None:
+                    continue
+                step = plan[field.number] = field.name, _decode_field(field)
+            name, convert = step
+            present[name] = value if convert is None else convert(value)
         return struct_type(**present)
 
     return decode

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from covey.errors import InvalidArgument
+from covey.errors import Bug, InvalidArgument
 from covey.model import assignments, objects, specs, tables
 from covey.model.states import RestartCondition, TaskState
 from covey.v1 import assignments_pb2, objects_pb2, specs_pb2, tables_pb2
@@ -55,6 +55,19 @@ def test_a_list_equal_to_its_default_is_kept() -> None:
 
 def test_missing_fields_get_their_defaults() -> None:
     assert from_message(specs_pb2.ServiceSpec(), specs.ServiceSpec) == specs.ServiceSpec()
+
+
+def test_only_structs_that_come_are_examined() -> None:
+    class Task(msgspec.Struct, frozen=True):
+        not_in_the_message: int = 0
+
+    class Service(msgspec.Struct, frozen=True):
+        name: str = ""
+        task: Task = Task()
+
+    assert from_message(specs_pb2.ServiceSpec(name="web"), Service) == Service("web")
+    with pytest.raises(Bug, match="not_in_the_message has no field"):
+        from_message(specs_pb2.ServiceSpec(task=specs_pb2.TaskSpec()), Service)
 
 
 def test_an_unknown_exit_code_differs_from_zero() -> None:
