@@ -41,7 +41,7 @@ from covey.model.objects import (
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
 from covey.model.routes import is_wildcard
 from covey.model.specs import ClusterSpec, EndpointSpec, ServiceSpec, StoredFileSpec
-from covey.option import DeclaredField, Option, fields_of
+from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
 
@@ -69,7 +69,7 @@ class Feature(NamedTuple):
 
 
 def _feature(kind: type[Struct], field: str, name: str) -> Feature:
-    return Feature(next(each.option.since for each in fields_of(kind) if each.name == field), name)
+    return Feature(option_of(kind, field).since, name)
 
 
 BASELINE = Feature(1, "")

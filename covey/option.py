@@ -111,6 +111,12 @@ def fields_of(
     return tuple(_read(kind, "", "") if wanted is None else _select(fields_of(kind), wanted))
 
 
+def option_of(kind: type[Struct], name: str) -> Option:
+    """Return the declaration of one field that has one. Unlike `fields_of`, this is cheap enough for an import."""
+    option: Option = get_args(kind.__annotations__[name])[1]
+    return option
+
+
 def leaves(fields: Sequence[DeclaredField]) -> Iterator[DeclaredField]:
     """Yield the fields, with those of single structs in place of the struct. Lists are not entered."""
     for field in fields:

@@ -8,7 +8,6 @@ from covey.errors import FailedPrecondition
 from covey.wire.channel import connect_unix
 
 from .host import Host
-from .ssh_tunnel import open_tunnel
 
 if TYPE_CHECKING:
     from covey.wire.channel import Channel
@@ -26,5 +25,7 @@ async def open_socket(host: Host, process: str) -> AsyncIterator["Channel"]:
             f"COVEY_HOST=ssh://{host.remote.name}, or run the command there"
         )
     else:
+        from .ssh_tunnel import open_tunnel  # here, because commands on the host itself need none
+
         async with open_tunnel(host.remote, process) as path, connect_unix(path, str(host.remote)) as channel:
             yield channel

@@ -7,6 +7,7 @@ A spec is first flattened to one text per field. Entries of lists and maps get t
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import IntEnum
+from functools import cache
 from typing import Any, Final
 
 import msgspec
@@ -14,13 +15,9 @@ import msgspec
 from covey.option import DeclaredField, fields_of
 
 from .autoscaling import autoscale_text, scales_itself
-from .backups import policy_text
-from .canaries import canary_text
 from .objects import Part
-from .placement_rules import rules_text
 from .quantity import cpus_text, size_text, wait_text
 from .routes import option_texts, route_key
-from .schedules import schedule_text
 from .specs import (
     Autoscale,
     BackupPolicy,
@@ -43,7 +40,6 @@ from .specs import (
     Ulimit,
 )
 from .states import MeshMode, PublishMode, ServiceModeKind
-from .volumes import shown_options
 
 _HIDDEN: Final = "(hidden)"
 _IMAGE, _DIGEST = "image", "image-digest"
@@ -103,7 +99,7 @@ def _hidden(spec: ServiceSpec) -> dict[str, object]:
 def _leaves(value: msgspec.Struct, fields: Sequence[DeclaredField]) -> Iterator[tuple[DeclaredField, Any]]:
     for field in fields:
         item = getattr(value, field.name)
-        if isinstance(item, msgspec.Struct) and type(item) not in _WHOLE:
+        if isinstance(item, msgspec.Struct) and type(item) not in _whole():
             yield from _leaves(item, field.fields)
         else:
             yield field, item
@@ -121,8 +117,8 @@ def _texts(field: DeclaredField, value: Any, networks: Mapping[str, str]) -> Ite
     path = field.path
     if value is None or value == "" or value == ():
         return
-    if type(value) in _WHOLE:
-        yield "", _WHOLE[type(value)](value)
+    if type(value) in _whole():
+        yield "", _whole()[type(value)](value)
     elif path == "task.container.seccomp_profile":
         import hashlib  # here, because it loads all of OpenSSL, which most commands never need
 
@@ -186,6 +182,8 @@ def _route(route: HttpRoute) -> tuple[str, str]:
 
 
 def _mount(mount: Mount) -> tuple[str, str]:
+    from .volumes import shown_options  # see `_whole`
+
     parts = [mount.kind.name.lower(), *([mount.source] if mount.source else [])]
     parts += [word for word, given in (("read-only", mount.read_only), ("no-copy", mount.no_copy)) if given]
     parts += [mount.propagation] if mount.propagation else []
@@ -254,15 +252,24 @@ _ENTRIES: Final[dict[type, Callable[[Any], tuple[str, str]]]] = {
     Dependency: _dependency,
 }
 
-_WHOLE: Final[dict[type, Callable[[Any], str]]] = {
-    RegistryAuth: lambda _: _HIDDEN,
-    Autoscale: autoscale_text,
-    Schedule: schedule_text,
-    BackupPolicy: policy_text,
-    Canary: canary_text,
-    PlacementRules: rules_text,
-}
-"""The structs that have one text, not one for each field."""
+
+@cache
+def _whole() -> dict[type, Callable[[Any], str]]:
+    """Return the structs that have one text, not one for each field."""
+    # Here, because every command imports this module for `FieldChange`, and few compare specs.
+    from .backups import policy_text
+    from .canaries import canary_text
+    from .placement_rules import rules_text
+    from .schedules import schedule_text
+
+    return {
+        RegistryAuth: lambda _: _HIDDEN,
+        Autoscale: autoscale_text,
+        Schedule: schedule_text,
+        BackupPolicy: policy_text,
+        Canary: canary_text,
+        PlacementRules: rules_text,
+    }
 
 
 def _plain(path: str, value: Any) -> str:

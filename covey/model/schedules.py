@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 
-from .cron import next_instant_ns
 from .objects import JobRun, ScheduleState, Service
 from .specs import Schedule
 from .states import Overlap, RunState
@@ -40,6 +39,8 @@ def past_due(state: ScheduleState, schedule: Schedule, now_ns: int) -> ScheduleS
 
 
 def _with_next(state: ScheduleState, schedule: Schedule, after_ns: int) -> ScheduleState:
+    from .cron import next_instant_ns  # here, because commands that only show runs need no time zones
+
     try:
         return replace(state, next_ns=next_instant_ns(schedule, after_ns), error="")
     except InvalidArgument as error:  # this manager lacks the time zone; the one that validated it had it

@@ -14,18 +14,25 @@ _FOR_OTHER_COMMANDS = {
     "covey.cli.converge",
     "covey.cli.service_options",
     "covey.client.certificate_files",
+    "covey.client.ssh_tunnel",
     "covey.compose",
     "covey.docker_json",
     "covey.identity",
     "covey.io.logs",
     "covey.images.registry",
+    "covey.model.backups",
+    "covey.model.template",
+    "cronsim",
     "cryptography",
     "devcluster.commands",
     "prometheus_client",
     "rich",
     "yaml",
 }
-_PLAIN = ("service ls", "service ps web", "service inspect web", "node ls", "network ls", "stack ls", "info")
+_PLAIN = (
+    *("service ls", "service ps web", "service inspect web", "node ls", "network ls", "stack ls", "info"),
+    *("ps", "exec web true", "logs web"),
+)
 _SCRIPT = """
 import sys
 from covey.cli.app import run_command

@@ -31,8 +31,6 @@ from covey.cli.options import (
     stale,
 )
 from covey.cli.plan_option import plan_option, print_node_plan
-from covey.cli.print_tasks import print_tasks_of
-from covey.cli.show.docker_fields import NODE_HEADERS, node_fields
 from covey.cli.show.jsonable import json_array, jsonable
 from covey.cli.show.pretty import pretty
 from covey.cli.show.templates import ListTemplate
@@ -55,7 +53,6 @@ from covey.parse.pairs import key_value
 from covey.wording import text
 from covey.wording.nodes import availability_text, drain_text, expired_warnings, manager_status, manager_word
 from covey.wording.text import enum_text
-from covey.wording.volumes import forgotten_lines
 
 from .change_roles import change_roles
 
@@ -96,6 +93,8 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
         conditions = in_effect(nodes)
         shown = [_with_conditions(item, conditions) for item in nodes if _wanted(item, filters)]
         if isinstance(form, ListTemplate):
+            from covey.cli.show.docker_fields import NODE_HEADERS, node_fields
+
             own = answer.node_id
             fields = [
                 node_fields(item, manager_status(item, managers), own, awaited=is_awaited(found, item))
@@ -235,6 +234,7 @@ def inspect(host: Host, nodes: tuple[str, ...], readable: bool, form: str | Temp
 @click.pass_obj
 def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
     """List the tasks on one or more nodes. Without a name, list those on this node."""
+    from covey.cli.print_tasks import print_tasks_of  # here, because `covey node ls` needs none of it
 
     async def work() -> None:
         async with connect(host) as cluster:
@@ -452,6 +452,7 @@ def rm(host: Host, nodes: tuple[str, ...], force: bool) -> None:
 
     The cluster forgets their volumes, and names those that have data. Tasks that waited for them start without it.
     """
+    from covey.wording.volumes import forgotten_lines  # here, because `covey node ls` needs none of it
 
     async def work() -> None:
         async with connect(host) as cluster:
