@@ -50,9 +50,9 @@ from agent.tasks.container_files import NodeFacts
 from agent.tasks.io.database import Database, SavedAgentState
 from agent.tasks.io.stop import stop_everything
 from agent.tasks.node_tasks import NodeTasks
+from agent.tunnels.io.devices import IMPLEMENTATIONS
 from agent.tunnels.io.tunnelled_networks import TunnelledNetworks
 from agent.tunnels.io.underlay import mtu_of
-from agent.tunnels.io.wireguard import WireGuard
 from agent.tunnels.io.wireguard_probe import find_wireguard as find_wireguard
 from agent.tunnels.node_tunnels import NodeTunnels
 from agent.tunnels.node_tunnels import TunnelSettings as TunnelSettings
@@ -65,6 +65,7 @@ from covey.io.architecture import architecture
 from covey.io.files import write_atomic
 from covey.io.host_description import describe_host
 from covey.io.interfaces import address_to_dial, addresses_by_interface
+from covey.io.own_process import in_own_process
 from covey.io.syscalls import forbid_core_dumps
 from covey.metrics.page_server import serving_metrics
 from covey.model.address import is_loopback
@@ -91,7 +92,14 @@ def main() -> int:
         _raise_file_limit()
         gc.freeze()  # else each full garbage collection spends 30 ms on the loaded modules
         with _node_lock(config):
-            asyncio.run(_stop(config) if arguments.stop_tasks else _serve(config))
+            if arguments.stop_tasks:
+                asyncio.run(_stop(config))
+            else:
+                # Apart, because the probe of the kernel's WireGuard imports pyroute2, which most agents never need again.
+                probe = partial(_probe_networking, config)
+                asyncio.run(
+                    _serve(config, *in_own_process("probe the network", probe, tuple[NodeNetworking, str]))
+                )
     except* CoveyError as group:
         for error in _flatten(group):
             log.error("%s", error)
@@ -179,12 +187,12 @@ def _gateway_sockets(config: NodeConfig) -> GatewaySockets:
     )
 
 
-async def _serve(config: NodeConfig) -> None:
+async def _serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: str) -> None:
     rng, local = SystemRandom(), LocalServer()
     database = Database(config.state / "agent" / "tasks.db", config.cluster_id, limits.agent_reserved_bytes)
     try:
         stored = database.load()
-        networking, tunnels = await asyncio.to_thread(_probe_networking, config)
+        tunnels = _tunnels(config, networking.encryption, why_no_tunnels)
         async with (
             # First: it sets the umask while it makes its socket, and files made in that moment would be root's alone.
             local.serving(config.agent_socket),
@@ -270,15 +278,15 @@ async def _stop(config: NodeConfig) -> None:
     proxy = HaproxyProcess(config.run)
     try:
         await proxy.stop(at_once=False)  # open requests end while the containers do
-        async with _open_parts(config, NOT_TRIED, _tunnels(config, None, "")) as (runtime, networks, _):
+        async with _open_parts(config, NOT_TRIED, _tunnels(config, "", "")) as (runtime, networks, _):
             await stop_everything(runtime, networks, database)
     finally:
         await database.close()
         await proxy.stop(at_once=True)
 
 
-def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, Tunnels]:
-    """Find out what this kernel can do for networks."""
+def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, str]:
+    """Find out what this kernel can do for networks, and why no WireGuard works, if none does."""
     test_netns = config.netns_dir.parent / "trial"
     remark = cannot_keep_client_address(test_netns)
     mtu = mtu_of(config.source_address)
@@ -291,10 +299,11 @@ def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, Tunnels]:
         answers_probes=True,
         serves_routes=not config.no_routes,
     )
-    return networking, _tunnels(config, wireguard, why_not)
+    return networking, why_not
 
 
-def _tunnels(config: NodeConfig, wireguard: WireGuard | None, why_not: str) -> Tunnels:
+def _tunnels(config: NodeConfig, kind: str, why_not: str) -> Tunnels:
+    wireguard = next((each() for each in IMPLEMENTATIONS if each.kind == kind), None)
     keys = config.state / "agent" / "tunnels.json"
     settings = TunnelSettings(
         config.cluster_id, config.node_id, config.source_address, keys, config.vxlan_port

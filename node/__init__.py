@@ -34,6 +34,7 @@ Rules:
 * SIGTERM stops the processes, but not the containers, nor the DNS server while there are any. The next coveyd
   starts a new DNS server, which takes over from the old one (`agent.dns.io.predecessor`). Only `leave` and
   `--stop-tasks` stop containers.
+* Modules of `manager` are imported by the functions that use them, since a worker needs none.
 * All processes write to the stderr of coveyd, and each line names its process (`covey.io.logs`). There is no pipe
   that could break when coveyd dies.
 """

@@ -128,6 +128,7 @@ async def _run(
 ) -> None:
     notify = os.environ.pop("NOTIFY_SOCKET", "")  # only for coveyd, not for its processes
     environment = {**os.environ, orphans.VARIABLE: own, "PYTHONUNBUFFERED": "1"}
+    environment["OPENBLAS_NUM_THREADS"] = "1"  # numpy would start a thread for each core, and never use them
     stop_command = [*commands["agent"], "--stop-tasks"]
     # Running containers need DNS, so this process stays until the next coveyd starts another one.
     left = {"dns"} if _serves_names(settings) and not stop_tasks else set[str]()

@@ -19,8 +19,6 @@ from covey.identity import node_identity
 from covey.identity.unlock_keys import WrappedKey, parse_unlock_key
 from covey.io import files, host_key, text_files
 from covey.model import bootstrap, store_access
-from manager.raft.io import rekey
-from manager.raft.io.keys import KeyFile
 
 from . import membership
 
@@ -68,6 +66,8 @@ def set_key(state: Path, unlock_key: str) -> None:
 
 def protect(state: Path, cluster_id: str) -> None:
     """Encrypt what is not encrypted yet, and delete what earlier runs left. The manager must not run."""
+    from manager.raft.io import rekey
+
     if not is_protected(state):
         membership.forget_removed_manager(state)
     for path in _secret_files(state):
@@ -78,6 +78,8 @@ def protect(state: Path, cluster_id: str) -> None:
 
 def is_protected(state: Path) -> bool:
     """Return whether every file with a secret is encrypted."""
+    from manager.raft.io import rekey
+
     plain = [path for path in _secret_files(state) if path.exists() and not host_key.is_encrypted(path)]
     return not plain and rekey.is_replaced(state / "manager")
 
@@ -86,6 +88,8 @@ def turn_off(state: Path) -> None:
     """Decrypt the files, so that this host starts without a key."""
     if not _path(state).exists():
         return
+    from manager.raft.io.keys import KeyFile
+
     # The key stays for a process that has just read an encrypted file.
     host_key.publish(host_key.current(), encrypts=False)
     membership.forget_removed_manager(state)

@@ -26,7 +26,6 @@ from covey.model.specs import ClusterSpec
 from covey.model.states import Availability, NodeRole
 from covey.model.store_access import StoreAccess
 from covey.statemachine.backoff import Backoff
-from manager.store.log.etcd import ping
 
 from . import addresses, autolock, host_addresses, local_manager, manager_client, membership, new_cluster
 from .host_addresses import Wanted
@@ -255,6 +254,8 @@ class Daemon:
         self.require_no_cluster()
         record = self.manager_addresses(Wanted(advertise_address, data_address, listen_address))
         if access is not None:
+            from manager.store.log.etcd import ping
+
             await ping(access)
         autolock.prepare(self.state, unlock_key)
         self.save_store_access(access)

@@ -12,7 +12,7 @@ from covey.version import VERSION
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import NodeDaemonService
 
-from . import lock_operations, manager_operations, moves, rejoin, store_operations
+from . import lock_operations, manager_operations, moves, rejoin
 from .daemon import Daemon
 from .host_addresses import Wanted
 from .membership import clone_problem, node_config
@@ -177,6 +177,8 @@ class DaemonServer:
 
     async def set_store(self, request: node_pb2.SetStoreRequest, caller: Caller) -> node_pb2.SetStoreResponse:
         """Change the endpoints and credentials of etcd."""
+        from . import store_operations
+
         changed = await self._daemon.exclusively(
             "`covey cluster set-store`",
             lambda: store_operations.set_store(self._daemon, request.store, request.force),

@@ -25,8 +25,6 @@ from covey.model import bootstrap, recovery, store_access
 from covey.model.recovery import RecoveryOrder
 from covey.model.states import NodeRole
 from covey.model.store_access import StoreAccess
-from manager.store.log.etcd import ping
-from manager.store.log.etcd.io.shared_access import require_unused
 
 from . import addresses, autolock, local_manager, manager_client, membership, moves, new_cluster
 from .daemon import Daemon
@@ -196,6 +194,9 @@ async def restore(
         new_cluster.restore_cluster, path, passphrase, key, daemon.settings.node_name, time.time_ns()
     )
     if access is not None:
+        from manager.store.log.etcd import ping
+        from manager.store.log.etcd.io.shared_access import require_unused
+
         await ping(access)
         await require_unused(access, made.content.cluster.id)
     autolock.prepare(daemon.state, made.content.cluster.unlock_keys.current)

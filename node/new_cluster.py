@@ -30,9 +30,6 @@ from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescrip
 from covey.model.root_rotation import certificates_pem, trusted_roots
 from covey.model.specs import ClusterSpec, DataWait, IpamConfig, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
-from manager.api.backup import archive
-from manager.control.clusters import check_cluster
-from manager.group.bootstrap.content import restored_content as content_restored
 
 INGRESS_NAME = "ingress"
 _VXLAN_PORTS = range(1024, 49_152)  # as in Docker Swarm: neither privileged nor ephemeral
@@ -88,6 +85,8 @@ def cluster_spec(
         address_pools_ipv6=tuple(map(str, of_ipv6)),
     )
     spec = replace(spec, **settings)
+    from manager.control.clusters import check_cluster
+
     check_cluster(spec)
     return spec
 
@@ -167,6 +166,9 @@ def restore_cluster(
     A host that still has its key from that cluster is the same node again. Any other host is a new node. Raises
     `InvalidArgument` if the file is not a backup, or not complete, or if the passphrase is not right for it.
     """
+    from manager.api.backup import archive
+    from manager.group.bootstrap.content import restored_content as content_restored
+
     try:
         backup = archive.open_archive(path, passphrase)
         objects = backup.objects()

@@ -19,7 +19,6 @@ from functools import partial
 from tempfile import TemporaryDirectory
 from typing import NamedTuple, TypeVar
 from urllib.parse import urlsplit
-from urllib.request import getproxies, proxy_bypass
 
 import msgspec
 
@@ -65,6 +64,8 @@ def is_insecure(registry: str, insecure: Collection[str]) -> bool:
 
 def proxy_for(url: str) -> str | None:
     """Return the proxy that the environment names for an address. It may contain a password."""
+    from urllib.request import getproxies, proxy_bypass  # 1.7 MB; agents need it only to explain an error
+
     parts = urlsplit(url)
     proxy = getproxies().get(parts.scheme)
     if not proxy or proxy_bypass(parts.netloc):

@@ -12,7 +12,7 @@ from typing import Any
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # on every architecture
 _MFD_CLOEXEC = 1
 _FALLOC_FL_KEEP_SIZE = 1
-_PR_SET_DUMPABLE = 4
+_PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -41,6 +41,11 @@ def allocate(descriptor: int, offset: int, size: int) -> None:
 def forbid_core_dumps() -> None:
     """Let the kernel write no core file of this process, whose memory has secrets. Its children may have one."""
     _checked(_libc.prctl(_PR_SET_DUMPABLE, ctypes.c_ulong(0), *[ctypes.c_ulong(0)] * 3))
+
+
+def signal_when_parent_ends(number: int) -> None:
+    """Have the kernel send this process a signal when the thread that made it ends."""
+    _checked(_libc.prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(number), *[ctypes.c_ulong(0)] * 3))
 
 
 def _checked(result: Any) -> int:

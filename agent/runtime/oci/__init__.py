@@ -17,7 +17,8 @@ Also here:
   children before their parents, so that no zombies are left. `runtime_errors.py` reads the runtime's error messages.
 * `stored_volumes.py` creates, removes, backs up and restores volumes for people. `volume_records.py` has what is known of
   each one, and `io/volume_files.py` reads and writes their files in a process of its own.
-* `devices.py` looks up devices and disks on the host, and `cdi.py` reads the files that describe devices.
+* `devices.py` looks up devices and disks on the host, and `cdi.py` reads the files that describe devices
+  (`cdi_yaml.py` those in YAML).
 * `docker_socket.py` decides what a task gets that binds Docker's socket; `command_spec.py` what commands inherit.
 * `memory_files.py` keeps secrets and configs in memory; `secret_variables.py` gives some to processes as variables.
 * `interpreter.py` refuses a command whose interpreter or loader is missing.

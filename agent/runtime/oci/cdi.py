@@ -9,15 +9,11 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import msgspec
-import yaml
 from msgspec import Struct, field
 
 from covey.errors import InvalidArgument
 from covey.model.names import listed
 
-_LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_DEPTH_MAX = 32  # the specification needs 7; libyaml's recursion has no limit, and would end the process
-_TEXT_TAG = "tag:yaml.org,2002:str"
 WRITE_AGAIN = "write the file again with the vendor's tool, such as `nvidia-ctk cdi generate`"
 
 
@@ -121,7 +117,7 @@ def _definitions(directory: Path, unreadable: list[str]) -> dict[str, list[_Defi
     for path in sorted((*directory.glob("*.json"), *directory.glob("*.yaml"))):
         try:
             file = _read(path)
-        except (OSError, ValueError, RecursionError, msgspec.MsgspecError, yaml.YAMLError) as error:
+        except (OSError, ValueError, RecursionError, msgspec.MsgspecError) as error:
             unreadable.append(f"{path} cannot be read ({' '.join(str(error).split())})")
             continue
         for device in file.devices:
@@ -132,32 +128,13 @@ def _definitions(directory: Path, unreadable: list[str]) -> dict[str, list[_Defi
 
 def _read(path: Path) -> _File:
     data = path.read_bytes()
-    tree = msgspec.json.decode(data) if path.suffix == ".json" else _from_yaml(data)
+    if path.suffix == ".json":
+        tree = msgspec.json.decode(data)
+    else:
+        from .cdi_yaml import from_yaml  # most hosts have no such file, and are spared pyyaml
+
+        tree = from_yaml(data)
     return msgspec.convert(_without_nulls(tree), _File)
-
-
-def _from_yaml(data: bytes) -> Any:
-    depth = 0
-    for event in yaml.parse(data, _LOADER):
-        depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
-        if depth > _DEPTH_MAX:
-            raise ValueError(f"it is nested more than {_DEPTH_MAX} times")
-    root = yaml.compose(data, _LOADER)
-    for devices in _values_of(root, "devices"):
-        for name in (name for device in devices.value for name in _values_of(device, "name")):
-            name.tag = _TEXT_TAG  # 1:0 would be read as 60, and 010 as 8
-    try:
-        return root and yaml.constructor.SafeConstructor().construct_document(root)
-    except (LookupError, AttributeError) as error:  # pyyaml does not check values against their tags
-        raise ValueError("a value does not fit its tag") from error
-
-
-def _values_of(node: Any, key: str) -> list[Any]:
-    return (
-        [value for name, value in node.value if name.value == key]
-        if isinstance(node, yaml.MappingNode)
-        else []
-    )
 
 
 def _without_nulls(value: Any) -> Any:

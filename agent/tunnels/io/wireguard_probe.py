@@ -61,9 +61,10 @@ def find_wireguard(
     for port in range(limits.tunnel_port, limits.tunnel_port + names.GENERATIONS_MAX):
         if program := _taken(port):
             return None, f"UDP port {port} is taken by {program}; stop that program, and restart coveyd"
+    left = set(names.devices(node_id)).intersection(links.names())
     for kind in IMPLEMENTATIONS:
         wireguard = kind()
-        if any(wireguard.read(name) is not None for name in names.devices(node_id)):
+        if any(wireguard.read(name) is not None for name in left):
             return wireguard, ""
         wireguard.close()
     refusals = []

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from agent.network.io.netlink import attribute_list, attributes
-from agent.tunnels.io import kernel_wireguard, keys, wireguard_go
+from agent.tunnels.io import kernel_messages, keys, wireguard_go
 from agent.tunnels.io.keys import public_of
 from agent.tunnels.plan import RemovePeer, SetPeer
 from agent.tunnels.state import WireGuardPeer
@@ -23,14 +23,14 @@ ALLOWED_FAMILY, ALLOWED_ADDRESS, ALLOWED_PREFIX = 1, 2, 3
 
 
 def encoded(*attrs: tuple[str, Any]) -> bytes:
-    made = kernel_wireguard.message(1, "d", *attrs)
+    made = kernel_messages.message(1, "d", *attrs)
     made.encode()
     return bytes(made.data)
 
 
 def inside(step: SetPeer | RemovePeer) -> dict[int, bytes]:
     """The attributes of the only peer of a message."""
-    said = attributes(encoded(("WGDEVICE_A_PEERS", [{"attrs": list(kernel_wireguard.peer(step))}]))[20:])
+    said = attributes(encoded(("WGDEVICE_A_PEERS", [{"attrs": list(kernel_messages.peer(step))}]))[20:])
     assert said[DEVICE_NAME] == b"d\0"
     ((_, body),) = attribute_list(said[DEVICE_PEERS])
     return attributes(body)
@@ -95,7 +95,7 @@ def listed(key: bytes, handshake_s: int) -> dict[str, Any]:
 
 
 def received(*attrs: tuple[str, Any]) -> Any:
-    found = kernel_wireguard.DeviceListing(encoded(*attrs))
+    found = kernel_messages.DeviceListing(encoded(*attrs))
     found.decode()
     return found
 
@@ -110,7 +110,7 @@ def test_a_listing_in_several_messages_is_decoded() -> None:
         ("WGDEVICE_A_PEERS", [begun]),
     )
     second = received(("WGDEVICE_A_PEERS", [rest, listed(other, 0)]))
-    tuned = kernel_wireguard.decode_device([first, second])
+    tuned = kernel_messages.decode_device([first, second])
     assert (tuned.public_key, tuned.port) == (own.public_key, 4794)
     assert tuned.peers[KEY] == WireGuardPeer("192.0.2.1:4793", ADDRESS, 1, True, 1234, 99)
     assert not tuned.peers[b64encode(other).decode()].answered
@@ -144,4 +144,4 @@ def test_a_device_without_a_key_says_so() -> None:
 
 @pytest.mark.parametrize("endpoint", ["192.0.2.1:4793", "[fd00::1]:4794"])
 def test_endpoints_are_encoded_and_decoded(endpoint: str) -> None:
-    assert kernel_wireguard.endpoint_of(inside(SetPeer("d", KEY, endpoint))[PEER_ENDPOINT]) == endpoint
+    assert kernel_messages.endpoint_of(inside(SetPeer("d", KEY, endpoint))[PEER_ENDPOINT]) == endpoint

@@ -1,0 +1,36 @@
+"""Most of a node's memory is imported code. So each of its processes starts without what only some nodes need."""
+
+import subprocess
+import sys
+
+import pytest
+
+_LARGE = {
+    "aiohttp",
+    "cryptography",
+    "grpc",
+    "jinja2",
+    "numpy",
+    "prometheus_client",
+    "pyroute2",
+    "rich",
+    "yaml",
+}
+_LARGE |= {"agent", "click", "gateway", "manager", "sqlite3", "urllib.request"}
+_NEEDED = {
+    "node": {"click", "cryptography", "grpc"},
+    "agent": {"agent", "cryptography", "grpc", "sqlite3"},
+    "agent.dns": {"agent"},
+    "gateway": {"aiohttp", "cryptography", "gateway", "grpc", "urllib.request"},
+    "manager": {"aiohttp", "cryptography", "grpc", "manager", "numpy", "sqlite3", "urllib.request"},
+}
+
+
+@pytest.mark.parametrize("process", _NEEDED)
+def test_a_process_imports_only_the_large_packages_that_it_needs(process: str) -> None:
+    script = f"import sys, {process}.__main__; print(*sys.modules)"
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, timeout=60)
+    assert done.returncode == 0, done.stderr
+    assert _LARGE.intersection(done.stdout.split()) == _NEEDED[process], (
+        "import the others where they are used"
+    )
