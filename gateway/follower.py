@@ -17,7 +17,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_unavailable
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
-from covey.io.waiting import Broadcast, cancel_and_wait
+from covey.io.waiting import Broadcast, cancel_and_wait, within
 from covey.model.objects import ClusterVersion, StoredFile
 from covey.model.states import FileKind
 
@@ -47,6 +47,7 @@ class Follower:
         self._manager = manager
         self._model = ReadModel()
         self._changed = Broadcast()
+        self._manager_seen = Broadcast()  # by a request
         self._problem = ""  # that was logged last
         self._status = ClusterStatus()  # of the managers, as the leader knew it
         self._status_until_s = 0.0  # when to ask the leader again
@@ -79,9 +80,9 @@ class Follower:
         return True
 
     async def _until_manager(self) -> None:
-        """Wait until this host becomes a manager."""
+        """Wait until this host becomes a manager. The first request after `init` does not wait for the next check."""
         while True:
-            await asyncio.sleep(GATEWAY_MANAGER_CHECK_S)
+            await within(GATEWAY_MANAGER_CHECK_S, self._manager_seen.wait())
             if self._host.manager_socket.exists():
                 return
 
@@ -134,6 +135,7 @@ class Follower:
                 self._manager.connect(self._host) as cluster,
                 asyncio.timeout(limits.gateway_read_timeout_s),
             ):
+                self._manager_seen.notify()
                 found = await cluster.cluster()  # answered once this manager knows all that was acknowledged
                 status = await self._ask_status(cluster)
                 await self._reached(found.id, ClusterVersion(status.epoch, status.applied_index))

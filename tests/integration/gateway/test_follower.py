@@ -1,0 +1,60 @@
+"""The gateway begins to follow a manager that has just started on its host."""
+
+import asyncio
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from covey.client.host import Host
+from covey.io.waiting import cancel_and_wait
+from covey.v1.node_pb2 import InfoRequest, InfoResponse
+from covey.wire import server as wire
+from covey.wire.method import Caller, bind
+from covey.wire.services import NodeDaemonService
+from gateway import follower
+from gateway.kept_connection import KeptConnection
+from tests.support.fake_cluster import NODES, FakeCluster, daemon_bindings
+from tests.support.leftovers import prefix
+
+
+class Follower(follower.Follower):
+    """Tells when it has found that the host has no manager."""
+
+    def __init__(self, host: Host, manager: KeptConnection) -> None:
+        super().__init__(host, manager)
+        self.waits = asyncio.Event()
+
+    async def _until_manager(self) -> None:
+        self.waits.set()
+        await super()._until_manager()
+
+
+async def _in_no_cluster(_request: InfoRequest, _caller: Caller) -> InfoResponse:
+    return InfoResponse()
+
+
+async def _nodes_after_init(cluster: FakeCluster) -> int:
+    host, manager = Host(cluster.root / "new" / "covey.sock"), KeptConnection()
+    host.daemon_socket.parent.mkdir()
+    others = [each for each in daemon_bindings() if each.method is not NodeDaemonService.info]
+    coveyd = await wire.serve_unix(
+        host.daemon_socket, [bind(NodeDaemonService.info, _in_no_cluster), *others]
+    )
+    gateway = Follower(host, manager)
+    following = asyncio.create_task(gateway.run())
+    try:
+        await asyncio.wait_for(gateway.waits.wait(), 30)
+        host.manager_socket.symlink_to(cluster.root / "manager.sock")
+        tables, _ = await gateway.read()
+        return len(tables.node)
+    finally:
+        await cancel_and_wait(following)
+        await manager.close()
+        await coveyd.stop(1)
+
+
+def test_the_first_request_does_not_wait_for_the_next_check(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(follower, "GATEWAY_MANAGER_CHECK_S", 3600)
+    with TemporaryDirectory(prefix=f"{prefix()}-follower-") as folder, FakeCluster(Path(folder)) as cluster:
+        assert cluster.start(_nodes_after_init(cluster)).result(60) == len(NODES)
