@@ -7,26 +7,31 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from covey.identity import create_request, new_key
+from covey.identity.remote_certificates import sign_server
 from devcluster import cluster, members, paths
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import OUTSIDE
 from tests.bench.bench_cluster import dev_cluster
-from tests.bench.costs import cgroup_cpu_s
+from tests.bench.costs import cgroup_cpu_s, process_cpu_s
 from tests.bench.figures import QUICK, REPEATS, Benchmark
 from tests.support.dev_cluster import DevCluster
 from tests.support.elsewhere import Elsewhere
 from tests.support.image_archives import Files, noise, oci, old_docker, runnable, written
+from tests.support.pki import HOUR_NS, Authority
+from tests.support.registry import Registry, registry
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
 MB = 1_000_000
 SIZE_MB = 20 if QUICK else 200
 LAYERS = 4
-LOADED, REGISTRY = "`covey image load`", "A registry"
+LOADED, REGISTRY = "`covey image load`", "A registry with TLS"
 FORMS: dict[str, tuple[Callable[..., Files], str]] = {
     "`docker save` archive": (old_docker, "docker-archive"),
     "OCI archive, compressed layers": (oci, "oci-archive"),
@@ -49,6 +54,22 @@ def dev() -> Iterator[DevCluster]:
         made = DevCluster(place, config)
         made.until_agents_answer()
         yield made
+
+
+@pytest.fixture
+def peer(dev: DevCluster, tmp_path: Path) -> Iterator[Registry]:
+    """A registry that speaks only TLS. The nodes of a dev cluster take any certificate from its address."""
+    host, key, files = (
+        paths.address_of(paths.REGISTRY),
+        new_key(),
+        (tmp_path / "cert.pem", tmp_path / "key.pem"),
+    )
+    signed = sign_server(Authority().root, create_request(key), [host], "c" * 25, time.time_ns(), HOUR_NS)
+    files[0].write_bytes(signed)
+    files[1].write_bytes(key)
+    port, inside = paths.private_registry_port, dev.paths.netns(paths.REGISTRY)
+    with registry(tmp_path / "registry", port=port, certificate=files, host=host, inside=inside) as running:
+        yield running
 
 
 def new_layers(size_mb: int) -> list[bytes]:
@@ -93,8 +114,8 @@ def by_load(dev: DevCluster, archive: str, _transport: str) -> str:
     return "large:1"
 
 
-def by_registry(dev: DevCluster, archive: str, transport: str) -> str:
-    name = f"{dev.paths.registry}/large:{next(_seeds)}"
+def by_registry(peer: Registry, dev: DevCluster, archive: str, transport: str) -> str:
+    name = f"{peer.address}/large:{next(_seeds)}"
     push = (
         "skopeo",
         "copy",
@@ -107,27 +128,27 @@ def by_registry(dev: DevCluster, archive: str, transport: str) -> str:
     return name
 
 
-def cpu_s(dev: DevCluster) -> float:
+def cpu_s(dev: DevCluster, peer: Registry) -> float:
     """That of all nodes, the registry, and the commands that have ended."""
     commands = os.times()
-    members_s = sum(cgroup_cpu_s(dev.paths.cgroup(each)) for each in (*dev.config.nodes, paths.REGISTRY))
-    return members_s + commands.children_user + commands.children_system
+    nodes_s = sum(cgroup_cpu_s(dev.paths.cgroup(each)) for each in dev.config.nodes)
+    return nodes_s + process_cpu_s(peer.pid) + commands.children_user + commands.children_system
 
 
-def test_to_three_nodes(table: Benchmark, dev: DevCluster, tmp_path: Path) -> None:
+def test_to_three_nodes(table: Benchmark, dev: DevCluster, peer: Registry, tmp_path: Path) -> None:
     table.workload = (
         f"From an archive with a new image of {SIZE_MB} MB ({LAYERS} layers that cannot be compressed) until a global "
-        "service runs it on three nodes. A load travels with TLS, and ends with a copy on each node. The registry is "
-        "Debian's docker-registry without TLS, which has one copy; skopeo pushes to it, and compresses the layers if "
+        "service runs it on three nodes. Both ways use TLS. A load ends with a copy of the layers on each node. The "
+        "registry is Debian's docker-registry, which has one copy; skopeo pushes to it, and compresses the layers if "
         "they are not."
     )
     for (row, (form, transport)), _ in itertools.product(FORMS.items(), range(REPEATS)):
         took_s, used_s = dict[str, float](), dict[str, float]()
-        for column, deliver in ((LOADED, by_load), (REGISTRY, by_registry)):
+        for column, deliver in ((LOADED, by_load), (REGISTRY, partial(by_registry, peer))):
             archive = written(tmp_path, form(runnable("large", "large:1", more=new_layers(SIZE_MB))))
-            begun_s, before_s = time.monotonic(), cpu_s(dev)
+            begun_s, before_s = time.monotonic(), cpu_s(dev, peer)
             run_everywhere(dev, deliver(dev, archive, transport))
-            took_s[column], used_s[column] = time.monotonic() - begun_s, cpu_s(dev) - before_s
+            took_s[column], used_s[column] = time.monotonic() - begun_s, cpu_s(dev, peer) - before_s
             table.add(f"{row}: time", column, "s", took_s[column])
             table.add(f"{row}: CPU time", column, "s", used_s[column])
             clear(dev)

@@ -20,12 +20,13 @@ HTPASSWD = "covey:$2b$05$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a\n
 
 
 class Registry:
-    """A running registry: its address, and the folder from which images are pushed."""
+    """A running registry: its address, its process, and the folder from which images are pushed."""
 
     def __init__(
-        self, address: str, directory: Path, credentials: Sequence[str], enter: Sequence[str] = ()
+        self, address: str, pid: int, directory: Path, credentials: Sequence[str], enter: Sequence[str] = ()
     ) -> None:
         self.address = address
+        self.pid = pid
         self._directory = directory
         self._credentials = credentials
         self._enter = enter
@@ -118,7 +119,7 @@ def registry(
             inside, lambda: wait_until("docker-registry to listen", lambda: _listens(host, port, child))
         )
         credentials = ["--dest-creds=covey:secret"] if password else []
-        yield Registry(f"{host}:{port}", directory, credentials, enter)
+        yield Registry(f"{host}:{port}", child.pid, directory, credentials, enter)
     finally:
         child.kill()
         child.wait()
