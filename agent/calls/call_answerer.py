@@ -3,20 +3,27 @@
 # shell: calls managers
 
 import asyncio
+import inspect
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
 
 from agent.session.manager_streams import Spawn
 from agent.session.messages import IncomingCall
 from covey import limits
+from covey.errors import CoveyError, Interrupted, Unreachable
 from covey.io import call_errors
-from covey.v1.node_calls_pb2 import CallEnd, NodeCallRequest, NodeCallResponse
+from covey.io.waiting import cancel_and_wait, within
+from covey.v1.node_calls_pb2 import CallEnd, NodeCallRequest, NodeCallResponse, WatchCallRequest
 from covey.wire.channel import Channel
 from covey.wire.services import NodeCallBrokerService
 from covey.wire.status import from_status, to_status
 
 from .call_server import CallServer
+
+CALL_STALL_S = (
+    1.0  # if an operation takes no input for so long, the manager is asked to say when the call ends
+)
 
 log = logging.getLogger(__name__)
 
@@ -43,12 +50,17 @@ class CallAnswerer:
             ):
                 # Until the manager has the end: leaving before would cut that off.
                 async for request in requests:
-                    await received.put(request)
+                    if not await within(CALL_STALL_S, received.put(request)):
+                        await _unless_over(channel, call, received.put(request))
         except Exception as error:  # noqa: BLE001  the connection is closed, so the manager fails the call
             if call_errors.is_unexpected(error):
                 call_errors.report(f"call {call.call_id}", error)
             else:
                 log.info("call %s ended early: %s", call.call_id, error)
+        finally:
+            # grpc cancels an operation that it waits for. One whose last response is stuck it leaves as it is.
+            if inspect.isasyncgen(responses) and not responses.ag_running:
+                await responses.aclose()
 
     async def _responses(
         self, call: IncomingCall, received: "_Requests"
@@ -66,6 +78,34 @@ class CallAnswerer:
         finally:
             received.close()
         yield NodeCallResponse(end=end)
+
+
+async def _unless_over(channel: Channel, call: IncomingCall, step: Awaitable[None]) -> None:
+    """Wait for a step while the call's stream is not read, so that its end cannot be seen there.
+
+    Raises `Unavailable` if the caller or the manager has gone.
+    """
+    stepping, watching = asyncio.ensure_future(step), asyncio.ensure_future(_watch(channel, call))
+    try:
+        await asyncio.wait([stepping, watching], return_when=asyncio.FIRST_COMPLETED)
+        if not stepping.done():
+            watching.result()
+        await stepping
+    finally:
+        await cancel_and_wait(stepping, watching)
+
+
+async def _watch(channel: Channel, call: IncomingCall) -> None:
+    """Raise `Unavailable` once a call is over. Returns if the manager does not tell, as one of an older release."""
+    ends = channel.stream(NodeCallBrokerService.watch_call, WatchCallRequest(call_id=call.call_id))
+    try:
+        async with aclosing(ends):
+            async for _ in ends:
+                raise Interrupted("the caller has hung up")
+    except (Interrupted, Unreachable):
+        raise
+    except CoveyError as error:
+        log.debug("call %s cannot be watched: %s", call.call_id, error)
 
 
 class _Requests:

@@ -15,6 +15,16 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class WatchCallRequest(_message.Message):
+    __slots__ = ("call_id",)
+    CALL_ID_FIELD_NUMBER: _ClassVar[int]
+    call_id: str
+    def __init__(self, call_id: _Optional[str] = ...) -> None: ...
+
+class WatchCallResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class RequestAnswerRequest(_message.Message):
     __slots__ = ("node_id", "call")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]

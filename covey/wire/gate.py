@@ -6,12 +6,13 @@ It is also the one place that counts the calls of viewers, and that has `audit_l
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterator
-from contextlib import ExitStack, aclosing, contextmanager
+from contextlib import AsyncExitStack, ExitStack, aclosing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
 import grpc
+import grpc.aio
 
 from covey import limits
 from covey.errors import Refused
@@ -36,6 +37,8 @@ from .method import (
 from .status import error_metadata, to_status
 from .viewer_responses import for_viewer
 from .viewer_shares import ViewerShares
+
+_CANCELLED_WITHIN_S = 10.0  # after a write has failed
 
 log = logging.getLogger(__name__)
 
@@ -168,15 +171,29 @@ def _with_one_response(binding: Binding, identify: Identify, gate: Gate) -> Any:
 def _with_responses(binding: Binding, identify: Identify, gate: Gate) -> Any:
     method = binding.method
 
-    async def run(asked: Any, context: Any) -> AsyncIterator[Any]:
+    async def answer(asked: Any, context: Any) -> AsyncGenerator[Any, None]:
         try:
             with _admitted(method, identify, gate, context, asked) as (call, given):
-                async with aclosing(binding.handler(given, call.caller)) as responses:
+                async with AsyncExitStack() as stack:
+                    responses = await stack.enter_async_context(aclosing(binding.handler(given, call.caller)))
                     if call.caller.role in CERTIFIED_PEOPLE:
                         responses = _while_valid(responses, partial(identify, context, method))
+                        stack.push_async_callback(responses.aclose)  # first, as it may be reading the other
                     async for response in responses:
                         yield call.shown(response)
         except Exception as error:  # noqa: BLE001
             await _fail(method, context, error)
+
+    async def run(asked: Any, context: Any) -> None:
+        """Write the responses. Given the generator itself, grpc would leave it to the garbage collector to close it."""
+        async with aclosing(answer(asked, context)) as responses:
+            async for response in responses:
+                try:
+                    await context.write(response)
+                except grpc.aio.InternalError:
+                    # The caller has gone, and grpc cancels this in a moment. Before that, it would log the error as a
+                    # bug, and its cancellation would interrupt the handler's cleanup.
+                    await asyncio.sleep(_CANCELLED_WITHIN_S)
+                    raise
 
     return run

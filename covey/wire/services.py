@@ -110,6 +110,9 @@ class NodeCallBrokerService:
     answer_call = Bidirectional(
         node_calls_pb2.NodeCallResponse, node_calls_pb2.NodeCallRequest, NODES, ServedBy.ANY
     )
+    watch_call = ServerStream(
+        node_calls_pb2.WatchCallRequest, node_calls_pb2.WatchCallResponse, NODES, ServedBy.ANY
+    )
 
 
 class ClusterImagesService:

@@ -40,6 +40,8 @@ from covey.v1.node_calls_pb2 import (
     NodeCallResponse,
     RequestAnswerRequest,
     RequestAnswerResponse,
+    WatchCallRequest,
+    WatchCallResponse,
 )
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, Role, bind
@@ -104,6 +106,7 @@ class NodeCallServer:
         return [
             bind(NodeCallBrokerService.request_answer, self.request_answer),
             bind(NodeCallBrokerService.answer_call, self.answer_call),
+            bind(NodeCallBrokerService.watch_call, self.watch_call),
         ]
 
     # --- people ---
@@ -303,6 +306,16 @@ class NodeCallServer:
                 upcoming = asyncio.ensure_future(anext(call.requests, None))
         finally:
             await cancel_and_wait(upcoming, over)
+
+    async def watch_call(
+        self, request: WatchCallRequest, caller: Caller
+    ) -> AsyncGenerator[WatchCallResponse, None]:
+        """Respond once a call is over."""
+        if (call := self._held.get(request.call_id)) is not None:
+            if call.node_id != caller.node_id:
+                raise PeerFault(f"{caller} watches a call to another node")
+            await call.over.wait()
+        yield WatchCallResponse()
 
 
 async def _with_first(

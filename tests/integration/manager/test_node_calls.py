@@ -1,12 +1,15 @@
 """Calls to nodes over real ports: a caller, two managers of which one leads, and an agent that dials in."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
+import gc
+import logging
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterator
 from random import Random
 
 import pytest
 from msgspec.structs import replace
 
+from agent.calls import call_answerer
 from agent.calls.call_answerer import CallAnswerer
 from agent.calls.call_server import CallServer
 from agent.calls.received_call import ReceivedCall
@@ -14,14 +17,17 @@ from agent.session.messages import IncomingCall
 from covey import limits
 from covey.client.node_calls import NodeCall, call_node
 from covey.errors import Bug, InvalidArgument, NotFound, Unavailable
+from covey.io.waiting import within
 from covey.model.objects import Cluster, Node, NodeStatus, Task
 from covey.model.states import NodeRole, NodeState
 from covey.v1.dispatcher_pb2 import ManagerMessage
 from covey.v1.exec_pb2 import Exec
-from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse, WatchCallRequest, WatchCallResponse
 from covey.wire.channel import Channel, connect_control
 from covey.wire.codec import from_message
+from covey.wire.method import NODES, ServedBy, ServerStream
 from covey.wire.server import Server, serve_control
+from covey.wire.services import NodeCallBrokerService
 from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.node_calls import NodeCallServer
 from manager.store.store import Store
@@ -33,6 +39,14 @@ from tests.support.waiting import wait_until_async
 AUTHORITY = Authority()
 WORKER = AUTHORITY.node(NodeRole.WORKER)
 NODE = WORKER.identity.node_id
+PIECE = bytes(limits.archive_message_bytes)
+
+
+class OlderBroker:
+    """A method that no manager has, as those of older releases have none to watch calls."""
+
+    name = "covey.v1.OlderBroker"
+    watch_call = ServerStream(WatchCallRequest, WatchCallResponse, NODES, ServedBy.ANY)
 
 
 class CalledManager:
@@ -225,6 +239,83 @@ def test_an_operation_ends_when_its_caller_hangs_up() -> None:
         async with call_node(parts.channel, request(node_id=NODE)) as call:
             await anext(call.responses)
         await wait_until_async("the operation to end", lambda: parts.echo.over)
+
+    with_calls(scenario)
+
+
+class Deaf:
+    """An operation that takes no input until it `listens`, and then says how much came. It may flood its caller."""
+
+    def __init__(self, parts: Parts, *, floods: bool = False) -> None:
+        self.listens, self.over, self._floods = asyncio.Event(), False, floods
+        parts.echo.server.operations = {"exec": self.run}
+
+    async def run(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        try:
+            yield NodeCallResponse(data=b"begun")
+            while self._floods:
+                yield NodeCallResponse(data=PIECE)
+            await self.listens.wait()
+            size = 0
+            while not (each := await anext(call.requests)).HasField("end_of_input"):
+                size += len(each.data)
+            yield NodeCallResponse(data=str(size).encode())
+        finally:
+            self.over = True
+
+
+async def send_until_stalled(call: NodeCall) -> int:
+    """Return how many bytes the call has taken."""
+    await anext(call.responses)
+    sent = 0
+    while await within(0.3, call.send(PIECE, len(PIECE))):
+        sent += len(PIECE)
+        assert sent < 64 * 1024 * 1024, "somebody keeps all input in memory"
+    return sent
+
+
+@pytest.fixture
+def stalls(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Stalls are noticed soon, and the garbage collector ends nothing."""
+    monkeypatch.setattr(call_answerer, "CALL_STALL_S", 0.05)
+    gc.disable()
+    yield
+    gc.enable()
+
+
+@pytest.mark.usefixtures("stalls")
+@pytest.mark.parametrize("floods", [False, True])
+@pytest.mark.parametrize("gone", ["caller", "manager"])
+def test_an_operation_that_takes_no_input_ends_when_nobody_is_left(
+    gone: str, floods: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def scenario(parts: Parts) -> None:
+        deaf = Deaf(parts, floods=floods)
+        async with call_node(parts.channel, request(node_id=NODE)) as call:
+            await send_until_stalled(call)
+            assert not deaf.over
+            assert parts.called.server is not None
+            await (parts.channel.close() if gone == "caller" else parts.called.server.stop(0))
+            await wait_until_async("the operation to end", lambda: deaf.over and not parts.echo.tasks)
+
+    with_calls(scenario)
+    assert [each.getMessage() for each in caplog.records if each.levelno >= logging.ERROR] == []
+
+
+@pytest.mark.usefixtures("stalls")
+@pytest.mark.parametrize("is_older", [False, True])
+def test_an_operation_that_takes_its_input_late_gets_all_of_it(
+    is_older: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(parts: Parts) -> None:
+        if is_older:
+            monkeypatch.setattr(NodeCallBrokerService, "watch_call", OlderBroker.watch_call)
+        deaf = Deaf(parts)
+        async with call_node(parts.channel, request(node_id=NODE)) as call:
+            sent = await send_until_stalled(call)
+            deaf.listens.set()
+            await call.end_input()
+            assert (await anext(call.responses)).data == str(sent).encode()
 
     with_calls(scenario)
 
