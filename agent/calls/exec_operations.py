@@ -13,6 +13,7 @@ from agent.session.messages import LogSelection
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.io.call_errors import shielded, unless_failed
+from covey.io.input_queue import InputQueue
 from covey.io.process import require_program, run
 from covey.v1.exec_pb2 import Exec, ExecStarted, Exited, Process, ProcessList
 from covey.v1.node_calls_pb2 import NodeCallResponse
@@ -20,7 +21,7 @@ from covey.v1.node_calls_pb2 import NodeCallResponse
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
 
-EXEC_INPUT_WAITING = 16  # messages of input that a command has not read; signals overtake them
+EXEC_INPUT_WAITING_BYTES = 1024 * 1024  # of input that a command has not read; signals overtake them
 
 _DEFAULT = ("-ef",)
 
@@ -166,7 +167,7 @@ async def _converse(
 
 async def _feed(session: CommandSession, call: ReceivedCall, *, stdin: bool) -> None:
     """Pass on input. Signals and sizes overtake a limited amount of data that the command has not read yet."""
-    waiting: asyncio.Queue[bytes | None] = asyncio.Queue(EXEC_INPUT_WAITING)
+    waiting = InputQueue[None](EXEC_INPUT_WAITING_BYTES)
     writing = asyncio.create_task(_write(session, waiting))
     try:
         while (request := await unless_failed([writing], anext(call.requests, None))) is not None:
@@ -187,7 +188,7 @@ async def _feed(session: CommandSession, call: ReceivedCall, *, stdin: bool) -> 
         await asyncio.wait([writing])
 
 
-async def _write(session: CommandSession, waiting: "asyncio.Queue[bytes | None]") -> None:
+async def _write(session: CommandSession, waiting: InputQueue[None]) -> None:
     while (data := await waiting.get()) is not None:
         await session.write(data)
     session.end_input()

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
+from covey import limits
 from covey.client.node_calls import NodeCall
 from covey.errors import Interrupted
 from covey.io.waiting import cancel_and_wait, within
@@ -86,7 +87,7 @@ def _handling(handlers: dict[int, _Handler]) -> Iterator[None]:
 
 async def _feed(call: NodeCall) -> None:
     async for data in terminal.read_input():
-        await call.send(data)
+        await call.send(data, limits.archive_message_bytes)
     await call.end_input()
 
 

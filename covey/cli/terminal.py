@@ -4,6 +4,7 @@ import asyncio
 import errno
 import os
 import select
+import stat
 import termios
 import tty
 from collections.abc import AsyncGenerator, Callable, Iterator
@@ -49,7 +50,7 @@ async def read_input() -> AsyncGenerator[bytes, None]:
         if waits:
             waits = await _ready(_STDIN, writing=False)
         try:
-            data = os.read(_STDIN, limits.node_call_data_bytes)
+            data = os.read(_STDIN, limits.archive_message_bytes)
         except BlockingIOError:
             continue
         except OSError as error:
@@ -67,13 +68,14 @@ async def write_output(data: bytes, *, stderr: bool = False) -> None:
     """Write to stdout or stderr. Waits while nobody reads there, and handles signals meanwhile."""
     fd = 2 if stderr else 1
     left = memoryview(data)
+    most = len(left) if stat.S_ISREG(os.fstat(fd).st_mode) else _WRITE_BYTES
     poll = select.poll()
     poll.register(fd, select.POLLOUT)
     while left:
         if not poll.poll(0):
             await _ready(fd, writing=True)
         try:
-            left = left[os.write(fd, left[:_WRITE_BYTES]) :]
+            left = left[os.write(fd, left[:most]) :]
         except BlockingIOError:  # somebody else has set it so
             await _ready(fd, writing=True)
 

@@ -6,6 +6,7 @@ from contextlib import aclosing, asynccontextmanager
 
 from covey import limits
 from covey.errors import Unavailable
+from covey.io.input_queue import InputQueue
 from covey.io.waiting import cancel_and_wait
 from covey.v1.exec_pb2 import TerminalSize
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
@@ -23,18 +24,24 @@ class NodeCall:
         method: Bidirectional[NodeCallRequest, NodeCallResponse],
         request: NodeCallRequest,
     ) -> None:
-        self._requests: asyncio.Queue[NodeCallRequest] = asyncio.Queue(limits.node_call_requests_waiting)
-        self._requests.put_nowait(request)
-        self.responses: AsyncGenerator[NodeCallResponse, None] = channel.exchange(method, self._source())
+        self._requests: InputQueue[NodeCallRequest] = InputQueue(limits.archive_message_bytes)
+        self.responses: AsyncGenerator[NodeCallResponse, None] = channel.exchange(
+            method, self._source(request)
+        )
 
-    async def _source(self) -> AsyncIterator[NodeCallRequest]:
+    async def _source(self, first: NodeCallRequest) -> AsyncIterator[NodeCallRequest]:
+        yield first
         while True:
-            yield await self._requests.get()
+            item = await self._requests.get()
+            yield NodeCallRequest(data=item) if isinstance(item, bytes) else item
 
     async def send(self, data: bytes, size: int = limits.node_call_data_bytes) -> None:
-        """Send input, in messages of this size at most. Waits while the node does not take any."""
+        """Send input, in messages of this size at most. Waits while the node does not take any.
+
+        What waits for its turn shares a message with what is sent next.
+        """
         for start in range(0, len(data), size):
-            await self._requests.put(NodeCallRequest(data=data[start : start + size]))
+            await self._requests.put(data[start : start + size], size)
 
     async def upload(
         self, data: AsyncIterator[bytes], size: int = limits.node_call_data_bytes

@@ -51,7 +51,7 @@ class HijackedStream(asyncio.Protocol):
             await self._readable.wait()
         data = self._received.popleft()
         self._size -= len(data)
-        if self._size <= limits.node_call_data_bytes and not self._ended:
+        if self._size <= limits.archive_message_bytes and not self._ended:
             self._transport.resume_reading()
         return data
 
@@ -65,7 +65,7 @@ class HijackedStream(asyncio.Protocol):
     async def feed(self, call: NodeCall) -> None:
         """Send all that the client sends as the input of a call."""
         while data := await self.read():
-            await call.send(data)
+            await call.send(data, limits.archive_message_bytes)
         await call.end_input()
 
     async def write_output(self, response: NodeCallResponse, *, stdout: bool, stderr: bool) -> None:
@@ -90,7 +90,7 @@ class HijackedStream(asyncio.Protocol):
         self._received.append(data)
         self._size += len(data)
         self._readable.set()
-        if self._size > limits.node_call_data_bytes:
+        if self._size > limits.archive_message_bytes:
             self._transport.pause_reading()
 
     def eof_received(self) -> bool:

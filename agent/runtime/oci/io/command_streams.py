@@ -20,6 +20,7 @@ from covey.io.waiting import cancel_and_wait
 
 _SIZE_MAX = 0xFFFF
 _PIPE_BYTES_MAX = 1024 * 1024  # to which a process can enlarge a pipe (pipe(7))
+_BULK_BYTES = 32 * 1024  # half of a new pipe; one through which so much passes at once is enlarged
 _NAME_BYTES_MAX = 4096  # of the name that comes with a terminal
 
 _READ_BYTES = 64 * 1024
@@ -152,6 +153,8 @@ class CommandStreams:
     async def write(self, data: bytes) -> None:
         """Write all of `data`. What nobody can read any more is dropped."""
         left = memoryview(data)
+        if self._inlet >= 0:
+            _enlarge_for(self._inlet, data)
         while left and self._inlet >= 0:
             try:
                 left = left[os.write(self._inlet, left) :]
@@ -198,13 +201,26 @@ def _listen(path: Path) -> socket.socket:
 def _read(fd: int) -> bytes | None:
     """Read what there is. Returns None if there is nothing now, and no bytes at the end."""
     try:
-        return os.read(fd, limits.node_call_data_bytes)
+        data = os.read(fd, limits.archive_message_bytes)
     except BlockingIOError:
         return None
     except OSError as error:
         if error.errno == errno.EIO:  # the other end of a terminal is closed
             return b""
         raise
+    _enlarge_for(fd, data)
+    return data
+
+
+def _enlarge_for(fd: int, data: bytes) -> None:
+    """Let a pipe that carries much hold a whole message, or each 64 KiB would need one of their own.
+
+    Others stay small, as all pipes of root share one allowance, also those in containers (pipe-user-pages-soft, pipe(7)).
+    """
+    if len(data) >= _BULK_BYTES:
+        with suppress(OSError):  # it is a terminal, or the host allows no more
+            if fcntl.fcntl(fd, fcntl.F_GETPIPE_SZ) < limits.archive_message_bytes:
+                fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, limits.archive_message_bytes)
 
 
 async def _any_readable(fds: Iterable[int], over: "asyncio.Future[None]") -> None:
