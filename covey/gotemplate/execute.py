@@ -21,6 +21,7 @@ from .syntax import (
 from .values import described, field, shown, true
 
 _STEP = 100  # characters that are handled in the time of one part or item
+_OPERAND = 10  # the same for each value of a command
 
 
 class Execution:
@@ -34,12 +35,13 @@ class Execution:
     ) -> None:
         self._functions = functions
         self._work_left = work_max
-        self._variables: list[tuple[str, list[Any]]] = [("$", [value])]  # the innermost is the last
+        self._values: dict[str, list[Any]] = {"$": [value]}  # of each name; the innermost is the last
+        self._declared = list[str]()
         self._written = list[str]()
 
     def run(self, parts: Sequence[Part]) -> str:
         """Return the text that the parts become. Raises `GoTemplateFault`."""
-        self._body(parts, self._variables[0][1][0])
+        self._body(parts, self._values["$"][0])
         return "".join(self._written)
 
     def _spend(self, work: int, at: int = -1) -> None:
@@ -49,7 +51,7 @@ class Execution:
 
     def _body(self, parts: Sequence[Part], dot: Any) -> str:
         """Write the parts. Returns `break` or `continue` if one of these ended it."""
-        outer = len(self._variables)
+        outer = len(self._declared)
         ended = ""
         for part in parts:
             self._spend(_STEP)
@@ -60,26 +62,26 @@ class Execution:
                 case Pipeline():
                     value = self._pipeline(part, dot)
                     if not part.variables:
-                        self._spend(_size(value), part.at)
                         self._written.append(shown(value))
+                        self._spend(len(self._written[-1]), part.at)
                 case Block():
                     ended = self._block(part, dot)
                 case LoopExit(kind):
                     ended = kind
             if ended:
                 break
-        del self._variables[outer:]
+        self._leave_scope(outer)
         return ended
 
     def _block(self, block: Block, dot: Any) -> str:
-        outer = len(self._variables)
+        outer = len(self._declared)
         if block.kind == "range":
             ended = self._range(block, dot)
         else:
             value = self._pipeline(block.value, dot)
             inner = value if block.kind == "with" and true(value) else dot
             ended = self._body(block.body if true(value) else block.otherwise, inner)
-        del self._variables[outer:]
+        self._leave_scope(outer)
         return ended
 
     def _range(self, block: Block, dot: Any) -> str:
@@ -88,10 +90,10 @@ class Execution:
         self._spend(_STEP * _size(value) if not isinstance(value, str) else 0, block.value.at)
         items = list(_items(value, block.value.at))
         for key, item in items:
-            outer = len(self._variables)
+            outer = len(self._declared)
             self._assign(block.value, (key, item) if len(names) > 1 else (item,))
             ended = self._body(block.body, item)
-            del self._variables[outer:]
+            self._leave_scope(outer)
             if ended == "break":
                 break
         return "" if items else self._body(block.otherwise, dot)
@@ -99,12 +101,19 @@ class Execution:
     def _assign(self, pipeline: Pipeline, values: Iterable[Any]) -> None:
         for name, value in zip(pipeline.variables, values, strict=False):
             if pipeline.declares:
-                self._variables.append((name, [value]))
+                self._declared.append(name)
+                self._values.setdefault(name, []).append(value)
             else:
-                self._variable(name)[0] = value
+                self._variable(name, pipeline.at)[-1] = value
 
-    def _variable(self, name: str) -> list[Any]:
-        return next(cell for known, cell in reversed(self._variables) if known == name)
+    def _variable(self, name: str, at: int) -> list[Any]:
+        if not (values := self._values.get(name)):
+            raise GoTemplateFault(f"{name} is set only in a part that was left out; set it before that", at)
+        return values
+
+    def _leave_scope(self, outer: int) -> None:
+        while len(self._declared) > outer:
+            self._values[self._declared.pop()].pop()
 
     def _pipeline(self, pipeline: Pipeline, dot: Any, *, assign: bool = True) -> Any:
         piped: tuple[Any, ...] = ()
@@ -143,17 +152,22 @@ class Execution:
             if function.name in ("and", "or") and true(values[-1]) == (function.name == "or"):
                 return values[-1]  # the others may have no value
         values += piped
-        self._spend(_STEP + sum(map(_size, values)), function.at)
+        work = _STEP + sum(map(_size, values))
         if function.name == "join" and len(values) == 2:
-            self._spend(_size(values[0]) * _size(values[1]), function.at)
-        return _called(call.run, function.name, function.at, values)
+            work += _size(values[0]) * _size(values[1])
+        self._spend(work, function.at)
+        result = _called(call.run, function.name, function.at, values)
+        if isinstance(result, str):  # `pad`, `printf` and `json` can make much of little
+            self._spend(max(0, len(result) - work), function.at)
+        return result
 
     def _operand(self, operand: Operand, dot: Any) -> Any:
+        self._spend(_OPERAND, operand.at)
         match operand:
             case Literal(_, value):
                 return value
-            case Variable(_, name):
-                return dot if name == "." else self._variable(name)[0]
+            case Variable(at, name):
+                return dot if name == "." else self._variable(name, at)[-1]
             case Pipeline():
                 return self._pipeline(operand, dot)
             case Function(at):
@@ -185,6 +199,8 @@ def _called(run: Any, name: str, at: int, values: Sequence[Any]) -> Any:
         raise type(fault)(str(fault), at) from None
     except TypeError:
         raise GoTemplateFault(f"{name} takes other values", at) from None
+    except UnicodeError:
+        raise GoTemplateFault(f"{name} takes text, but these bytes are not UTF-8", at) from None
 
 
 def _items(value: Any, at: int) -> Iterable[tuple[Any, Any]]:

@@ -80,6 +80,8 @@ def _cut(text: Any, start: int, end: int) -> str:
 
 def _slice(value: Any, *bounds: Any) -> Any:
     """Return a part of a list, or of a text by its bytes."""
+    if not isinstance(value, str) and not _is_list(value):
+        raise GoTemplateFault(f"slice takes a text or a list, but this is {described(value)}")
     length = _len(value)
     start, end = (*map(_whole, bounds), *(0, length)[len(bounds) :])
     if not 0 <= start <= end <= length:

@@ -18,6 +18,7 @@ from .syntax import (
 from .tokens import Token, unescaped, unquote
 
 _DEPTH_MAX = 50  # of blocks and brackets in each other
+_NUMBER_CHARS_MAX = 1_000  # Python refuses to print numbers that are some times as long
 _CONSTANTS = {"true": True, "false": False, "nil": None}
 _BLOCKS = ("if", "with", "range")
 _MISSING = ("define", "template", "block", "call", "js")
@@ -31,7 +32,7 @@ class Parser:
         self._tokens = list(tokens)
         self._next = 0
         self._backslashes = backslashes
-        self._variables = ["$"]
+        self._variables = {"$": None}  # the innermost are the last
         self._depth = 0
         self._loops = 0
 
@@ -93,7 +94,8 @@ class Parser:
             if ending.text == "else":
                 otherwise, _ = self._body(("end",))
                 self._close()
-        del self._variables[outer:]
+        while len(self._variables) > outer:
+            self._variables.popitem()
         self._depth -= 1
         return Block(word.text, value, body, otherwise)
 
@@ -105,7 +107,7 @@ class Parser:
             self._next += 1
             commands.append(self._command())
         if declares:
-            self._variables += names
+            self._variables.update(dict.fromkeys(names))
         return Pipeline(start.at, tuple(commands), tuple(names), declares)
 
     def _assigned(self, *, in_range: bool) -> tuple[list[str], bool]:
@@ -230,6 +232,8 @@ def _names(token: Token) -> tuple[str, ...]:
 
 def _number(text: str, at: int) -> Any:
     plain = text.replace("_", "")
+    if len(plain) > _NUMBER_CHARS_MAX:
+        raise GoTemplateFault(f"{text[:40]}... is too long for a number; write it in quotes", at)
     try:
         if plain.lstrip("+-").isdecimal():
             return int(plain, 8 if plain.lstrip("+-").startswith("0") else 10)
