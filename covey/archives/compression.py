@@ -11,9 +11,10 @@ import zlib
 from collections.abc import Generator, Iterator
 from typing import Protocol
 
-from covey.errors import InvalidArgument
+from covey.errors import InvalidArgument, ResourceExhausted
 
 _PIECE_BYTES = 256 * 1024
+_INPUT_BYTES = 64 * 1024  # at a time: the end of each stream copies all that follows it
 _HEAD_BYTES = 10
 # "BZh" alone may begin the name of a plain archive's first file. A block follows it, or the end.
 _BZIP2_BLOCKS = (b"1AY&SY", b"\x17rE8P\x90")
@@ -68,6 +69,13 @@ class Decompression:
 
     def pieces(self, data: bytes) -> Iterator[bytes]:
         """Yield the next part of the uncompressed archive. Empty data means the end."""
+        for at in range(0, len(data) or 1, _INPUT_BYTES):
+            if self._is_plain and data:
+                yield data[at:]
+                return
+            yield from self._pieces(data[at : at + _INPUT_BYTES])
+
+    def _pieces(self, data: bytes) -> Iterator[bytes]:
         is_end = not data
         while not self._is_plain and not self._has_excess:
             if self._stream is None and not (data := self._begin(data, is_end)):
@@ -114,6 +122,10 @@ def _plain(stream: _Decompressor, data: bytes) -> Generator[bytes, None, bytes]:
             piece = stream.decompress(data, _PIECE_BYTES)
         except (zlib.error, lzma.LZMAError, OSError) as error:
             raise InvalidArgument(f"the compressed archive is damaged ({error}); make it again") from None
+        except MemoryError:  # the header of xz can ask for 4 GiB
+            raise ResourceExhausted(
+                "the compressed archive needs more memory than there is; compress it with gzip"
+            ) from None
         if piece:
             yield piece
         if stream.eof:

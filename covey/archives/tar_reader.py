@@ -23,7 +23,11 @@ _ESCAPED = re.compile("%(25|3D)")  # in the name of an attribute, as GNU tar wri
 _ZEROS = bytes(BLOCK_BYTES)
 _KINDS = {kind.value: kind for kind in ArchivedKind} | {b"\0": ArchivedKind.FILE, b"7": ArchivedKind.FILE}
 _OWNER_MAX = 2**32 - 1  # chown(2) takes this one for "unchanged"
+_DEVICE_MAX = 2**31 - 1  # of each number, for makedev(3)
 _SIZE_MAX = 2**60
+_DIGITS_MAX = 20
+_USED_KEYS = (b"path", b"linkpath", b"uid", b"gid", b"mtime", b"size", b"GNU.sparse.", _ATTRIBUTE.encode())
+_DEFAULTS_BYTES_MAX = 4096  # of global headers, which are read again for each entry
 _BROKEN_OFF = "the archive ends in the middle of a file, so it was not sent completely; copy it again"
 _NO_END = "the archive is empty or ends in the middle: its end marker is missing; copy or make it again"
 _DAMAGED_HEADER = "the archive has a damaged header; make it again"
@@ -50,12 +54,12 @@ class ArchiveInput:
 
     def exactly(self, size: int) -> Steps[bytes]:
         """Return so many bytes. Raises `InvalidArgument` if the data end before."""
-        while len(self._data) < size:
-            if self._ended:
+        taken = bytearray()
+        while len(taken) < size:
+            if not (piece := (yield from self.some(size - len(taken)))):
                 raise InvalidArgument(_BROKEN_OFF)
-            yield
-        taken, self._data = bytes(self._data[:size]), self._data[size:]
-        return taken
+            taken += piece
+        return bytes(taken)
 
     def skip(self, size: int) -> Steps[None]:
         """Drop so many bytes."""
@@ -107,7 +111,8 @@ class TarReader:
             if kind in (b"x", b"g"):
                 found = _records(data)
                 records |= found
-                self._defaults |= found if kind == b"g" else {}
+                if kind == b"g":
+                    self._add_defaults(found)
             else:
                 records["path" if kind == b"L" else "linkpath"] = data.partition(b"\0")[0]
         if self._exact:
@@ -115,6 +120,13 @@ class TarReader:
         if not self._any:
             raise InvalidArgument("there is no data; send a tar archive")
         return None
+
+    def _add_defaults(self, records: dict[str, bytes]) -> None:
+        self._defaults |= records
+        if sum(len(key) + len(value) for key, value in self._defaults.items()) > _DEFAULTS_BYTES_MAX:
+            raise InvalidArgument(
+                f"the archive has global headers of more than {_DEFAULTS_BYTES_MAX} bytes; make it without them"
+            )
 
     def _end(self, is_in_entry: bool) -> Steps[None]:
         """Read all that follows a block of zeros. Raises `InvalidArgument` if that was not the end of a whole archive."""
@@ -237,7 +249,8 @@ def _check_values(entry: ArchiveEntry) -> None:
     if b"\0" in entry.target or any("\0" in name for name in entry.attributes):
         raise InvalidArgument(f"the archive is damaged at {shown(entry.name)}; make it again")
     owners, seconds = (entry.uid, entry.gid, *entry.device), abs(entry.modified_ns) // 1_000_000_000
-    if min(*owners, entry.size) < 0 or max(owners) >= _OWNER_MAX or max(entry.size, seconds) >= _SIZE_MAX:
+    too_large = max(owners) >= _OWNER_MAX or max(entry.device) > _DEVICE_MAX
+    if min(*owners, entry.size) < 0 or too_large or max(entry.size, seconds) >= _SIZE_MAX:
         raise InvalidArgument(f"the archive is damaged at {shown(entry.name)}; make it again")
 
 
@@ -266,16 +279,17 @@ def _pairs(data: bytes) -> list[int]:
 
 
 def _records(data: bytes) -> dict[str, bytes]:
-    """Return the records of an extended header: `LENGTH KEY=VALUE`, with a line end."""
-    found = dict[str, bytes]()
-    while data.strip(b"\0"):
-        length = _whole(data.partition(b" ")[0])
-        record = data[:length].partition(b" ")[2]
+    """Return the records of an extended header that are used: `LENGTH KEY=VALUE`, with a line end."""
+    found, at, end = dict[str, bytes](), 0, len(data.rstrip(b"\0"))
+    while at < end:
+        length = _whole(data[at : at + _DIGITS_MAX + 1].partition(b" ")[0])
+        record = data[at : at + length].partition(b" ")[2]
         key, equals, value = record[:-1].partition(b"=")
         if not equals or record[-1:] != b"\n":
             raise InvalidArgument(_DAMAGED_HEADER)
-        found[key.decode(errors="surrogateescape")] = value
-        data = data[length:]
+        if key.startswith(_USED_KEYS):
+            found[key.decode(errors="surrogateescape")] = value
+        at += length
     return found
 
 
@@ -294,7 +308,7 @@ def _binary(field: bytes) -> int:
 
 
 def _whole(text: bytes) -> int:
-    if not text.isdigit() or len(text) > 20:
+    if not text.isdigit() or len(text) > _DIGITS_MAX:
         raise InvalidArgument(_DAMAGED_HEADER)
     return int(text)
 

@@ -7,7 +7,6 @@ into a new folder instead, which the caller throws away if it fails.
 
 import errno
 import os
-import shutil
 import stat
 import time
 from collections import Counter
@@ -111,7 +110,8 @@ class Unpacking:
         with suppress(OSError):
             top = self._open((), os.O_PATH)
             for name in self._staged.values():
-                shutil.rmtree(name, ignore_errors=True, dir_fd=top)
+                with suppress(OSError):
+                    _remove_tree(top, name)
             os.close(top)
         self._staged.clear()
         if self._parent[1] >= 0:
@@ -276,7 +276,7 @@ class Unpacking:
         with naming("replace", self._shown(parts)):
             _require_no_mount(parent, name)
             if was_folder:
-                shutil.rmtree(name, dir_fd=parent)
+                _remove_tree(parent, name)
             elif entry.kind is not ArchivedKind.FILE or self._rules.exact:
                 os.unlink(name, dir_fd=parent)
         return False
@@ -284,7 +284,7 @@ class Unpacking:
     def _make_folder(self, parent: int, parts: PathParts) -> None:
         """Make a folder that only we can use until all is in it. At the top, it gets its name at the end."""
         if len(parts) == 1 and not self._rules.exact:
-            self._staged[parts[0]] = _unfinished_name()
+            self._staged.setdefault(parts[0], _unfinished_name())
         os.mkdir(self._real(parts)[-1], 0o700, dir_fd=parent)
         self._inherit_owner(parent, self._real(parts)[-1], b".")
 
@@ -298,13 +298,30 @@ class Unpacking:
             except FileNotFoundError:
                 if not parts:
                     raise
-                self._make_folder(self._enter(parts[:-1]), parts)
-                self._enter_folder(parts, ArchiveEntry(b"", ArchivedKind.FOLDER, 0o755, 0, 0, time.time_ns()))
+                self._make_missing(parts)
                 folder = self._open(parts, os.O_PATH)
         if self._parent[1] >= 0:
             os.close(self._parent[1])
         self._parent = (parts, folder)
         return folder
+
+    def _make_missing(self, parts: PathParts) -> None:
+        """Make a folder that has no entry of its own, and those above it that are missing, too."""
+        first = len(parts)
+        while first > 1 and self._is_missing(parts[: first - 1]):
+            first -= 1
+        for count in range(first, len(parts) + 1):
+            self._make_folder(self._enter(parts[: count - 1]), parts[:count])
+            self._enter_folder(
+                parts[:count], ArchiveEntry(b"", ArchivedKind.FOLDER, 0o755, 0, 0, time.time_ns())
+            )
+
+    def _is_missing(self, parts: PathParts) -> bool:
+        try:
+            os.close(self._open(parts, os.O_PATH))
+        except FileNotFoundError:
+            return True
+        return False
 
     def _open(self, parts: PathParts, flags: int) -> int:
         path = b"/".join((self._folder or b".", *self._real(parts)))
@@ -378,6 +395,29 @@ def remove_below(root: int, path: bytes) -> None:
                 raise
         finally:
             os.close(parent)
+
+
+def _remove_tree(parent: int, name: bytes) -> None:
+    """Remove a file, or a folder with all in it. Before Python 3.12, `shutil.rmtree` fails on one that is deep."""
+    opened = [(parent, b"", [name])]  # folders within each other: descriptor, name, and what is left in it
+    try:
+        while (left := opened[-1][2]) or len(opened) > 1:
+            folder = opened[-1][0]
+            if not left:
+                os.close(folder)
+                emptied = opened.pop()[1]
+                os.rmdir(emptied, dir_fd=opened[-1][0])
+                continue
+            name = left.pop()
+            try:
+                os.unlink(name, dir_fd=folder)
+            except IsADirectoryError:
+                flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+                opened.append((os.open(name, flags, dir_fd=folder), name, []))
+                opened[-1][2].extend(map(os.fsencode, os.listdir(opened[-1][0])))
+    finally:
+        for folder, _, _ in opened[1:]:
+            os.close(folder)
 
 
 def _require_no_mount(parent: int, name: bytes) -> None:

@@ -14,6 +14,7 @@ from itertools import chain
 from typing import Any, NamedTuple, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from covey import limits
 from covey.archives.compression import Decompression, is_compressed
@@ -102,7 +103,7 @@ class _Reader:
         self._manifests = 0
         self._documents = dict[Extent, _Document]()
         self._decoded = dict[tuple[_Document, type], Any]()
-        self._images = dict[tuple[_Document, str], list[ArchivedImage]]()
+        self._images = dict[_Document, list[ArchivedImage]]()
         self._digests = cache(_digests)
 
     def document(self, file: Extent, what: str) -> _Document:
@@ -132,9 +133,13 @@ class _Reader:
         document = self._verified(entry)
         manifest = self._decode(document, Manifest, f"manifest {entry.digest}")
         if manifest.manifests is None:
-            if (key := (document, entry.media_type)) not in self._images:
-                self._images[key] = list(self._image(document.raw, manifest, entry.media_type))
-            return self._images[key]
+            if document not in self._images:
+                self._images[document] = list(self._image(document.raw, manifest))
+            media_type = manifest.media_type or entry.media_type or documents.OCI_MANIFEST
+            return [
+                ArchivedImage(replace(each.image, media_type=media_type), each.blobs)
+                for each in self._images[document]
+            ]
         found, lacks = list[ArchivedImage](), list[NotFound]()
         for each in manifest.manifests:
             try:
@@ -163,9 +168,9 @@ class _Reader:
             config.digest: document.raw,
             **{each.digest: file for each, file in zip(layers, files, strict=True)},
         }
-        return _archived(msgspec.json.encode(manifest), manifest, documents.OCI_MANIFEST, settings, blobs)
+        return _archived(msgspec.json.encode(manifest), manifest, settings, blobs)
 
-    def _image(self, raw: bytes, manifest: Manifest, media_type: str) -> Iterator[ArchivedImage]:
+    def _image(self, raw: bytes, manifest: Manifest) -> Iterator[ArchivedImage]:
         """Yield the image of a manifest, unless that is of something else: a signature, an attestation, a chart."""
         if manifest.config is None or manifest.config.media_type not in (
             documents.OCI_CONFIG,
@@ -184,9 +189,7 @@ class _Reader:
         for layer, diff_id in zip(layers, settings.diff_ids, strict=True):
             blobs[layer.digest] = file = self._blob(layer)
             self._verify_layer(file, layer.digest, diff_id)
-        yield _archived(
-            raw, manifest, manifest.media_type or media_type or documents.OCI_MANIFEST, settings, blobs
-        )
+        yield _archived(raw, manifest, settings, blobs)
 
     def _blob(self, entry: Descriptor) -> Extent:
         file = self.file(blob_file(_digest(entry.digest)))
@@ -217,11 +220,7 @@ class _Reader:
 
 
 def _archived(
-    raw: bytes,
-    manifest: Manifest,
-    media_type: str,
-    settings: Configuration,
-    blobs: Mapping[str, Extent | bytes],
+    raw: bytes, manifest: Manifest, settings: Configuration, blobs: Mapping[str, Extent | bytes]
 ) -> ArchivedImage:
     assert manifest.config is not None
     digest, created_ns = digest_of(raw), 0
@@ -231,7 +230,7 @@ def _archived(
         )
     image = ClusterImage(
         id=digest,
-        media_type=media_type,
+        media_type=documents.OCI_MANIFEST,
         manifest=ImageBlob(digest, len(raw)),
         config=ImageBlob(manifest.config.digest, manifest.config.size),
         layers=tuple(ImageBlob(each.digest, each.size) for each in manifest.layers or ()),

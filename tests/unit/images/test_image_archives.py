@@ -7,6 +7,7 @@ import json
 import lzma
 import os
 import sys
+import tempfile
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack
 from dataclasses import replace
@@ -22,6 +23,7 @@ from covey.images.archives.reading import NamedImages, read_images
 from covey.images.archives.spool import open_contents
 from covey.images.archives.writing import archive_parts
 from tests.support import image_archives as made
+from tests.support.counted_lines import counted_lines
 from tests.support.image_archives import Files, SampleImage, digest, new_docker, oci, old_docker, tar
 
 if sys.version_info >= (3, 14):
@@ -289,3 +291,15 @@ def test_what_images_share_is_read_once(
     assert len(found) == 40
     assert sum(sizes) < 2 * size
     assert len({id(each.blobs[each.image.config.digest]) for named in found for each in named.variants}) == 1
+
+
+def test_a_manifest_is_read_once_whatever_types_an_index_gives_it() -> None:
+    def lines(count: int) -> int:
+        files: Files = {}
+        entry = made.put_image(files, SampleImage([BASE] * count))
+        archive = tar(made.with_index(files, [entry | {"mediaType": f"type{n}"} for n in range(count)]))
+        with tempfile.TemporaryFile(buffering=0) as file, counted_lines() as counted:
+            read_images(TarContents(Extent(file.fileno(), 0, file.write(archive))))
+        return counted.lines
+
+    assert lines(100) < 5 * lines(25)
