@@ -72,6 +72,7 @@ class Outcome(NamedTuple):
 
 
 FilterRule = Callable[[Packet], Outcome]
+_JUMPS_MAX = 64  # within each other; nf_tables allows 16
 NO_MATCH = Outcome(False)
 DOCKER_USER = "DOCKER-USER"
 """The chain that Docker leaves to the host's owner, and looks at first."""
@@ -104,26 +105,40 @@ class FilterChain:
 
     def drops(self, packet: Packet) -> bool:
         """Tell whether this chain drops a packet, whatever is not known of it."""
-        ends = _ends(self.rules_of, self.name, packet)
+        ends = _ChainEnds(self.rules_of, packet).of(self.name)
         if FilterVerdict.RETURN in ends:
             ends = ends - {FilterVerdict.RETURN} | {self.policy}
         return ends == {FilterVerdict.DROP}
 
 
-def _ends(rules_of: RulesOf, chain: str, packet: Packet) -> set[FilterVerdict]:
-    """How a chain may end for a packet: ACCEPT, DROP, or RETURN if it has no verdict."""
-    found = set[FilterVerdict]()
-    for rule in rules_of(chain):
-        matches, verdict, target = rule(packet)
-        if matches is False or verdict is FilterVerdict.CONTINUE:
-            continue
-        calls = verdict in (FilterVerdict.JUMP, FilterVerdict.GOTO)
-        ends = _ends(rules_of, target, packet) if calls else {verdict}
-        goes_on = verdict is FilterVerdict.JUMP and FilterVerdict.RETURN in ends
-        found |= ends - {FilterVerdict.RETURN} if goes_on else ends
-        if matches and not goes_on:
-            return found
-    return found | {FilterVerdict.RETURN}
+class _ChainEnds:
+    """How chains may end for one packet. Each is asked once, however many rules lead to it."""
+
+    def __init__(self, rules_of: RulesOf, packet: Packet) -> None:
+        self._rules_of, self._packet = rules_of, packet
+        self._known = dict[str, set[FilterVerdict]]()
+
+    def of(self, chain: str, depth: int = 0) -> set[FilterVerdict]:
+        """ACCEPT, DROP, or RETURN if it has no verdict."""
+        if depth > _JUMPS_MAX:  # chains that are changed while they are read can seem to be a loop
+            return {FilterVerdict.ACCEPT}
+        if chain not in self._known:
+            self._known[chain] = self._follow(chain, depth)
+        return self._known[chain]
+
+    def _follow(self, chain: str, depth: int) -> set[FilterVerdict]:
+        found = set[FilterVerdict]()
+        for rule in self._rules_of(chain):
+            matches, verdict, target = rule(self._packet)
+            if matches is False or verdict is FilterVerdict.CONTINUE:
+                continue
+            calls = verdict in (FilterVerdict.JUMP, FilterVerdict.GOTO)
+            ends = self.of(target, depth + 1) if calls else {verdict}
+            goes_on = verdict is FilterVerdict.JUMP and FilterVerdict.RETURN in ends
+            found |= ends - {FilterVerdict.RETURN} if goes_on else ends
+            if matches and not goes_on:
+                return found
+        return found | {FilterVerdict.RETURN}
 
 
 def forwarded_packets(links: Mapping[str, int], uplink: Interface | None, family: Family) -> list[Packet]:

@@ -12,7 +12,16 @@ from collections.abc import Callable
 
 from ..firewall import family_of
 from ..stale_flows import Flow, StaleFlowFilter
-from .netlink import NLM_F_ACK, NLM_F_REQUEST, NetlinkChannel, NetlinkMessage, attribute, attributes, nested
+from .netlink import (
+    NLM_F_ACK,
+    NLM_F_REQUEST,
+    NetlinkChannel,
+    NetlinkMessage,
+    attribute,
+    attributes,
+    decoding,
+    nested,
+)
 from .netns_channels import NetnsChannels
 
 _log = logging.getLogger(__name__)
@@ -30,6 +39,7 @@ _SOURCE: dict[int, int] = {socket.AF_INET: 1, socket.AF_INET6: 3}
 _DESTINATION: dict[int, int] = {socket.AF_INET: 2, socket.AF_INET6: 4}
 
 
+@decoding()
 def flows(channel: NetlinkChannel) -> list[Flow]:
     """Every flow that the channel's namespace tracks."""
     found = []

@@ -25,7 +25,7 @@ from ..state import (
     Vxlan,
 )
 from . import rtnetlink as rt
-from .netlink import NetlinkChannel, NetlinkMessage, address_text, attributes, string
+from .netlink import NetlinkChannel, NetlinkMessage, address_text, attributes, decoding, string
 
 _KINDS = {kind.value: kind for kind in LinkKind}
 _MODES = {number: mode for mode, number in MODES.items()}
@@ -46,6 +46,7 @@ class IndexedLink:
     index: int
 
 
+@decoding()
 def interfaces(channel: NetlinkChannel) -> tuple[dict[int, str], frozenset[str]]:
     """The names of all links by index, and the names of those that are neither loopback nor in a bridge."""
     found = link_entries(channel)
@@ -56,6 +57,7 @@ def interfaces(channel: NetlinkChannel) -> tuple[dict[int, str], frozenset[str]]
     return names, frozenset(free)
 
 
+@decoding()
 def link_entries(channel: NetlinkChannel) -> list[tuple[tuple[int, ...], dict[int, bytes]]]:
     """Every link of the namespace as the kernel lists it: the fields of `IFINFO`, and its attributes."""
     return [
@@ -67,6 +69,7 @@ def link_entries(channel: NetlinkChannel) -> list[tuple[tuple[int, ...], dict[in
 _NO_NAMES: Mapping[int, str] = {}
 
 
+@decoding()
 def links(channel: NetlinkChannel, outside: Mapping[int, str] = _NO_NAMES) -> dict[str, IndexedLink]:
     """The links of the namespace by name, without kinds that we never create.
 
@@ -98,6 +101,7 @@ def links(channel: NetlinkChannel, outside: Mapping[int, str] = _NO_NAMES) -> di
     return result
 
 
+@decoding()
 def mtu_for_tasks(channel: NetlinkChannel, data_address: str) -> int:
     """The MTU below a node's networks. On a loopback address it is that of the way out, which packets of tasks take."""
     if not is_loopback(data_address):
@@ -107,12 +111,14 @@ def mtu_for_tasks(channel: NetlinkChannel, data_address: str) -> int:
     return next((_u32(each[rt.IFLA_MTU]) for each in links), _ETHERNET_MTU)
 
 
+@decoding()
 def mtu_of(channel: NetlinkChannel, address: str) -> int:
     """The MTU of the link that has this IPv4 address; 0 if none has."""
     found = _link_entry(channel, address)
     return _u32(found[1][rt.IFLA_MTU]) if found is not None else 0
 
 
+@decoding()
 def interface_with(channel: NetlinkChannel, address: str) -> Interface | None:
     """The link that has this IPv4 address."""
     found = _link_entry(channel, address)
@@ -138,6 +144,7 @@ def _link_entry(channel: NetlinkChannel, address: str) -> tuple[tuple[int, ...],
     return next((each for each in link_entries(channel) if each[0][2] in holders), None)
 
 
+@decoding()
 def addresses(channel: NetlinkChannel, names: Mapping[int, str]) -> frozenset[Address]:
     """The addresses on the links `names` (index to name), except for IPv6 link-local ones."""
     found = set()
@@ -162,6 +169,7 @@ def routes(channel: NetlinkChannel, names: Mapping[int, str]) -> frozenset[Route
     return frozenset(found)
 
 
+@decoding()
 def routing_rules(channel: NetlinkChannel) -> frozenset[RoutingRule]:
     """The routing rules that `rtnetlink.routing_rule` has made, known by their priority."""
     found = set()
@@ -192,6 +200,7 @@ def links_with_advertised_routes(channel: NetlinkChannel) -> frozenset[str]:
     return frozenset(names[index] for index in taught if index in names)
 
 
+@decoding()
 def _names(channel: NetlinkChannel) -> dict[int, str]:
     return {head[2]: string(each[rt.IFLA_IFNAME]) for head, each in link_entries(channel)}
 
@@ -206,6 +215,7 @@ def bridge_fdb(channel: NetlinkChannel, names: Mapping[int, str]) -> frozenset[L
     return frozenset(found)
 
 
+@decoding()
 def vxlan_fdb(channel: NetlinkChannel, names: Mapping[int, str]) -> dict[LinkMac, str]:
     """The FDB entries of the VXLAN devices `names`: by device and MAC address, the VTEP."""
     found = {}
@@ -215,6 +225,7 @@ def vxlan_fdb(channel: NetlinkChannel, names: Mapping[int, str]) -> dict[LinkMac
     return found
 
 
+@decoding()
 def neighbours(channel: NetlinkChannel, names: Mapping[int, str]) -> dict[LinkIp, str]:
     """The permanent neighbours on the links `names`."""
     found = {}
@@ -239,6 +250,7 @@ class _Route:
     metric: int
 
 
+@decoding()
 def _routes(channel: NetlinkChannel) -> list[_Route]:
     """All unicast routes, and the local ones of IPv6 loopback."""
     request = rt.RTMSG.pack(0, 0, 0, 0, 0, 0, 0, 0, 0)
@@ -267,6 +279,7 @@ def _routes(channel: NetlinkChannel) -> list[_Route]:
     return found
 
 
+@decoding()
 def _neighbours(channel: NetlinkChannel, family: int) -> list[tuple[int, int, int, dict[int, bytes]]]:
     """Link index, state, flags and attributes of each neighbour or FDB entry."""
     found = []

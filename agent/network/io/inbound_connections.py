@@ -7,7 +7,6 @@ for opening a netlink socket in the namespace. That is not kept open, since it w
 import asyncio
 import socket
 import struct
-from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
@@ -15,7 +14,7 @@ from pathlib import Path
 from covey.statemachine.backoff import Backoff
 
 from ..networks import NetworkFault
-from .netlink import NetlinkChannel, NetlinkMessage
+from .netlink import NetlinkChannel, NetlinkMessage, decoding
 
 CONNECTIONS_CHECK_MS_MIN = 10  # between two checks of the connections of a stopping task; longer each time
 CONNECTIONS_CHECK_MS_MAX = 100
@@ -73,14 +72,16 @@ def inbound_connections(pid: int, ports: set[int]) -> list[Connection]:
     return [each for each in found if not each.inside]
 
 
-def _sockets(channel: NetlinkChannel, states: tuple[int, ...]) -> Iterator[Connection]:
-    mask = sum(1 << state for state in states)
+@decoding()
+def _sockets(channel: NetlinkChannel, states: tuple[int, ...]) -> list[Connection]:
+    mask, found = sum(1 << state for state in states), list[Connection]()
     for family, size in ((socket.AF_INET, 4), (socket.AF_INET6, 16)):
         asked = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, mask)
         for _, body in channel.dump(NetlinkMessage(_SOCK_DIAG_BY_FAMILY, 0, asked)):
             port, _, local, remote = _ENTRY.unpack_from(body)
             kind = IPv4Address if size == 4 else IPv6Address
-            yield Connection(kind(local[:size]), int.from_bytes(port, "big"), kind(remote[:size]))
+            found.append(Connection(kind(local[:size]), int.from_bytes(port, "big"), kind(remote[:size])))
+    return found
 
 
 def _plain(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:

@@ -9,6 +9,7 @@ import os
 import socket
 import struct
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, Self
@@ -47,6 +48,7 @@ _SEND_BYTES = 128 << 10
 _RECEIVE_BYTES = 64 << 10  # taken for each answer; the kernel sends listings in pieces of 32 KiB
 _BATCH_MESSAGES = 2_000  # if all of them fail, the answers must fit into the receive buffer
 _DUMP_TRIES = 5
+_ERRNO_MAX = 4095
 
 HEADER = struct.Struct("=IHHII")
 _ATTRIBUTE = struct.Struct("=HH")
@@ -119,6 +121,15 @@ def u16_big(kind: int, value: int) -> bytes:
 def u32_big(kind: int, value: int) -> bytes:
     """An attribute that holds 32 bits in network order, as netfilter has them (negative ones too)."""
     return attribute(kind, _U32_BIG.pack(value & 0xFFFFFFFF))
+
+
+@contextmanager
+def decoding() -> Iterator[None]:
+    """Raise `OSError`, as for a request that has failed, if an answer lacks something or has it in an unknown form."""
+    try:
+        yield
+    except (LookupError, ValueError, struct.error) as error:
+        raise OSError(errno.EBADMSG, f"the kernel's answer is not understood ({error!r})") from error
 
 
 def attributes(data: bytes) -> dict[int, bytes]:
@@ -299,15 +310,20 @@ class NetlinkChannel:
         offset = 0
         while offset + HEADER.size <= len(data):
             length, kind, flags, sequence, _ = HEADER.unpack_from(data, offset)
+            if length < HEADER.size:
+                raise OSError(errno.EBADMSG, f"the kernel's answer has a message of only {length} bytes")
             yield kind, flags, sequence, data[offset + HEADER.size : offset + length]
             offset += (length + 3) & ~3
 
 
+@decoding()
 def _failure(payload: bytes, flags: int, place: int) -> NetlinkFailure | None:
     """Decode an acknowledgement: None if there was no error."""
     (number,) = struct.unpack_from("=i", payload)
     if number == 0:
         return None
+    if not -_ERRNO_MAX <= number < 0:
+        raise ValueError(f"the error number {number}")
     words = ""
     if flags & _NLM_F_ACK_TLVS:
         echoed = HEADER.size if flags & _NLM_F_CAPPED else HEADER.unpack_from(payload, 4)[0]

@@ -10,7 +10,7 @@ import socket
 import struct
 from collections.abc import Collection
 
-from agent.network.io.netlink import NetlinkChannel, NetlinkMessage
+from agent.network.io.netlink import NetlinkChannel, NetlinkMessage, decoding
 
 from ..config import USER
 
@@ -36,7 +36,7 @@ def abort_connections(addresses: Collection[str]) -> None:
             kind, flags, _REQUEST.pack(socket.AF_INET, socket.IPPROTO_TCP, _AWAITING, socket_id)
         )
 
-    with NetlinkChannel(_NETLINK_SOCK_DIAG) as channel:
+    with NetlinkChannel(_NETLINK_SOCK_DIAG) as channel, decoding():
         entries = (
             _ENTRY.unpack_from(body) for _, body in channel.dump(request(_SOCK_DIAG_BY_FAMILY, 0, b""))
         )

@@ -21,6 +21,7 @@ from agent.network.io.netlink import (
     NetlinkMessage,
     attribute,
     attributes,
+    decoding,
     nested,
     string,
     text,
@@ -52,7 +53,7 @@ def read(names: Iterable[str]) -> dict[str, TunnelLink]:
     """Read the links of these names that are there."""
     wanted = set(names)
     found: dict[int, tuple[str, TunnelLink]] = {}
-    with NetlinkChannel(socket.NETLINK_ROUTE) as channel:
+    with NetlinkChannel(socket.NETLINK_ROUTE) as channel, decoding():
         for (_, _, index, flags, _), entry in dump.link_entries(channel):
             if (name := string(entry[rt.IFLA_IFNAME])) in wanted:
                 mtu = int.from_bytes(entry[rt.IFLA_MTU], sys.byteorder)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from ...desired.underlay import UNKNOWN_SENDER_CHAIN, UNKNOWN_SENDERS
 from ...firewall import Family
 from ...names import GATEWAY_TABLE, UNDERLAY_TABLE
-from ..netlink import NetlinkChannel, attribute_list, attributes, string, text
+from ..netlink import NetlinkChannel, attribute_list, attributes, decoding, string, text
 from .messages import GETRULE, GETSETELEM
 from .readback import dump_entries
 
@@ -24,6 +24,7 @@ class DroppedVxlan:
     from_tasks: int = 0
 
 
+@decoding()
 def read_dropped_vxlan(channel: NetlinkChannel) -> DroppedVxlan:
     """Read how many VXLAN packets were dropped, and from whom; zero if the tables are not there."""
     found = count_packets(channel, UNDERLAY_TABLE) + count_packets(channel, GATEWAY_TABLE)
@@ -40,6 +41,7 @@ def read_dropped_vxlan(channel: NetlinkChannel) -> DroppedVxlan:
     return DroppedVxlan(packets, tuple(sorted(map(socket.inet_ntoa, senders))), forged)
 
 
+@decoding()
 def count_packets(channel: NetlinkChannel, table: str, family: Family = Family.IPV4) -> Counter[str]:
     """How many packets the rules of a table have counted, by chain; empty if there is no table."""
     found = Counter[str]()

@@ -36,6 +36,7 @@ _XT_CONNTRACK_FLAGS = 146  # in struct xt_conntrack_mtinfo2, after the addresses
 _XT_PORTS_BYTES = {"tcp": 12, "udp": 9}
 _ANY_PORT = 0, 0xFFFF
 _LINK_NAME_BYTES = 16
+_REGISTERS_BYTES = 64
 
 Expression = tuple[str, dict[int, bytes]]
 
@@ -121,6 +122,8 @@ class _Run:
             self.registers[first + offset // 4] = (value or b"")[offset : offset + 4].ljust(4, b"\0")
 
     def _read(self, register: bytes, length: int) -> bytes | None:
+        if length > _REGISTERS_BYTES:
+            return None
         first = _place(register)
         parts = [self.registers.get(first + offset // 4) for offset in range(0, length, 4)]
         known = [each for each in parts if each is not None]

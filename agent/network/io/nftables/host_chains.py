@@ -1,7 +1,6 @@
 """Reads the filter chains of other programs on this host, which are in nf_tables as well if made by iptables-nft."""
 
 import struct
-from collections.abc import Iterator
 from functools import lru_cache, partial
 
 from covey import limits
@@ -9,12 +8,13 @@ from covey import limits
 from ... import names
 from ...firewall import FAMILIES, Family, Hook
 from ...packet_filter import DOCKER_USER, FilterChain, FilterRule, FilterVerdict, Outcome, Packet
-from ..netlink import NetlinkChannel, attribute_list, attributes, string, text
+from ..netlink import NetlinkChannel, attribute_list, attributes, decoding, string, text
 from .evaluation import ElementSet, Expression, Sets, evaluate
 from .messages import ANY_FAMILY, BODY_OFFSET, GETCHAIN, GETRULE, GETSET, GETSETELEM, message
 from .readback import dump_entries
 
 _WITH_ADDRESSES = (Family.INET, *FAMILIES)
+_HOOKS = {int(hook): hook for hook in Hook}
 _POLICIES = {0: FilterVerdict.DROP, 1: FilterVerdict.ACCEPT}
 _SET_RANGES, _SET_CONCATENATED = 4, 0x80
 _ENDS_RANGE, _OTHER_KEYS = 1, 2  # flags of elements
@@ -29,27 +29,34 @@ class HostChains:
         self._rules = lru_cache(maxsize=None)(self._read_rules)
         self._set = lru_cache(maxsize=None)(self._read_set)
 
-    def base_chains(self) -> Iterator[FilterChain]:
-        """The base chains that see packets of IPv4 or IPv6."""
+    @decoding()
+    def base_chains(self) -> list[FilterChain]:
+        """The base chains that see packets of IPv4 or IPv6, except for those of a single link (the hook `ingress`)."""
         entries = [
             (Family(body[0]), attributes(body[BODY_OFFSET:]))
             for _, body in self._channel.dump(message(GETCHAIN, b"", family=ANY_FAMILY))
             if body[0] in _WITH_ADDRESSES
         ]
         known = {(family, string(each[1]), string(each[3])) for family, each in entries}
+        found = list[FilterChain]()
         for family, each in entries:
             table = string(each[1])
-            if 4 in each and not names.table_is_ours(table):
-                yield FilterChain(
-                    family,
-                    table,
-                    string(each[3]),
-                    Hook(int.from_bytes(attributes(each[4])[1], "big")),
-                    _POLICIES[int.from_bytes(each.get(5, b"\1"), "big")],
-                    user_chain=DOCKER_USER if (family, table, DOCKER_USER) in known else "",
-                    rules_of=partial(self._rules, family, table),
+            hook = _HOOKS.get(int.from_bytes(attributes(each[4])[1], "big")) if 4 in each else None
+            if hook is not None and not names.table_is_ours(table):
+                found.append(
+                    FilterChain(
+                        family,
+                        table,
+                        string(each[3]),
+                        hook,
+                        _POLICIES[int.from_bytes(each.get(5, b"\1"), "big")],
+                        user_chain=DOCKER_USER if (family, table, DOCKER_USER) in known else "",
+                        rules_of=partial(self._rules, family, table),
+                    )
                 )
+        return found
 
+    @decoding()
     def _read_rules(self, family: Family, table: str, chain: str) -> tuple[FilterRule, ...]:
         entries = dump_entries(self._channel, GETRULE, text(1, table) + text(2, chain), family)
         found = [each for each in entries if (string(each[1]), string(each[2])) == (table, chain)]

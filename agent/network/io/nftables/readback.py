@@ -4,7 +4,7 @@ import errno
 from collections.abc import Collection, Iterator
 
 from ...firewall import Family, KeyKind, NftTableState
-from ..netlink import NetlinkChannel, attribute_list, attributes, string, text
+from ..netlink import NetlinkChannel, attribute_list, attributes, decoding, string, text
 from .messages import (
     ANY_FAMILY,
     BODY_OFFSET,
@@ -24,6 +24,7 @@ _BRIDGE_KINDS = {6: KeyKind.MAC, 16: KeyKind.LINK}
 _UNREADABLE_BASE = "base-changed"  # equals no digest, but begins like that of a base chain
 
 
+@decoding()
 def read_tables(
     channel: NetlinkChannel, ours: Collection[str], family: Family = Family.IPV4
 ) -> dict[str, NftTableState]:
@@ -36,12 +37,14 @@ def read_tables(
     }
 
 
+@decoding()
 def generation(channel: NetlinkChannel) -> int:
     """A number that rises by one with each transaction in the namespace, whoever makes it."""
     answer = channel.ask(message(GETGEN, b"", family=ANY_FAMILY))
     return int.from_bytes(attributes(answer[BODY_OFFSET:])[1], "big")
 
 
+@decoding()
 def list_tables(channel: NetlinkChannel) -> set[tuple[int, str]]:
     """Family (NFPROTO_*) and name of all tables, also those of other programs."""
     every = channel.dump(message(GETTABLE, b"", family=ANY_FAMILY))
