@@ -82,15 +82,20 @@ def redirect_loops(routes: Iterable[HttpRoute]) -> dict[str, list[str]]:
     A redirect keeps the path. So a loop is found from the one of its routes that has the longest prefix.
     """
     by_key, loops = {route_key(each): each for each in routes}, dict[str, list[str]]()
-    for key, first in by_key.items():
-        passed = dict[str, str]()
+    followed = set[tuple[str, str]]()  # a route is followed once for each path, however many lead to it
+    for first in by_key.values():
+        passed, path = list[HttpRoute](), first.path
         route: HttpRoute | None = first
-        while route is not None and route.redirect_host and route_key(route) not in passed:
-            passed[route_key(route)] = route.redirect_host + first.path
-            route = _route_for(by_key, route.redirect_host, first.path)
-        if passed and route is first:
-            loops[key] = list(passed.values())
-    return loops
+        while route is not None and route.redirect_host and (route_key(route), path) not in followed:
+            followed.add((route_key(route), path))
+            passed.append(route)
+            route = _route_for(by_key, route.redirect_host, path)
+        loop = passed[passed.index(route) :] if route is not None and route in passed else []
+        addresses = [each.redirect_host + path for each in loop]
+        for at, each in enumerate(loop):
+            if each.path == path:
+                loops[route_key(each)] = addresses[at:] + addresses[:at]
+    return {key: loops[key] for key in by_key if key in loops}
 
 
 def _route_for(by_key: Mapping[str, HttpRoute], host: str, path: str) -> HttpRoute | None:

@@ -57,14 +57,14 @@ def routes(text: str) -> tuple[HttpRoute, ...]:
 
     An option belongs to the route before it. `timeout=30` and `sticky` are routes: these could be names of hosts.
     """
-    texts = list[str]()
+    texts = list[list[str]]()
     for word in () if text.strip().lower() in ("none", "off") else _words(text):
         name, equals, value = word.partition("=")
         if texts and equals and name.lower() in OPTION_EXAMPLES and not _is_port(value):
-            texts[-1] += f",{word}"
+            texts[-1].append(word)
         else:
-            texts.append(word)
-    return tuple(map(route, texts))
+            texts.append([word])
+    return tuple(route(",".join(words)) for words in texts)
 
 
 def trusted_proxies(text: str) -> tuple[str, ...]:

@@ -28,6 +28,7 @@ def claim_routes(
     draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str] = ()
 ) -> None:
     """Refuse the new routes and ports of a service that collide with those of others, apart from `together`."""
+    _check_count(len(spec.endpoint.routes))  # first, as it bounds the search for loops
     settings = route_settings(draft.all(Cluster))
     had = before.endpoint if before is not None else ServiceSpec().endpoint
     if spec.endpoint.routes != had.routes and not together:
@@ -84,7 +85,11 @@ def _check_free(spec: ServiceSpec, new: Iterable[str], taken: Mapping[str, Servi
                 f"route {key} is taken by service {taken[key].name}{until_trial_ends(taken[key])}; use another host or "
                 f"path, or take it from there with `covey service update --route-rm {key} {taken[key].name}`"
             )
-    if (count := len(taken) + len(spec.endpoint.routes)) > limits.routes_max:
+    _check_count(len(taken) + len(spec.endpoint.routes))
+
+
+def _check_count(count: int) -> None:
+    if count > limits.routes_max:
         raise ResourceExhausted(
             f"the cluster would have {count} routes, more than the maximum of {limits.routes_max}; remove some"
         )
