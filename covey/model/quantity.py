@@ -34,7 +34,7 @@ _AGES = (
 _SIZES = {"p": 1 << 50, "t": 1 << 40, "g": 1 << 30, "m": 1 << 20, "k": 1 << 10}
 _BINARY = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 _DECIMAL = ("B", "kB", "MB", "GB", "TB", "PB")
-_NUMBER = r"(\d+(?:\.\d*)?|\.\d+)"
+_NUMBER = r"(\d{1,100}(?:\.\d*)?|\.\d+)"  # bounded, as `Decimal` overflows
 _DURATION_PART = re.compile(rf"{_NUMBER}(ns|us|µs|ms|s|m|h)")
 # `2bb` and `2ib` are sizes too, because releases of coveyd took them.
 _SIZE = re.compile(rf"{_NUMBER}\s*(?:([kmgtp])|b)?(?:i?b)?", re.IGNORECASE)

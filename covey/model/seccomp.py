@@ -57,7 +57,7 @@ def parse_profile(text: str) -> SeccompProfile:
         )
     try:
         profile = msgspec.json.decode(text, type=SeccompProfile)
-    except (msgspec.DecodeError, RecursionError) as error:
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         raise InvalidArgument(
             f"the seccomp profile {text[:40]!r} cannot be used: {error}; write it as for Docker"
         ) from None

@@ -1,6 +1,7 @@
 """Checks what a service's spec says of its containers, with their devices and the namespaces that they share."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from ipaddress import ip_address
 
@@ -96,6 +97,8 @@ def check_container(spec: ServiceSpec) -> None:
 def check_references(container: ContainerSpec) -> None:
     """Check where the container sees its secrets and configs. Whether they exist, only managers know."""
     targets = [expansion.mounted_at(mount.target) for mount in container.mounts]
+    plain = {name for name, equals, _ in (each.partition("=") for each in container.env) if equals}
+    given = Counter(each.env for each in container.secrets)
     for noun, references in (("secret", container.secrets), ("config", container.configs)):
         for file in references:
             name, target = file.name or file.file, file_target(noun, file)
@@ -105,7 +108,7 @@ def check_references(container: ContainerSpec) -> None:
                 raise invalid(noun, file.version, "is not a version; use 0 for the newest one")
             if file.env:
                 with checking(noun):
-                    _check_variable(noun, file, container)
+                    _check_variable(noun, file, plain, given)
                 continue
             if "\0" in target or ".." in target.split("/") or target.endswith("/"):
                 raise invalid(
@@ -127,7 +130,7 @@ def check_references(container: ContainerSpec) -> None:
             )
 
 
-def _check_variable(noun: str, file: FileReference, container: ContainerSpec) -> None:
+def _check_variable(noun: str, file: FileReference, plain: set[str], given: Counter[str]) -> None:
     what, default = f"{noun} {file.name or file.file}", FileReference()
     if noun != "secret":
         raise InvalidArgument(f"{what} cannot be a variable; make it a secret, or use a plain variable")
@@ -135,11 +138,11 @@ def _check_variable(noun: str, file: FileReference, container: ContainerSpec) ->
         raise InvalidArgument(f"{what}: env {fault}")
     if (file.uid, file.gid, file.mode) != (default.uid, default.gid, default.mode):
         raise InvalidArgument(f"{what}: the variable {file.env} has no owner and no mode; leave them out")
-    if any(each.startswith(f"{file.env}=") for each in container.env):
+    if file.env in plain:
         raise InvalidArgument(
             f"{what}: {file.env} is a plain variable too; remove that one (--env-rm {file.env}), or use another name"
         )
-    if sum(each.env == file.env for each in container.secrets) > 1:
+    if given[file.env] > 1:
         raise InvalidArgument(f"{what}: the variable {file.env} is given twice; keep one")
 
 

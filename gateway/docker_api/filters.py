@@ -20,7 +20,7 @@ def parse_filters(text: str, allowed: Collection[str]) -> DockerFilters:
         return {}
     try:
         found = msgspec.json.decode(text, type=dict[str, dict[str, bool] | list[str] | None] | None) or {}
-    except msgspec.DecodeError as error:
+    except (msgspec.DecodeError, UnicodeError) as error:
         raise InvalidArgument(f"invalid filters {text!r}: {error}") from error
     for key in found:
         if key not in allowed:

@@ -32,6 +32,7 @@ from ..containers import (
 from ..plain_fields import from_docker
 
 _WINDOWS = "this is for Windows, and Covey runs Linux containers; leave it out"
+_ID_DIGITS_MAX = 20
 _DEFAULT = ("", "default")
 
 
@@ -153,7 +154,7 @@ def _tmpfs(mount: DockerMount) -> TmpfsOptions:
 def _reference(id: str, name: str, file: DockerFileTarget | None) -> FileReference:
     if file is None:
         raise InvalidArgument(f"the file of {name or id!r} is missing; name where the container sees it")
-    if not file.UID.isdecimal() or not file.GID.isdecimal():
+    if not all(each.isdecimal() and len(each) <= _ID_DIGITS_MAX for each in (file.UID, file.GID)):
         raise InvalidArgument(f"{name or id}: the owner {file.UID}:{file.GID} must be two numbers")
     return FileReference(
         id or name, name, target=file.Name, uid=int(file.UID), gid=int(file.GID), mode=file.Mode

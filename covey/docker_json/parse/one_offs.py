@@ -154,7 +154,12 @@ def check_honoured(body: bytes, wanted: DockerContainerCreate) -> None:
     """Raise `InvalidArgument` with the names of all fields that Covey cannot honour. `wanted` is the decoded body."""
     sent = decode(body, dict[str, Any])
     host: dict[str, Any] = next(
-        (each for key, each in sent.items() if key.lower() == "hostconfig" and each), {}
+        (
+            each
+            for key, each in sent.items()
+            if key.lower() == "hostconfig" and each and isinstance(each, dict)
+        ),
+        {},
     )
     refused = [*_refused(sent, DockerContainerCreate), *_refused(host, DockerWantedHostConfig)]
     for settings in wanted.NetworkingConfig.EndpointsConfig.values():

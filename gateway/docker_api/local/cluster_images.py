@@ -103,7 +103,7 @@ async def _load_lines(request: LocalRequest) -> AsyncGenerator[bytes, None]:
 def _platform(text: str) -> str:
     try:
         read = msgspec.json.decode(text, type=_Platform) if text else None
-    except msgspec.DecodeError:
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
         raise InvalidArgument(
             f'invalid platform {text[:100]!r}; write it like {{"os":"linux","architecture":"amd64"}}'
         ) from None
