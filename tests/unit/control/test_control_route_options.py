@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from agent.session.tables import apply_delta
-from covey.errors import Conflict, FailedPrecondition, InvalidArgument
+from covey import limits
+from covey.errors import Conflict, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import ClusterVersion, Network, Node, NodeStatus, Service
 from covey.model.specs import ContainerSpec, EndpointSpec, PortConfig, ServiceSpec, TaskSpec
@@ -57,6 +58,13 @@ def roll_back(cluster: PlannerCluster, service: Service) -> None:
     cluster.write(
         lambda draft: services.roll_back_service(draft, service.id, version, 0, cluster.rng, now_ns=0)
     )
+
+
+def test_too_many_routes_are_refused_before_loops_are_searched(cluster: PlannerCluster) -> None:
+    count = limits.routes_max + 1
+    loop = " ".join(f"h{each}.test,redirect=h{(each + 1) % count}.test" for each in range(count))
+    with pytest.raises(ResourceExhausted, match="more than the maximum"):
+        write(cluster, spec("a", loop))
 
 
 def test_a_loop_is_refused_within_a_service_across_services_and_in_a_rollback(
