@@ -2,7 +2,7 @@
 
 BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest
-COMPILE := $(BIN)/uv pip compile pyproject.toml --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+COMPILE := $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
 	--no-emit-find-links --custom-compile-command "make lock" --quiet
 PROTOS := $(wildcard proto/covey/v1/*.proto)
 # pytest refuses a folder that is not there, and git keeps no empty ones.
@@ -10,7 +10,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign clients newest deb vm soak sim everything proto docs screenshots clean lock gates python
+.PHONY: help setup demo test check bench campaign clients newest deb vm soak fuzz sim everything proto docs screenshots clean lock gates python
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -61,6 +61,10 @@ vm: setup  ## what only a host with systemd can show, on one that is emulated he
 soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
 	@$(PYTEST) -s --tb=short $(call tests,soak)
 
+fuzz: python  ## fuzz our parsers, ten minutes each and two more for their cost (as root); COVEY_FUZZ_SECONDS=n
+	@$(BIN)/python -m pip -qq --disable-pip-version-check --no-input install --no-deps --only-binary :all: --require-hashes -r requirements-fuzz.lock
+	@$(PYTEST) -s --tb=short $(call tests,fuzz)
+
 sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_FIRST=seed
 	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
@@ -85,6 +89,7 @@ clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 	@rm -rf build dist .hypothesis .mypy_cache .ruff_cache .import_linter_cache .grimp_cache
 	@find . -path ./.venv -prune -o -name __pycache__ -type d -print0 | xargs -0 rm -rf
 
-lock: python  ## resolve the dependencies anew into requirements.lock, and those of hosts into requirements-host.lock
-	@$(COMPILE) --group dev -o requirements.lock
-	@$(COMPILE) --extra acme --extra etcd --extra notify --extra otel --group build -o requirements-host.lock
+lock: python  ## resolve the dependencies anew: requirements.lock, and the lock files of hosts and of make fuzz
+	@$(COMPILE) pyproject.toml --group dev -o requirements.lock
+	@$(COMPILE) pyproject.toml --extra acme --extra etcd --extra notify --extra otel --group build -o requirements-host.lock
+	@$(COMPILE) --group fuzz -o requirements-fuzz.lock
