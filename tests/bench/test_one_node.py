@@ -82,12 +82,15 @@ def test_exec_and_copy(swarms: Sequence[Swarm], table: Benchmark, tmp_path: Path
         if swarm.name != DOCKER:
             clients["`covey`"] = [sys.executable, "-m", "covey.cli"], task["ID"]
         environment = os.environ | {"COVEY_HOST": f"unix://{swarm.paths.socket('m1')}"}
-        for column, (client, target) in clients.items():
+        for number, (column, (client, target)) in enumerate([*clients.items()] * REPEATS):
+            inside = (
+                f"{target}:/file{number}"  # a new one, as file systems flush a file that replaces another
+            )
             commands = {
                 "`exec` of `cat`, without input": (["exec", "-i", target, "cat"], b""),
                 "`exec` of `cat`, with the data": (["exec", "-i", target, "cat"], data),
-                "`cp` into the container": (["cp", str(tmp_path / "file"), f"{target}:/file"], b""),
-                "`cp` out of the container": (["cp", f"{target}:/file", str(tmp_path / "copy")], b""),
+                "`cp` into the container": (["cp", str(tmp_path / "file"), inside], b""),
+                "`cp` out of the container": (["cp", inside, str(tmp_path / "copy")], b""),
             }
             for row, (arguments, given) in commands.items():
                 table.add(row, column, "s", _seconds([*client, *arguments], given, environment))
