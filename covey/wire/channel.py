@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Coroutine
+from contextlib import aclosing
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -127,8 +128,10 @@ class Channel:
     async def _many(self, call: Any, source: "_Source | None") -> AsyncGenerator[Any, None]:
         first = _FirstStatus(call)
         try:
-            async for response in call:
-                yield response
+            # Left open, the iterator and its call keep each other alive, and with them the socket of a closed channel.
+            async with aclosing(aiter(call)) as responses:
+                async for response in responses:
+                    yield response
             await self._received(call)
         except grpc.aio.AioRpcError as error:
             status = first.of(error)

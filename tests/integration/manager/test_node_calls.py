@@ -32,6 +32,7 @@ from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.node_calls import NodeCallServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
+from tests.support.descriptors import open_files
 from tests.support.injected_bug import bug
 from tests.support.pki import Authority
 from tests.support.waiting import wait_until_async
@@ -295,8 +296,10 @@ def test_an_operation_that_takes_no_input_ends_when_nobody_is_left(
             await send_until_stalled(call)
             assert not deaf.over
             assert parts.called.server is not None
+            sockets = open_files()["socket"]
             await (parts.channel.close() if gone == "caller" else parts.called.server.stop(0))
             await wait_until_async("the operation to end", lambda: deaf.over and not parts.echo.tasks)
+        await wait_until_async("both ends of both connections", lambda: open_files()["socket"] <= sockets - 4)
 
     with_calls(scenario)
     assert [each.getMessage() for each in caplog.records if each.levelno >= logging.ERROR] == []
