@@ -7,6 +7,8 @@ started only here: with a configuration that turns all that off, and after a che
 import http.client
 import itertools
 import json
+import os
+import signal
 import socket
 import subprocess
 import sys
@@ -129,12 +131,23 @@ def nomad_cluster(program: str, config: DevClusterConfig) -> Iterator[Nomad]:
     with docker_hosts(config) as hosts:
         Fabric(hosts.paths).publish([str(_RPC_PORT), str(_GOSSIP_PORT)])
         load_image(hosts)
-        for node in config.nodes:
-            _start(program, hosts, node)
         nomad = Nomad(replace(hosts, name=NOMAD))
+        _make_keys(program, nomad)
+        for node in config.nodes:
+            _start(program, hosts, node, client=True)
         wait_until("Nomad's nodes to be ready", nomad.is_ready, TIMEOUT_S, nomad.log)
         nomad.remove(nomad.create(len(config.nodes))[0])
         yield nomad
+
+
+def _make_keys(program: str, nomad: Nomad) -> None:
+    """Run the servers alone until they have their keys. A client that comes before that waits up to 30 s to try again."""
+    hosts = nomad.hosts
+    servers = {_start(program, hosts, node, client=False) for node in hosts.config.manager_nodes}
+    wait_until("Nomad's keys", partial(nomad.request, "GET", "/operator/keyring/keys"), TIMEOUT_S, nomad.log)
+    for pid in servers:
+        os.kill(pid, signal.SIGKILL)
+    wait_until("Nomad's servers to end", lambda: servers.isdisjoint(hosts.processes()))
 
 
 def new_job(count: int, node: str = "") -> Json:
@@ -160,7 +173,7 @@ def new_job(count: int, node: str = "") -> Json:
     return {"Job": {"ID": f"bench{next(_numbers)}", "Type": "service", "TaskGroups": [group]}}
 
 
-def configuration(hosts: Swarm, node: str) -> str:
+def configuration(hosts: Swarm, node: str, *, client: bool) -> str:
     """Return an agent's configuration. It sets no timeout."""
     address, servers = address_of(node), [address_of(each) for each in hosts.config.manager_nodes]
     server = f"""
@@ -189,7 +202,7 @@ def configuration(hosts: Swarm, node: str) -> str:
         }}
 
         client {{
-          enabled           = true
+          enabled           = {json.dumps(client)}
           servers           = {json.dumps(servers)}
           network_interface = "eth0"
           options = {{
@@ -234,22 +247,23 @@ def ways_out(paths: ClusterPaths, node: str) -> list[str]:
     ]
 
 
-def _start(program: str, hosts: Swarm, node: str) -> None:
+def _start(program: str, hosts: Swarm, node: str, *, client: bool) -> int:
+    """Start an agent, and return its process id."""
     paths = hosts.paths
     if found := ways_out(paths, node):
         raise AssertionError(f"Nomad is not started, because {node} has {', '.join(found)}")
     file, root = paths.home(node) / "nomad.hcl", f"{paths.cgroup(node)}/nomad-root"
-    file.write_text(configuration(hosts, node))
+    file.write_text(configuration(hosts, node, client=client))
     cgroups.create(root)
-    subprocess.run(
+    pid = subprocess.check_output(
         [
             sys.executable, "-m", "devcluster.launch", "--cgroup", paths.cgroup(node), "--net", paths.netns(node),
             "--hostname", node, "--log", _log_file(paths, node), "--",
             "unshare", "--mount", "--propagation", "private", "bash", Path(__file__).with_name("nomad_host.sh"),
             program, file, root, *(tree.root for tree in cgroups.cgroup_trees()),
         ],
-        check=True, stdout=subprocess.DEVNULL,
     )  # fmt: skip
+    return int(pid)
 
 
 def _log_file(paths: ClusterPaths, node: str) -> Path:
