@@ -61,6 +61,7 @@ from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io import call_errors
 from covey.io.clock import now_ms
 from covey.io.logs import RepeatFilter
+from covey.io.waiting import aligned_s
 from covey.metrics.family import MetricFamily
 from covey.model.audit import AuditReport, summary
 from covey.model.host_files import HostFile
@@ -411,7 +412,7 @@ class Agent:
             if (current := session_events.RemarksChanged(remarks, networks.interfaces())) != reported:
                 reported = current
                 self._inbox.put_nowait(current)
-            await asyncio.sleep(NETWORK_REMARKS_S)
+            await asyncio.sleep(aligned_s(NETWORK_REMARKS_S))
 
     async def _follow_resolv_conf(self) -> None:
         """Tell the tasks what the node's resolv.conf says, whenever that changes."""
@@ -421,7 +422,7 @@ class Agent:
                 if (text := self._parts.resolv_conf.read_text(errors="replace")) != read:
                     read = text
                     self._inbox.put_nowait(task_events.ResolvConfRead(text))
-            await asyncio.sleep(RESOLV_CONF_CHECK_S)
+            await asyncio.sleep(aligned_s(RESOLV_CONF_CHECK_S))
 
     async def _report_tunnel_keys(self) -> None:
         """Tell the managers the public keys of this node's tunnels, whenever they change."""

@@ -17,6 +17,7 @@ from pathlib import Path
 from covey import limits
 from covey.io.clock import now_ms
 from covey.io.files import free_bytes, try_writing
+from covey.io.waiting import aligned_s
 from covey.model import conditions
 from covey.model.conditions import EFFECT_EXCLUDE, EFFECT_RANK_LAST
 from covey.model.objects import NodeCondition
@@ -94,7 +95,7 @@ class DiskWatcher:
         """Check until cancelled."""
         for number in itertools.count():
             await asyncio.to_thread(self.check, sync=number % DISK_CHECKS_PER_SYNC == 0)
-            await asyncio.sleep(DISK_CHECK_S)
+            await asyncio.sleep(aligned_s(DISK_CHECK_S))
 
     def note_image_did_not_fit(self) -> None:
         """Take note that a pull has found the disk full. It leaves nothing behind, so no check would see that."""

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from agent.session.description import resources_of
 from agent.session.events import ResourcesChanged
 from covey.io.interfaces import is_local
+from covey.io.waiting import aligned_s
 from covey.model.address_conditions import address_conditions
 from covey.model.node_config import NodeConfig
 from covey.model.objects import NodeCondition
@@ -39,7 +40,7 @@ class AddressWatch:
     async def run(self, is_connected: Callable[[], bool]) -> None:
         """Watch until cancelled."""
         while True:
-            await asyncio.sleep(ADDRESS_CHECK_S)
+            await asyncio.sleep(aligned_s(ADDRESS_CHECK_S))
             self.check(time.monotonic())
 
     def check(self, now_s: float) -> None:
@@ -72,7 +73,7 @@ async def report_resources(
 ) -> None:
     """Post the node's resources when they differ from those `told`, as after a running machine was resized."""
     while True:
-        await asyncio.sleep(RESOURCES_CHECK_S)
+        await asyncio.sleep(aligned_s(RESOURCES_CHECK_S))
         now = read()
         resized = abs(now.memory_bytes - told.memory_bytes) > MEMORY_CHANGE_MIN * told.memory_bytes
         if resized or now.nano_cpus != told.nano_cpus:

@@ -14,6 +14,7 @@ from agent.session.events import UsageSampled
 from agent.tasks.node_tasks import NodeTasks
 from covey import limits
 from covey.io.logs import RepeatFilter
+from covey.io.waiting import aligned_s
 from covey.model.autoscaling import UsageSample
 from covey.model.states import TaskState
 
@@ -39,7 +40,8 @@ class UsageSampler:
     async def run(self) -> None:
         """Sample until cancelled."""
         while True:
-            await asyncio.sleep(limits.autoscale_period_ms / 1000)
+            period_s = limits.autoscale_period_ms / 1000
+            await asyncio.sleep(period_s if self._readings else aligned_s(period_s))
             if not (running := list(self._running())):
                 self._readings.clear()
             elif samples := await asyncio.to_thread(self._sample, running):

@@ -10,6 +10,7 @@ from functools import partial
 from covey.errors import AlreadyExists, CoveyError, FailedPrecondition
 from covey.identity.unlock_keys import parse_unlock_key
 from covey.io import host_key
+from covey.io.waiting import aligned_s
 from covey.model.states import NodeRole
 
 from . import autolock
@@ -37,7 +38,7 @@ async def unlock(daemon: Daemon, text: str) -> None:
 async def watch_stored_keys(daemon: Daemon) -> None:
     """Unlock this host once a stored key opens it, and say when none would, until cancelled."""
     while True:
-        await asyncio.sleep(STORED_KEYS_CHECK_S)
+        await asyncio.sleep(aligned_s(STORED_KEYS_CHECK_S))
         if daemon.under_way:
             continue
         try:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from covey.errors import CoveyError, FailedPrecondition
+from covey.io.waiting import aligned_s
 from covey.model.states import NodeRole
 
 from . import addresses, host_addresses, local_manager, manager_client, membership
@@ -73,7 +74,7 @@ async def follow_host(daemon: Daemon, read_node_name: Callable[[], str]) -> None
     """Follow this host's addresses and name, until cancelled. `read_node_name` gives the name that a start would."""
     hostname, logged = socket.gethostname(), ""
     while True:
-        await asyncio.sleep(HOST_CHECK_S)
+        await asyncio.sleep(aligned_s(HOST_CHECK_S))
         if daemon.under_way:
             continue
         try:

@@ -9,6 +9,7 @@ from itertools import islice
 
 from covey.errors import Unavailable
 from covey.io.clock import now_ms
+from covey.io.waiting import aligned_s
 from covey.model.objects import RouteFault
 from covey.model.route_faults import RouteFaultReason
 from covey.model.tables import NetworkTable
@@ -37,7 +38,7 @@ class RouteWatcher:
         """Report the faults whenever they change, until cancelled."""
         reported: tuple[RouteFault, ...] = ()
         while True:
-            await asyncio.sleep(ROUTE_CHECK_S)
+            await asyncio.sleep(aligned_s(ROUTE_CHECK_S))
             if (faults := await self.check()) != reported:
                 for each in set(faults) - set(reported):
                     log.warning(

@@ -20,7 +20,7 @@ from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.clock import now_ms
-from covey.io.waiting import Broadcast
+from covey.io.waiting import Broadcast, aligned_s
 from covey.model.audit import Finding
 from covey.model.objects import TunnelKey
 from covey.model.tables import PeerRow
@@ -194,7 +194,7 @@ class NodeTunnels:
             return doubled(self._settings.period_s, TUNNEL_RETRY_S_MAX, self._failures - 1)
         if self._handshakes.is_pending(now_ms()):
             return TUNNEL_HANDSHAKE_CHECK_S
-        return self._settings.period_s
+        return self._settings.period_s if self._asked else aligned_s(self._settings.period_s)
 
     def _converge(self) -> None:
         """Make a pass for what was asked for last, and note whether it came to its end."""

@@ -10,6 +10,9 @@ from typing import Any
 
 from covey.statemachine.backoff import Backoff
 
+_ALIGNED_S_MAX = 5.0  # a longer period is shortened by at most this much
+_EARLY_S = 1e-6  # a timer may end this much before its time
+
 
 async def within(timeout_s: float | None, step: Awaitable[object]) -> bool:
     """Wait for a step, and cancel it after the timeout. Returns False then, and also if it raises `TimeoutError`."""
@@ -29,6 +32,15 @@ async def poll_until(is_done: Callable[[], Awaitable[bool]], period_s: float, ti
             await asyncio.sleep(period_s)
 
     return await within(timeout_s, poll())
+
+
+def aligned_s(period_s: float) -> float:
+    """Return the pause until the next multiple of a period, so that a process wakes once for all its periodic checks.
+
+    Waking costs more than most checks. The pause may be much shorter than the period: nothing may count on its length.
+    """
+    step_s = min(period_s, _ALIGNED_S_MAX)
+    return period_s and period_s + _EARLY_S - (asyncio.get_running_loop().time() + _EARLY_S) % step_s
 
 
 class Poll:

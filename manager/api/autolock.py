@@ -9,6 +9,7 @@ crash leaves a manager locked with a key that nobody has seen. What is encrypted
 
 import asyncio
 import logging
+from contextlib import suppress
 from pathlib import Path
 
 from covey import limits
@@ -25,7 +26,7 @@ from manager.ca.admission import get_cluster
 from manager.control import clusters
 from manager.store.store import Store
 
-UNLOCK_KEY_CHECK_S = 0.25
+UNLOCK_KEY_CHECK_S = 0.25  # while the store changes
 UNLOCK_KEY_RETRY_S = 1.0
 
 log = logging.getLogger(__name__)
@@ -46,6 +47,11 @@ class KeyReporter:
             try:
                 if self._key() not in (None, self.reported):
                     await self._report()
+                else:
+                    with suppress(CoveyError):  # the store has stopped, and this is about to be cancelled
+                        await self._store.wait_applied(self._store.index + 1, timeout_s=None)
+                    if self._key() not in (None, self.reported):
+                        continue
             except CoveyError as error:
                 if errors.is_new(str(error)):
                     log.warning("cannot apply the cluster's unlock key yet, trying again: %s", error)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from covey.errors import Conflict, CoveyError, FailedPrecondition, ResourceExhausted
 from covey.io.clock import now_ms
-from covey.io.waiting import within
+from covey.io.waiting import aligned_s, within
 from covey.model.objects import Cluster
 from covey.model.pause import pause_words
 from covey.model.problem import ClusterProblem
@@ -107,7 +107,7 @@ class Notifications:
                         group.create_task(self._deliver(notifier, delivery), name="notification")
                     if not notifier.is_stored(self._store):
                         await self._commit(notifier.write)
-                    await within(LOOK_S, self._finished.wait())
+                    await within(aligned_s(LOOK_S), self._finished.wait())
         finally:
             self._notifier = None
 
@@ -142,7 +142,7 @@ class Notifications:
                 )
             if lacking != cluster.managers_without_apprise:
                 await self._commit(partial(_note_lacking, lacking))
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(aligned_s(LOOK_S))
 
     async def _lacks_apprise(self, manager: ManagerInfo, before: Sequence[str]) -> bool:
         if manager.node_id == self._node_id:

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Refused, Unavailable
 from covey.feature_level import ROOT_ROTATION, needed_by_managers
+from covey.io.waiting import aligned_s
 from covey.model.objects import Node
 from covey.model.root_rotation import progress_text
 from covey.model.specs import ClusterSpec
@@ -79,7 +80,7 @@ class RotationServer:
         """Take each step of a rotation when it is due. The leader runs this until it is cancelled."""
         while True:
             rotating = get_cluster(self._store).root_rotation.in_progress
-            await asyncio.sleep(ROOT_ROTATION_CHECK_S if rotating else ROOT_ROTATION_IDLE_S)
+            await asyncio.sleep(aligned_s(ROOT_ROTATION_CHECK_S if rotating else ROOT_ROTATION_IDLE_S))
             if not is_step_complete(self._store):
                 continue
             try:

@@ -16,6 +16,7 @@ from covey.errors import CoveyError, FailedPrecondition
 from covey.identity import NodeIdentity, RootAuthority, create_request, node_identity, sign_request
 from covey.identity.certificates import validity_of
 from covey.identity.validity import invalidity
+from covey.io.waiting import aligned_s
 from covey.model.objects import Node
 from covey.model.states import NodeRole
 from covey.wire.tls import LoadIdentity
@@ -69,5 +70,5 @@ class OwnCertificate:
     async def run(self) -> None:
         """Check until cancelled: the clock may jump at any time."""
         while True:
-            await asyncio.sleep(OWN_CERTIFICATE_CHECK_S)
+            await asyncio.sleep(aligned_s(OWN_CERTIFICATE_CHECK_S))
             self.check()

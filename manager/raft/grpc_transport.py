@@ -14,6 +14,7 @@ import msgspec
 from covey import errors, limits
 from covey.identity import NodeIdentity
 from covey.io import call_errors
+from covey.io.waiting import Broadcast, aligned_s
 from covey.statemachine.backoff import Backoff
 from covey.v1.raft_pb2 import Hello, RaftFrame, SnapshotPiece
 from covey.wire import services
@@ -46,6 +47,7 @@ class _Peer:
         self.unconnected_since = unconnected_since
         self.own_address = ""  # the address that the peer itself gives, if it differs
         self.last_error = ""  # why it could not be reached, as last logged
+        self.disconnected = Broadcast()
         self.dialing: asyncio.Task[None] | None = None
 
     @property
@@ -211,6 +213,7 @@ class GrpcTransport:
         peer.streams.remove(stream)
         if not peer.streams:
             peer.unconnected_since = self._loop.time()
+            peer.disconnected.notify()
             _log.info("lost the connection to member %s", stream.peer)
             if self._inbox is not None:
                 self._inbox.connection_lost(stream.peer)
@@ -265,6 +268,8 @@ class GrpcTransport:
                     call_errors.report(f"the connection to member {peer.member.id}", error)
                 if self._loop.time() - began > RAFT_SILENCE_TIMEOUT_MS / 1000:
                     backoff_ms.reset()
+            if peer.streams:  # the peer has opened one
+                await peer.disconnected.wait()
             await asyncio.sleep(self._rng.uniform(RAFT_RECONNECT_MS_MIN, backoff_ms.take()) / 1000)
 
     def _is_ours_to_dial(self, peer: _Peer) -> bool:
@@ -320,16 +325,22 @@ class GrpcTransport:
     async def _keep_alive(self) -> None:
         """Send keepalives, and close streams on which nothing is received."""
         while True:
-            checks_per_period = 4 if self._peers else 1
-            await asyncio.sleep(RAFT_KEEPALIVE_MS / checks_per_period / 1000)
+            await asyncio.sleep(self._until_next_check_s())
             now = self._loop.time()
             for peer in self._peers.values():
                 for stream in peer.streams:
-                    if now - stream.last_received_s > RAFT_SILENCE_TIMEOUT_MS / 1000:
+                    if now - stream.last_received_s >= RAFT_SILENCE_TIMEOUT_MS / 1000:
                         _log.warning("member %s does not respond; connecting again", stream.peer)
                         stream.close()
                     elif now - stream.last_sent_s > RAFT_KEEPALIVE_MS * 0.7 / 1000:
                         stream.send_keepalive()
+
+    def _until_next_check_s(self) -> float:
+        """Twice in each period of keepalives, and as soon as a stream has been silent for too long."""
+        streams = (stream for peer in self._peers.values() for stream in peer.streams if not stream.closed)
+        now = self._loop.time()
+        heard = min((stream.last_received_s for stream in streams), default=now)
+        return min(aligned_s(RAFT_KEEPALIVE_MS / 2000), heard + RAFT_SILENCE_TIMEOUT_MS / 1000 - now)
 
 
 async def _pieces(head: SnapshotPiece, chunks: Iterable[bytes]) -> AsyncIterator[SnapshotPiece]:

@@ -17,7 +17,7 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.io import call_errors
 from covey.io.logs import RepeatFilter
-from covey.io.waiting import cancel_and_wait
+from covey.io.waiting import Broadcast, cancel_and_wait
 from covey.metrics.family import MetricFamily, counter, gauge
 from covey.model.conditions import LOG_COLLECTOR_DOWN
 from covey.model.log_drivers import CollectorAddress, collector_address
@@ -79,6 +79,7 @@ class LogForwarder:
         self._log_path = log_path
         self._ended = ended
         self._senders = dict[_Sender, asyncio.Task[None]]()
+        self._added = Broadcast()
         self._turn = asyncio.Lock()
         self._threads = ThreadPoolExecutor(4, "logs")  # a silent name server must not take those of the agent
         self._warnings = RepeatFilter()
@@ -101,6 +102,7 @@ class LogForwarder:
             sender = _Sender(task_id, origin, created_ns or time.time_ns(), address, backlog)
             self._refresh(sender)
             self._senders[sender] = asyncio.create_task(self._forward(sender), name=f"log of {task_id}")
+            self._added.notify()
 
     def before_removal(self, task_id: str) -> None:
         """Open what a container's log has now. It is still sent for a while after the files are deleted."""
@@ -114,6 +116,8 @@ class LogForwarder:
         """Look for new lines and files until cancelled, and then end all senders."""
         try:
             while True:
+                if not self._senders:
+                    await self._added.wait()
                 await asyncio.sleep(LOG_FORWARD_CHECK_S)
                 for sender in list(self._senders):
                     await self._watch(sender)

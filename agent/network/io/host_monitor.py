@@ -17,7 +17,7 @@ from subprocess import SubprocessError
 
 from covey import limits
 from covey.errors import CoveyError
-from covey.io.waiting import within
+from covey.io.waiting import aligned_s, within
 from covey.model.quantity import rounded
 
 from .. import names
@@ -129,15 +129,19 @@ class HostMonitor:
     async def _check_periodically(self, run: RunOnThread) -> None:
         loop, due_s = asyncio.get_running_loop(), 0.0
         while True:
-            await within(FIREWALL_CHECK_S, self._soon.wait())
+            await within(aligned_s(FIREWALL_CHECK_S), self._soon.wait())
             if self._soon.is_set() or loop.time() >= due_s:
                 self._soon.clear()
                 await run(self.check)
+                await run(self.check_mtu)
                 due_s = loop.time() + limits.network_check_s
             else:
-                await run(self.check_tables)
-                await run(self.check_settings)
-            await run(self.check_mtu)
+                await run(self._check_briefly)
+
+    def _check_briefly(self) -> None:
+        self.check_tables()
+        self.check_settings()
+        self.check_mtu()
 
     def note_applied(self, steps: Iterable[NetworkOperation]) -> None:
         """Count our own transactions on the host's firewall: after those alone, nothing needs to be read back."""

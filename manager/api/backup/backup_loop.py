@@ -25,7 +25,7 @@ from covey.errors import (
 )
 from covey.io import call_errors
 from covey.io.clock import now_ms
-from covey.io.waiting import within
+from covey.io.waiting import aligned_s, within
 from covey.model.backups import Backup, SeriesEntry, attempt_limit_ns
 from covey.model.cron import zone_of
 from covey.model.quantity import duration_text
@@ -86,7 +86,7 @@ class BackupLoop:
                         task = attempts.create_task(self._attempt(attempt), name=f"backup of {name}")
                         self._access.attempts[name] = attempt.feed, task
                         task.add_done_callback(partial(self._ended, name))
-                await within(BACKUP_PLAN_PERIOD_S, self._due.wait())
+                await within(aligned_s(BACKUP_PLAN_PERIOD_S), self._due.wait())
 
     def _ended(self, name: str, _: object) -> None:
         del self._access.attempts[name]

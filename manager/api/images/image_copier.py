@@ -10,7 +10,7 @@ from contextlib import aclosing, suppress
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotLeader, Refused, Unavailable
 from covey.io.clock import now_ms
-from covey.io.waiting import Broadcast, within
+from covey.io.waiting import Broadcast, aligned_s, within
 from covey.model.image_copies import available_holders, is_available
 from covey.model.objects import ClusterImage, Node
 from covey.v1.images_pb2 import Blob, HoldImage
@@ -56,7 +56,7 @@ class ImageCopier:
                         self._running.add(copy)
                         copies.create_task(self._copy(copy), name="copy of an image")
                 self._progress.notify()
-                await within(COPY_PLAN_PERIOD_S, self._due.wait())
+                await within(aligned_s(COPY_PLAN_PERIOD_S), self._due.wait())
 
     async def _plan(self) -> None:
         self._confirmed = {

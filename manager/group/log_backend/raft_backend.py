@@ -13,6 +13,7 @@ from pathlib import Path
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io.interfaces import address_to_dial
+from covey.io.waiting import aligned_s
 from covey.model import node_config
 from covey.model.node_config import NodeConfig
 from covey.wire.method import Binding
@@ -101,7 +102,7 @@ class RaftBackend:
                 self._transport.found_at((await self._fetch_status(address)).answered_by, address)
 
         while True:
-            await asyncio.sleep(MOVED_MEMBERS_CHECK_S)
+            await asyncio.sleep(aligned_s(MOVED_MEMBERS_CHECK_S))
             await self._wait_while_leader_heard()
             await asyncio.gather(*map(ask, self._other_managers()))
 
@@ -161,12 +162,12 @@ class RaftBackend:
         """Look at the leader's connection now and then: what it tells is gone when it breaks."""
         while True:
             self.staleness_ms()
-            await asyncio.sleep(LEADER_CHECK_MS / 1000)
+            await asyncio.sleep(aligned_s(LEADER_CHECK_MS / 1000))
 
     async def _wait_while_leader_heard(self) -> None:
         """Return once no leader has been heard for a while: one may not know this manager's address."""
         while 0 <= self.staleness_ms() < limits.leader_lost_ms:  # noqa: ASYNC110  silence is no event
-            await asyncio.sleep(LEADER_CHECK_MS / 1000)
+            await asyncio.sleep(aligned_s(LEADER_CHECK_MS / 1000))
 
     # --- the other managers ---
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import CoveyError, NotLeader, Refused, Unavailable
+from covey.io.waiting import aligned_s
 from covey.model.objects import Node
 from manager.store.draft import Draft
 from manager.store.store import Store, Watch
@@ -59,8 +60,8 @@ async def _run(store: Store, group: RaftGroup | None, watch: Watch) -> None:
             for sentence in logged:
                 log.info("%s", sentence)
         await execute_plan(store, group, role_plan)
-        pause_ms = ROLES_CHECK_MS if role_plan.settled else ROLES_CHECK_BUSY_MS
-        if not await _until_nodes_change(watch, pause_ms / 1000):
+        pause_s = aligned_s(ROLES_CHECK_MS / 1000) if role_plan.settled else ROLES_CHECK_BUSY_MS / 1000
+        if not await _until_nodes_change(watch, pause_s):
             return
 
 

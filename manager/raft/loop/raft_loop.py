@@ -9,7 +9,7 @@ from typing import Any
 
 from covey import errors, limits
 from covey.errors import LogFailed, NotLeader
-from covey.io.waiting import Broadcast, cancel_and_wait
+from covey.io.waiting import Broadcast, aligned_s, cancel_and_wait
 from covey.metrics.timings import Timings
 
 from ..core import Raft
@@ -20,7 +20,7 @@ from ..ready import RaftRole, Ready, SoftState
 from .pending_reads import PendingReads
 from .proposals import ProposalOutcome, Proposals
 
-RAFT_ALONE_TICKS = 5  # pass as one for a manager without others; another that joins hears from it in time
+RAFT_ALONE_TICK_MS = 500  # of a leader without other members, which has nobody to hear or to tell
 RAFT_READ_RETRY_MS = 500  # the request to the leader may be lost, or the leader itself
 RAFT_PROPOSAL_OUTCOME_MS = 3_000  # how long a change waits for its outcome after the leader has changed
 RAFT_STOP_S = 5.0  # for a write in progress to end
@@ -60,6 +60,7 @@ class RaftLoop:
         self._work = asyncio.Event()
         self._writing = self._flush_due = False
         self._clock: asyncio.TimerHandle | None = None  # until the next tick
+        self._ticks_slowly = False
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopping = False
 
@@ -348,6 +349,10 @@ class RaftLoop:
         if self._peers is not None and all(a is b for a, b in zip(told, self._peers, strict=True)):
             return
         self._peers = told
+        if self._ticks_slowly and self._clock is not None and not self.ended:
+            self._ticks_slowly = False
+            self._clock.cancel()
+            self._set_clock(asyncio.get_running_loop().time() + limits.raft_tick_ms / 1000)
         removed = {*committed.removed, *latest.removed}
         members = {member.id: member for member in self._known_members.members if member.id not in removed}
         members.update({member.id: member for member in (*committed.members, *latest.members)})
@@ -390,10 +395,13 @@ class RaftLoop:
             self._tick(due_s)
 
     def _tick(self, due_s: float) -> None:
+        now_s, period_s = asyncio.get_running_loop().time(), limits.raft_tick_ms / 1000
         leadership = self.raft.leadership
-        alone = leadership is not None and not leadership.peers  # so there is nobody to hear or to tell
-        period_s = limits.raft_tick_ms * (RAFT_ALONE_TICKS if alone else 1) / 1000
-        self._set_clock(max(due_s + period_s, asyncio.get_running_loop().time() + period_s / 2))
+        self._ticks_slowly = leadership is not None and not leadership.peers and self.disk_full is None
+        if self._ticks_slowly:
+            self._set_clock(now_s + aligned_s(RAFT_ALONE_TICK_MS / 1000))
+        else:
+            self._set_clock(max(due_s + period_s, now_s + period_s / 2))
         try:
             self.raft.tick()
         except Exception as error:  # noqa: BLE001 -- the event loop can do nothing about it

@@ -51,6 +51,26 @@ def test_one_member_alone_leads_at_once() -> None:
     run(test())
 
 
+def test_a_leader_alone_ticks_seldom_and_goes_on_at_once_when_another_joins(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("manager.raft.loop.raft_loop.RAFT_ALONE_TICK_MS", 10**12)
+
+    async def test() -> None:
+        group = Group()
+        leader = await group.start(1, bootstrap=True)
+        await wait_until_async("the first tick", lambda: leader._loop._ticks_slowly)
+        await (await group.add(leader, 2)).stop()
+        del group.members[2]
+        # Only ticks tell it that the other has gone.
+        await wait_until_async(
+            "the leader to step down", lambda: leader.soft_state.role is not RaftRole.LEADER
+        )
+        await group.stop()
+
+    run(test())
+
+
 def test_what_the_leader_acknowledges_all_members_get() -> None:
     async def test() -> None:
         group = Group()

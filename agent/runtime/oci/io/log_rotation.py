@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from agent.runtime.oci.bundle import Bundle, ContainerRecord
+from covey.io.waiting import aligned_s
 
 CONTAINER_LOG_CHECK_MS = 2_000
 
@@ -29,7 +30,7 @@ async def rotate_logs(
 ) -> None:
     """Check the logs of the running containers periodically, until cancelled. `reopen_log` tells their conmon."""
     while True:
-        await asyncio.sleep(CONTAINER_LOG_CHECK_MS / 1000)
+        await asyncio.sleep(aligned_s(CONTAINER_LOG_CHECK_MS / 1000))
         for bundle, record in list(running()):
             try:
                 if keep_current(bundle, record):
