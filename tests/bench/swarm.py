@@ -22,13 +22,15 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import ClusterPaths
 from tests.bench import costs
-from tests.bench.figures import COVEY, Benchmark
+from tests.bench.figures import COVEY, QUICK, Benchmark
 from tests.bench.timing import TIMEOUT_S, pause_s, poll_until
 from tests.support.unix_http import ask
 from tests.support.waiting import wait_until
 
 IMAGE = "demo/web:1"  # the smallest sample; its busybox has `sleep`
 _API = "/v1.41"
+REST_S = 1 if QUICK else 30  # long enough for all frequent periodic work, which a short window hits or misses
+_SETTLE_S = 0 if QUICK else 6  # for what follows a start and is too little for `wait_idle` to notice
 _IDLE_WINDOW_S = 0.5
 _numbers = itertools.count()
 
@@ -253,6 +255,18 @@ def cores_in_use(swarms: Sequence[Swarm], window_s: float) -> float:
     began_s, used_s = time.monotonic(), sum(swarm.cpu_s() for swarm in swarms)
     time.sleep(window_s)
     return (sum(swarm.cpu_s() for swarm in swarms) - used_s) / (time.monotonic() - began_s)
+
+
+def cores_at_rest(swarms: Sequence[Swarm]) -> list[tuple[Swarm, float]]:
+    """Return the cores that each cluster uses in the same `REST_S`, once all have come to rest."""
+    wait_idle(swarms)
+    time.sleep(_SETTLE_S)
+    began_s, used_s = time.monotonic(), [swarm.cpu_s() for swarm in swarms]
+    time.sleep(REST_S)
+    taken_s = time.monotonic() - began_s
+    return [
+        (swarm, (swarm.cpu_s() - before_s) / taken_s) for swarm, before_s in zip(swarms, used_s, strict=True)
+    ]
 
 
 def add_cost(table: Benchmark, row: str, swarm: Swarm, cost: Cost) -> None:

@@ -11,13 +11,12 @@ import pytest
 from devcluster import nodes
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench.figures import QUICK, REPEATS, Benchmark
-from tests.bench.swarm import Swarm, cores_in_use, in_turn, wait_idle
+from tests.bench.swarm import REST_S, Swarm, cores_at_rest, in_turn, wait_idle
 
 pytestmark = pytest.mark.root
 
 CLUSTER = DevClusterConfig(managers=3, workers=0)
 WRITES = 20 if QUICK else 100
-IDLE_S = 1 if QUICK else 3
 
 
 def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
@@ -25,12 +24,13 @@ def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
         f"Three managers and no workers. For each rate, {WRITES} services without replicas are created through a manager "
         "that is not the leader."
     )
+    for swarm, cores in cores_at_rest(swarms):
+        percent = 100 * cores / CLUSTER.managers
+        table.add(f"CPU time of an idle manager node, over {REST_S} s", swarm.name, "% of a core", percent)
     for swarm in in_turn(swarms):
         ask_a_follower(swarm)
         swarm.request("POST", "/services/create", swarm.spec(0))  # the first one takes longer
         wait_idle(swarms)
-        percent = 100 * cores_in_use([swarm], IDLE_S) / CLUSTER.managers
-        table.add(f"CPU time of an idle manager node, over {IDLE_S} s", swarm.name, "% of a core", percent)
         for clients, row in ((1, "one client"), (20, "20 clients")):
             specs, began_s = [swarm.spec(0) for _ in range(WRITES)], time.monotonic()
             with ThreadPoolExecutor(clients) as pool:

@@ -12,7 +12,7 @@ import pytest
 from tests.bench import costs, test_managers, test_one_node, test_three_nodes
 from tests.bench.figures import NOMAD, Benchmark
 from tests.bench.nomad import CPU_MHZ, DISK_MB, MEMORY_MB, nomad_cluster
-from tests.bench.swarm import add_cost, cores_in_use, wait_idle
+from tests.bench.swarm import REST_S, add_cost, cores_in_use, wait_idle
 from tests.support.real_programs import search_path
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
@@ -46,7 +46,7 @@ def test_starts_and_memory(program: str, table: Benchmark, versions: dict[str, s
             time.sleep(SETTLE_S)
             own = [pid for pid, command in hosts.processes().items() if command != "sleep"]
             table.add(f"memory, {tasks}", NOMAD, "MB", sum(map(costs.pss_mb, own)))
-            cores = cores_in_use([hosts], test_one_node.IDLE_S)
+            cores = cores_in_use([hosts], REST_S if size == 1 else test_one_node.IDLE_S)
             table.add(f"idle, {tasks}", f"{NOMAD}: CPU time", "% of a core", 100 * cores)
             add_cost(table, f"remove {tasks}", hosts, nomad.remove(job))
 

@@ -15,13 +15,13 @@ from devcluster.cluster_config import DevClusterConfig
 from tests.bench import costs, floors
 from tests.bench.docker_swarm import unpacked
 from tests.bench.figures import COVEY, DOCKER, QUICK, REPEATS, Benchmark
-from tests.bench.swarm import Swarm, add_cost, cores_in_use, in_turn, wait_idle
+from tests.bench.swarm import REST_S, Swarm, add_cost, cores_at_rest, cores_in_use, in_turn, wait_idle
 
 pytestmark = pytest.mark.root
 
 CLUSTER = DevClusterConfig(managers=1, workers=0)
 MANY = 5 if QUICK else 100
-IDLE_S = 1 if QUICK else 3
+IDLE_S = 1 if QUICK else 10  # with many tasks
 SCRAPES = 2 if QUICK else 20
 COPIED_MB = 5 if QUICK else 100
 
@@ -31,7 +31,7 @@ def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "One manager, which also runs the tasks, and one service. *Create*: from the request until the last task runs. "
         "*Remove*: until no container has a process. *Memory*: the PSS of all processes on the node but the containers' "
         "own; for Covey, with conmon and the gateway that serves Docker's API. "
-        f"*Idle*: over {IDLE_S} s."
+        f"*Idle*: with 1 task over {REST_S} s, Covey and Swarm at the same time; with {MANY} over {IDLE_S} s."
     )
     for swarm in in_turn(swarms, turns=3):
         for size, tasks in ((1, "1 task"), (MANY, f"{MANY} tasks")):
@@ -39,11 +39,17 @@ def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
             add_cost(table, f"create {tasks}", swarm, cost)
             wait_idle(swarms)
             own = [pid for pid, command in swarm.processes().items() if command != "sleep"]
-            memory_mb, cores = sum(map(costs.pss_mb, own)), cores_in_use([swarm], IDLE_S)
+            memory_mb = sum(map(costs.pss_mb, own))
+            if size == MANY:
+                cores = cores_in_use([swarm], IDLE_S)
+                table.add(f"idle, {tasks}", f"{swarm.name}: CPU time", "% of a core", 100 * cores)
             add_cost(table, f"remove {tasks}", swarm, swarm.remove(service))
             table.add(f"memory, {tasks}", swarm.name, "MB", memory_mb)
-            table.add(f"idle, {tasks}", f"{swarm.name}: CPU time", "% of a core", 100 * cores)
             wait_idle(swarms)
+    for swarm in swarms:
+        swarm.create(1)
+    for swarm, cores in cores_at_rest(swarms):
+        table.add("idle, 1 task", f"{swarm.name}: CPU time", "% of a core", 100 * cores)
 
 
 def test_runtime_alone(table: Benchmark) -> None:
