@@ -8,7 +8,7 @@ from functools import partial
 
 from devcluster import nodes, queries
 from devcluster.fabric import Fabric
-from tests.soak.shop import FAULTY, HOST, WAIT_S, Shop
+from tests.soak.shop import FAULTY, FAULTY_MANAGER, HOST, WAIT_S, Shop
 from tests.support.acme_cluster import until_all_serve
 from tests.support.elsewhere import Elsewhere
 from tests.support.managers import MANAGERS
@@ -64,7 +64,7 @@ def kill_processes(shop: Shop, _number: int) -> None:
 
 
 def kill_manager(shop: Shop, _number: int) -> None:
-    nodes.kill_process(shop.dev.paths, "m3", "manager")
+    nodes.kill_process(shop.dev.paths, FAULTY_MANAGER, "manager")
 
 
 def _until_down(shop: Shop) -> None:

@@ -8,17 +8,19 @@ from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from covey import limits
 from covey.model.objects import Task
 from devcluster import cgroups, members, mounts, namespaces, queries
-from devcluster.paths import ClusterPaths, address_of
+from devcluster.paths import ClusterPaths
 from tests.soak.growth import MIB, Reading, Sample
-from tests.soak.shop import API_REPLICAS_MAX, LOG_BYTES, LOG_FILES, METRICS_PORT, Shop
-from tests.support.acme_cluster import fetch
+from tests.soak.shop import API_REPLICAS_MAX, LOG_BYTES, LOG_FILES, WAIT_S, Shop
 from tests.support.database import VOLUME
 from tests.support.descriptors import open_files
+from tests.support.injected_bug import metric
+from tests.support.waiting import wait_until
 
 _MODULES = {
     "coveyd": "node",
@@ -27,7 +29,6 @@ _MODULES = {
     "gateway": "gateway",
     "manager": "manager",
 }
-_LOOP_TASKS = re.compile(r'^covey_event_loop_tasks\{process="(\w+)"\} (\d+)', re.MULTILINE)
 _LOOKS = 3  # at a process; the lowest counts, since health checks, scrapes and backups go on
 _NETWORKS_MAX = 3  # of a task
 _BLOB_GRACE_S = limits.cluster_image_grace_s + 3 * limits.cluster_image_check_s
@@ -62,9 +63,9 @@ def take_sample(shop: Shop, tasks: Sequence[Task], at_s: float) -> tuple[Sample,
         looks.append(list(_of_processes(shop, details)))
         time.sleep(1)
     readings += [min(same, key=lambda each: each.value) for same in zip(*looks, strict=True)]
+    ids = {task.id for task in tasks}
     for node in dev.config.nodes:
-        counts = _of_kernel(dev.paths, node)
-        counts.update(_of_disk(dev.paths, node, {task.id for task in tasks}, details))
+        counts = {**_of_kernel(dev.paths, node, ids), **_of_disk(dev.paths, node, ids, details)}
         readings += [Reading(node, name, value, bound=_BOUNDS.get(name)) for name, value in counts.items()]
     readings += [_since_snapshot(dev.paths, node, commits) for node in dev.config.manager_nodes]
     return Sample(at_s, commits, tuple(readings)), details
@@ -75,22 +76,20 @@ def _of_processes(shop: Shop, details: Details) -> Iterator[Reading]:
     yield from _of_process("dashboard", shop.dashboard.process.pid, details)
     for node in dev.config.nodes:
         names = [name for name in _MODULES if name != "manager" or node in dev.config.manager_nodes]
-        tasks = _loop_tasks(shop, node, set(names))
         for name in names:
             (pid,) = members.processes_of_module(dev.paths, node, _MODULES[name])
             yield from _of_process(f"{node} {name}", pid, details)
-            yield Reading(f"{node} {name}", "loop tasks", tasks[name], pid)
+            yield Reading(
+                f"{node} {name}", "loop tasks", _loop_tasks(dev.paths.run(node) / f"metrics/{name}.sock"), pid
+            )
         (proxy,) = (pid for pid in cgroups.processes(dev.paths.cgroup(node)) if _program(pid) == "haproxy")
         yield from _of_process(f"{node} haproxy", proxy, details)
 
 
-def _loop_tasks(shop: Shop, node: str, processes: Set[str]) -> dict[str, int]:
-    def of_all() -> dict[str, int]:
-        page = fetch(shop.dev, f"http://{address_of(node)}:{METRICS_PORT}/metrics")
-        found = {name: int(count) for name, count in _LOOP_TASKS.findall(page)}
-        return found if found.keys() == processes else {}
-
-    return shop.dev.until(f"the metrics of all processes of {node}", of_all)
+def _loop_tasks(metrics_socket: Path) -> int:
+    """From the process itself, as the node's page leaves out one that takes over a second."""
+    read = partial(metric, metrics_socket, "covey_event_loop_tasks")
+    return wait_until(f"the metrics of {metrics_socket}", read, WAIT_S)
 
 
 def _program(pid: int) -> str:
@@ -107,13 +106,15 @@ def _of_process(subject: str, pid: int, details: Details) -> Iterator[Reading]:
     yield Reading(subject, "threads", int(status["Threads"]), pid)
 
 
-def _of_kernel(paths: ClusterPaths, node: str) -> Counter[str]:
+def _of_kernel(paths: ClusterPaths, node: str, tasks: Set[str]) -> Counter[str]:
     """Links and rules are those of all network namespaces of the node. Rules include routes and static neighbours."""
     group = paths.cgroup(node)
     monitors = [pid for pid in cgroups.processes(group) if _program(pid) == "conmon"]
     counts = Counter(
         processes=len(members.processes_of_member(paths, node) | set(monitors)),
-        cgroups=sum(1 for _ in os.walk(cgroups.cgroup_trees()[0].root / group)),
+        cgroups=sum(
+            Path(each).name not in tasks for each, _, _ in os.walk(cgroups.cgroup_trees()[0].root / group)
+        ),
         mounts=len(mounts.mounted_under(paths.home(node))),
     )
     counts["gone addresses"] = 0
@@ -139,6 +140,8 @@ def _of_disk(paths: ClusterPaths, node: str, tasks: Set[str], details: Details) 
         match parts:
             case ("state", "containers", task, *rest) if task in tasks:
                 logs[task] += found.st_size if len(rest) == 1 and rest[0].startswith("log") else 0
+            case ("run", "runtime", task, *_) if task in tasks:
+                pass
             case ("state", "volumes", name, *_) if name == VOLUME:
                 pass
             case ("state", "blobs", *_) if time.time() - found.st_mtime < _BLOB_GRACE_S:

@@ -31,17 +31,18 @@ from tests.support.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.pebble import running
 from tests.support.receivers import Receivers, receivers
 from tests.support.route_clients import Posts, RouteClient, posting
+from tests.support.service_under_load import cpu_priority
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page
 
 WAIT_S = 300.0  # for anything, as the machine may be busy
 HOST, API_HOST = "shop.soak.test", "api.soak.test"
-METRICS_PORT = 9323
+_METRICS_PORT = 9323
 DEAF_PORT = 7777  # in each box; the program behind it reads nothing
 LOG_BYTES, LOG_FILES = 256 * 1024, 3
 API_REPLICAS_MAX = 2
-FAULTY = "w2"
+FAULTY, FAULTY_MANAGER = "w2", MANAGERS[-1]
 
 _CERTIFICATE_S = 600
 _PROMETHEUS = "127.0.0.1:9090"
@@ -106,9 +107,8 @@ class Shop:
         self.database.check()
         dev.until("more requests to be answered", lambda: len(self.posts.answered) > answered, WAIT_S)
         processes = 4 * len(dev.config.nodes) + len(MANAGERS)
-        dev.until(
-            "Prometheus to see all processes", lambda: self._query("sum(covey_process_up)") == [processes]
-        )
+        up = "sum(max_over_time(covey_process_up[1m]))"
+        dev.until("Prometheus to see all processes", lambda: self._query(up) == [processes], WAIT_S)
 
     def _query(self, expression: str) -> list[float]:
         found = json.loads(fetch(self.dev, "-d", f"query={expression}", f"http://{_PROMETHEUS}/api/v1/query"))
@@ -138,6 +138,7 @@ def open_shop(folder: Path) -> Iterator[Shop]:
         patch.setenv("PYTHONPATH", str(Path(__file__).with_name("planted")))
         dev = stack.enter_context(several_managers("soak", managers=len(MANAGERS), workers=2))
         patch.delenv("PYTHONPATH")
+        stack.enter_context(cpu_priority(dev.paths))
         outside = partial(namespaces.command, dev.paths.netns(OUTSIDE))
         inbox = stack.enter_context(receivers(folder, address_of(OUTSIDE), outside))
         _configure(dev, folder, inbox)
@@ -175,7 +176,7 @@ def _configure(dev: SeveralManagers, folder: Path, inbox: Receivers) -> None:
 
     secrets = {
         "alerts": f"{inbox.hook}\n{inbox.mail}\nheartbeat={inbox.heartbeat}\n",
-        "backups": f"RESTIC_REPOSITORY={folder}/backups\nRESTIC_PASSWORD={PASSWORD}\n",
+        "backups": f"RESTIC_REPOSITORY={folder}/destination\nRESTIC_PASSWORD={PASSWORD}\n",
         "api-key": "0",
     }
     dev.covey("cluster", "update", "--dispatcher-heartbeat=3s", "--tunnel-rotation=2m", "--cert-expiry=1h")
@@ -256,7 +257,7 @@ def _deploy(dev: SeveralManagers, folder: Path) -> None:
 
 def _prometheus(dev: SeveralManagers, folder: Path) -> list[str]:
     """The command of a Prometheus that scrapes all nodes, and evaluates the alerts of `deploy/monitoring`."""
-    targets = [f"{address_of(node)}:{METRICS_PORT}" for node in dev.config.nodes]
+    targets = [f"{address_of(node)}:{_METRICS_PORT}" for node in dev.config.nodes]
     config = {
         "global": {"scrape_interval": "10s"},
         "rule_files": [str(CHECKOUT / "deploy/monitoring/rules.yml")],

@@ -19,7 +19,7 @@ from tests.soak.events import ELECTION, EVENTS
 from tests.soak.growth import SAMPLES_MIN, Outcome, Sample, Verdict, judge, table
 from tests.soak.readings import take_sample
 from tests.soak.rounds import FIRST_ROUNDS, Round, rounds
-from tests.soak.shop import FAULTY, Shop, open_shop
+from tests.soak.shop import FAULTY, FAULTY_MANAGER, Shop, open_shop
 from tests.soak.vanishing import watching
 from tests.soak.work import WORK, browse
 from tests.support import warm_covey
@@ -109,7 +109,7 @@ def findings(verdicts: Sequence[Verdict]) -> Iterator[str]:
     yield from (f"{subject}: {measure}; see the table" for subject, measure in sorted(found - PLANTED))
     yield from (f"the planted leak of {measure} was not found" for _, measure in sorted(PLANTED - found))
     restarted = {each.subject for each in verdicts if each.outcome is Outcome.RESTARTED}
-    for subject in sorted(restarted - {"m3 manager"}):
+    for subject in sorted(restarted - {f"{FAULTY_MANAGER} manager"}):
         if not subject.startswith(f"{FAULTY} "):
             yield f"{subject} has ended, although no fault has hit it"
 

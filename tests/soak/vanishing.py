@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 
-from tests.soak.shop import DEAF_PORT, WAIT_S, Shop
+from tests.soak.shop import DEAF_PORT, FAULTY, FAULTY_MANAGER, WAIT_S, Shop
 from tests.support.docker_command import environment_for
 
 _FLOOD_BYTES_MAX = 256 << 20
@@ -50,8 +50,8 @@ def watching(shop: Shop) -> Iterator[None]:
     with ExitStack() as stack:
         for manager, *arguments in (
             ("m1", "service", "logs", "--follow", "--tail=1", "shop_box"),
-            ("m1", "exec", shop.boxes["w2"], "yes"),
-            ("m3", "exec", shop.boxes["w1"], "yes"),
+            ("m1", "exec", shop.boxes[FAULTY], "yes"),
+            (FAULTY_MANAGER, "exec", shop.boxes["w1"], "yes"),
         ):
             stack.enter_context(_killed(_covey(shop, manager, *arguments)))
         yield

@@ -28,11 +28,18 @@ def launcher(switches: Path, *functions: str) -> tuple[str, ...]:
 
 def counted(metrics_socket: Path) -> int:
     """Return `covey_call_errors_total` of the process that serves this socket."""
+    return metric(metrics_socket, "covey_call_errors_total")
+
+
+def metric(metrics_socket: Path, name: str) -> int:
+    """Return a metric without labels. Raises ConnectionError if the process has cut its page short."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(60)
         connection.connect(str(metrics_socket))
         page = b"".join(iter(lambda: connection.recv(65_536), b"")).decode()
-    (value,) = re.findall(r"^covey_call_errors_total (\S+)$", page, re.MULTILINE)
+    if not page.endswith("# EOF\n"):
+        raise ConnectionError(f"{metrics_socket}: the page is not whole")
+    (value,) = re.findall(rf"^{name} (\S+)$", page, re.MULTILINE)
     return int(float(value))
 
 
