@@ -3,6 +3,7 @@
 The `docker` command, Traefik, Prometheus and other clients of Docker's API inspect and change the cluster through it.
 It is a process of its own, because such clients ask many times a second and must not delay the manager.
 
+* `docker_service`: puts together the parts for Docker's clients. Without a socket or port for them, none is imported.
 * `read_model`: the cluster's state in memory, kept from the managers' change feed.
 * `follower`: receives the feed, and makes sure that answers are as fresh as those of `covey`.
 * `kept_connection`: the connection to the manager that requests share.

@@ -5,33 +5,19 @@
 import argparse
 import asyncio
 import logging
-import os
-import platform
 import signal
 import sys
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 import covey.wire  # noqa: F401  before grpc is imported by anything
-from covey.client.host import Host
 from covey.errors import CoveyError
 from covey.io import logs
-from covey.io.architecture import architecture
-from covey.io.host_description import system_name
 from covey.io.waiting import cancel_and_wait
 from covey.metrics.page_server import serving_metrics
 from covey.model.node_config import NodeConfig
-from covey.model.objects import NodeDescription
-from covey.model.specs import Platform, Resources
-from covey.version import VERSION
 
-from .docker_api.docker_request import HostFacts
-from .docker_api.registries import Registries
-from .docker_api.server import DockerServer
-from .follower import Follower
-from .kept_connection import KeptConnection
 from .metrics.metrics_server import MetricsServer
-from .socket_file import listen
-from .tls_port import TlsPort
 
 
 def main() -> int:
@@ -60,49 +46,21 @@ async def serve(config: NodeConfig) -> None:
 
 
 async def _serve(config: NodeConfig, stop: asyncio.Event) -> None:
-    host = Host(config.daemon_socket)
-    manager = KeptConnection()
-    follower = Follower(host, manager)
-    running = list[asyncio.Task[object]]([asyncio.create_task(stop.wait())])
-    facts = HostFacts(_describe(config), platform.release(), system_name(), config.container_log.driver)
-    server = DockerServer(host, manager, follower, facts, Registries(config.registries))
-    try:
-        if config.docker_socket:
-            await server.start(listen(Path(config.docker_socket)))
-            await server.start(listen(config.docker_dir / "docker.sock"))
-            await server.start(
-                listen(config.read_only_docker_dir / "docker.sock", for_all=True), read_only=True
-            )
-        if config.docker_address:
-            running.append(asyncio.create_task(TlsPort(config, host, server, follower).run()))
+    async with AsyncExitStack() as stack:
+        of_docker = list[asyncio.Task[object]]()
         if config.docker_socket or config.docker_address:
-            running.append(asyncio.create_task(follower.run()))
+            from .docker_service import (
+                serving_docker,  # a gateway only for metrics is spared a third of its memory
+            )
+
+            of_docker = await stack.enter_async_context(serving_docker(config))
+        running = list[asyncio.Task[object]]([asyncio.create_task(stop.wait())])
         if config.metrics_address:
             running.append(asyncio.create_task(MetricsServer(config).run()))
-        ended, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
+        stack.push_async_callback(cancel_and_wait, *running)
+        ended, _ = await asyncio.wait([*running, *of_docker], return_when=asyncio.FIRST_COMPLETED)
         for each in ended:
             each.result()
-    finally:
-        await cancel_and_wait(*running)
-        await server.stop()
-        await manager.close()
-
-
-def _describe(config: NodeConfig) -> NodeDescription:
-    """Describe this host as its agent would, because it may have none."""
-    cpus = len(os.sched_getaffinity(0))
-    memory_bytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    return NodeDescription(
-        hostname=config.node_name,
-        platform=Platform("linux", architecture()),
-        resources=Resources(
-            nano_cpus=config.nano_cpus or cpus * 1_000_000_000,
-            memory_bytes=config.memory_bytes or memory_bytes,
-            generic=config.generic_resources,
-        ),
-        engine_version=VERSION,
-        engine_labels=config.engine_labels,
-    )
 
 
 if __name__ == "__main__":

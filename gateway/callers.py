@@ -19,10 +19,8 @@ from msgspec import Struct
 from covey.client.cluster import connect
 from covey.client.host import Host, RemoteCaller
 from covey.errors import PermissionDenied
-from covey.identity.remote_certificates import read_operator
 from covey.ids import is_id
 from covey.model.names import place_name
-from covey.wire.authentication import role_of_client
 from covey.wire.method import Caller, Role
 
 from .read_model import StateTables
@@ -73,6 +71,10 @@ async def admit(host: Host, transport: asyncio.BaseTransport | None) -> tuple[Ho
     tls = transport.get_extra_info("ssl_object") if transport else None
     if transport is None or tls is None:
         return host, Caller(Role.LOCAL)
+    # Here, because they import cryptography, which only a gateway with a TLS port has loaded.
+    from covey.identity.remote_certificates import read_operator
+    from covey.wire.authentication import role_of_client
+
     operator = read_operator(ssl.DER_cert_to_PEM_cert(tls.getpeercert(binary_form=True)).encode())
     if operator is None:
         raise PermissionDenied(
