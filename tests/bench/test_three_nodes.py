@@ -1,4 +1,4 @@
-"""A manager and two workers, side by side with Docker Swarm: scaling, updates, a drain, and a power loss."""
+"""A manager and two workers, side by side with Docker Swarm: memory, scaling, updates, a drain, and a power loss."""
 
 import asyncio
 import time
@@ -18,6 +18,19 @@ CLUSTER = DevClusterConfig(managers=1, workers=2)
 FEW, MANY = (3, 6) if QUICK else (15, 45)
 AT_A_TIME = 5
 WORKER = "w1"
+
+
+def test_memory_of_a_worker(swarms: Sequence[Swarm], table: Benchmark) -> None:
+    table.workload = (
+        "One of two workers, with one task: the PSS of all its processes but the container's own; for Covey, with conmon "
+        "and the gateway that serves Docker's API. The three nodes share the pages of their programs, so each counts "
+        "only a third of those."
+    )
+    for swarm in in_turn(swarms):
+        swarm.create(1, WORKER)
+        wait_idle(swarms)
+        own = [pid for pid, command in swarm.processes(WORKER).items() if command != "sleep"]
+        table.add("memory of a worker, 1 task", swarm.name, "MB", sum(map(costs.pss_mb, own)))
 
 
 def test_changes(swarms: Sequence[Swarm], table: Benchmark) -> None:
