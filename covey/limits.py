@@ -147,8 +147,8 @@ viewers_share_percent = 75  # for all viewers together; the rest is kept for ope
 viewer_streams_total = (
     400  # at one manager, of logs, changes and lists; it limits only viewers, by their shares
 )
-node_call_data_bytes = 64 * 1024  # in one message; small enough for two terminals to take turns
-node_call_requests_waiting = 8  # messages between a connection and who reads them
+node_call_data_bytes = 64 * 1024  # in one message of a forwarded port, or of a one-off task's output
+node_call_requests_waiting = 2  # messages between an agent's connection and the operation that reads them
 node_call_answer_s = 2.0  # for an agent to dial the manager that holds a call; then it is asked again
 agent_starting_wait_s = (
     15.0  # how long a call waits for an agent to listen, and then to take over its containers
@@ -187,7 +187,7 @@ node_events_kept = 256  # for `docker events --since`; same as Docker
 node_events_waiting = 1_024  # for one reader; a slower one is cut off
 
 # --- files, usage and ports of tasks -----------------------------------------------------------------
-archive_message_bytes = 512 * 1024  # more than for terminals, as each message has its price
+archive_message_bytes = 512 * 1024  # in one message of an archive, a layer or a command, at most
 archive_header_bytes_max = 1024 * 1024  # for the name and the attributes of one file that is copied
 archive_depth_max = 500  # folders within folders: each that is being copied is open
 usage_period_ms_min = 200  # between two readings of what tasks use

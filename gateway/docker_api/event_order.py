@@ -6,10 +6,11 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
 
-from covey import limits
 from covey.io.waiting import cancel_and_wait
 
 from .events import DockerEvent
+
+_EVENTS_WAITING = 8
 
 EventSource = AsyncGenerator[DockerEvent | None, None]
 """Yields past events in their order, then None, and then new ones as they happen. Later None are ignored."""
@@ -43,7 +44,7 @@ async def in_order(sources: Sequence[EventSource], *, past: bool) -> EventSource
 @asynccontextmanager
 async def _arriving(sources: Sequence[EventSource]) -> AsyncIterator[_Arrivals]:
     """Read all sources at once. If nobody takes the events, the sources wait."""
-    arriving: _Arrivals = asyncio.Queue(limits.node_call_requests_waiting)
+    arriving: _Arrivals = asyncio.Queue(_EVENTS_WAITING)
 
     async def read(source: EventSource) -> None:
         try:
