@@ -16,6 +16,7 @@ from covey.wording.text import enum_text
 
 from .app import SomeFailedError, print_error, print_notes
 from .options import matches_filters
+from .show.docker_fields import TASK_HEADERS, task_fields
 from .show.jsonable import json_array
 from .show.templates import ListTemplate
 
@@ -82,8 +83,6 @@ async def print_tasks(
     images = {id: revision.spec.task.container.image for id, revision in revisions.items()}
     lines = show.rows(shown, service_names, images, node_names, ports, now_ns, no_trunc)
     if isinstance(form, ListTemplate):
-        from .show.docker_fields import TASK_HEADERS, task_fields  # here, because tables need none
-
         fields = [task_fields(line, indented=form.has_headers) for line in lines]
         echo(form.render(fields, TASK_HEADERS), nl=False)
     else:
