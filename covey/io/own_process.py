@@ -10,7 +10,7 @@ import os
 import signal
 import threading
 from collections.abc import Callable
-from typing import NoReturn, TypeVar
+from typing import BinaryIO, NoReturn, TypeVar
 
 import msgspec
 
@@ -31,7 +31,7 @@ def in_own_process(what: str, function: Callable[[], T], returns: type[T]) -> T:
     with open(memfd_create("result"), "w+b") as result:
         parent, child = os.getpid(), os.fork()
         if not child:
-            _run(what, lambda: (result.write(msgspec.msgpack.encode(function())), result.flush()), parent)
+            _run(what, function, result, parent)
         if code := os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]):
             how = f"it was killed by signal {-code}" if code < 0 else "the log says why"
             raise Unavailable(f"cannot {what}: {how}")
@@ -39,12 +39,13 @@ def in_own_process(what: str, function: Callable[[], T], returns: type[T]) -> T:
         return msgspec.msgpack.decode(result.read(), type=returns)
 
 
-def _run(what: str, function: Callable[[], object], parent: int) -> NoReturn:
+def _run(what: str, function: Callable[[], object], result: BinaryIO, parent: int) -> NoReturn:
     code = 1
     try:
         signal_when_parent_ends(signal.SIGKILL)
         if os.getppid() == parent:  # else it has ended already
-            function()
+            result.write(msgspec.msgpack.encode(function()))
+            result.flush()
             code = 0
     except Exception:
         log.exception("cannot %s", what)
