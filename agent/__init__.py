@@ -22,9 +22,9 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
 with the node. `usage_sampler.py` measures tasks for the autoscaler.
 
 `agent.py` has the event loop. It passes each event to the state machines, which decide, and performs the effects that
-they return. `statemachine.py` connects the state machines to each other. `__main__.py` puts the parts together: `python
--m agent --config RUN/node.json`. With `--stop-tasks` it stops and removes all containers and networks of the node, and
-exits.
+they return. `statemachine.py` connects the state machines to each other. `wiring.py` puts the parts together, and
+`__main__.py` is the process: `python -m agent --config RUN/node.json`. With `--stop-tasks` it stops and removes all
+containers and networks of the node, and exits.
 
 Rules:
 

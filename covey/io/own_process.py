@@ -22,9 +22,12 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 
-def in_own_process(what: str, function: Callable[[], T], returns: type[T]) -> T:
+def in_own_process(
+    what: str, function: Callable[[], T], returns: type[T], meanwhile: Callable[[], object] = lambda: None
+) -> T:
     """Return what `function` returns, which must end by itself. The copy ends when this process does.
 
+    This process calls `meanwhile` before it waits. If that fails, the copy still gets to clean up after itself.
     Raises `Unavailable` if the function fails, which is logged, or if the copy is killed.
     """
     assert threading.active_count() == 1, "a process with threads cannot be copied"
@@ -32,7 +35,11 @@ def in_own_process(what: str, function: Callable[[], T], returns: type[T]) -> T:
         parent, child = os.getpid(), os.fork()
         if not child:
             _run(what, function, result, parent)
-        if code := os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]):
+        try:
+            meanwhile()
+        finally:
+            code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        if code:
             how = f"it was killed by signal {-code}" if code < 0 else "the log says why"
             raise Unavailable(f"cannot {what}: {how}")
         result.seek(0)

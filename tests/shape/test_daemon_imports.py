@@ -19,7 +19,8 @@ _LARGE = {
 _LARGE |= {"agent", "click", "gateway", "manager", "sqlite3", "urllib.request"}
 _NEEDED = {
     "node.__main__": {"click", "cryptography", "grpc"},
-    "agent.__main__": {"agent", "cryptography", "grpc", "sqlite3"},
+    "agent.__main__": {"agent", "cryptography"},  # the probe of the network begins after these
+    "agent.wiring": {"agent", "cryptography", "grpc", "sqlite3"},
     "agent.dns.__main__": {"agent"},
     "gateway.__main__": {"aiohttp", "gateway", "urllib.request"},  # if it serves only metrics
     "gateway.docker_service": {"aiohttp", "gateway", "grpc", "urllib.request"},

@@ -3,6 +3,7 @@
 import errno
 import socket
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from ipaddress import IPv4Interface
@@ -123,9 +124,8 @@ def _pass_a_packet(directory: Path, node_id: str, ends: tuple[WireGuard, WireGua
             netns.call_inside(directory / _ENDS[place], partial(_open, ends[place], devices, pairs, place))
         _exchange(directory)
     finally:
-        for place in (0, 1):
-            with suppress(CoveyError, OSError):
-                netns.call_inside(directory / _ENDS[place], partial(_close, ends[place], devices[place]))
+        with ThreadPoolExecutor(2) as both:  # the kernel takes 40 ms to remove a device
+            list(both.map(_close, [directory / end for end in _ENDS], ends, devices))
         channels.close()
         for end in _ENDS:
             netns.delete(directory / end)
@@ -157,9 +157,10 @@ def _open(wireguard: WireGuard, devices: list[str], pairs: list[KeyPair], place:
     links.set_route(name, _INSIDE[other], present=True)
 
 
-def _close(wireguard: WireGuard, name: str) -> None:
-    wireguard.remove(name)
-    wireguard.close()
+def _close(namespace: Path, wireguard: WireGuard, name: str) -> None:
+    with suppress(CoveyError, OSError):
+        netns.call_inside(namespace, partial(wireguard.remove, name))
+        wireguard.close()
 
 
 def _exchange(directory: Path) -> None:

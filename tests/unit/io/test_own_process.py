@@ -33,6 +33,22 @@ def test_an_error_is_logged_and_only_the_caller_goes_on() -> None:
     assert done.stderr.endswith("Unavailable: cannot divide: the log says why\n")
 
 
+def test_the_caller_works_meanwhile() -> None:
+    done = _run(
+        "read, write = os.pipe()\n"
+        "print(in_own_process('read', lambda: os.read(read, 4), bytes, lambda: os.write(write, b'both')))"
+    )
+    assert (done.stdout, done.stderr) == ("b'both'\n", "")
+
+
+def test_the_copy_is_waited_for_if_the_callers_work_fails() -> None:
+    done = _run(
+        "try: in_own_process('work', lambda: time.sleep(0.2) or print('copy', flush=True), None, lambda: 1 // 0)\n"
+        "except ZeroDivisionError: print('caller', flush=True)"
+    )
+    assert (done.stdout, done.stderr) == ("copy\ncaller\n", "")
+
+
 def test_a_killed_copy_is_an_error() -> None:
     done = _run("in_own_process('work', lambda: os.kill(os.getpid(), 9), None)")
     assert done.stderr.endswith("Unavailable: cannot work: it was killed by signal 9\n")
