@@ -18,7 +18,7 @@ import pytest
 from covey.client.cluster import ClusterClient
 from covey.model.objects import Task
 from covey.model.states import TaskState
-from devcluster import members, namespaces, nodes
+from devcluster import members, namespaces, nodes, queries
 from devcluster.paths import CHECKOUT, OUTSIDE, address_of
 from tests.support import load_image, traces
 from tests.support.acme_cluster import Ca, fetch, until_all_serve, using_ca
@@ -91,6 +91,16 @@ class Shop:
         dev.until_agents_answer()
         dev.until_gateways_answer()
         self.boxes = {task.node: task.id for task in dev.running("shop_box")}
+
+    def remove_other_services(self) -> None:
+        """Those that a failed step has left would keep the shop from ever coming to rest."""
+
+        def remove() -> set[str]:
+            if others := queries.services(self.dev.paths) - _SERVICES:
+                self.covey("service", "rm", *others)
+            return others
+
+        self.dev.until_none("other services", remove, WAIT_S)
 
     @contextmanager
     def quiet(self) -> Iterator[list[Task]]:

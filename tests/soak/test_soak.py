@@ -65,6 +65,7 @@ class Soak:
         return samples
 
     def _take(self, round: Round) -> None:
+        failures = len(self.failures)
         with ThreadPoolExecutor(AT_ONCE) as pool:
             steps = [
                 pool.submit(self._step, f"{name} by {manager}", WORK[name], self.shop, round.number, manager)
@@ -73,6 +74,8 @@ class Soak:
             self._step("browse", browse, self.shop)
             for step in steps:
                 step.result()
+        if len(self.failures) > failures:
+            self.shop.remove_other_services()
         for name in round.events:
             # A leader that steps down drops what it holds, and so would hide its leaks.
             if name != ELECTION or round.number <= FIRST_ROUNDS or self.at_s < LENGTH_S * 0.4:
