@@ -147,7 +147,8 @@ def trouble(shop: Shop, number: int, manager: str) -> None:
 def browse(shop: Shop) -> None:
     """Only the thread that has opened the browser may use it. The last page stays open."""
     for path in _PAGES:
-        assert shop.page.goto(path, timeout=WAIT_S * 1000).ok, path
+        status = shop.page.goto(path, timeout=WAIT_S * 1000).status
+        assert status == 200, f"/{path}: {shop.page.inner_text('body')}"
 
 
 WORK: dict[str, Callable[[Shop, int, str], None]] = {
