@@ -16,7 +16,7 @@ from ...read_model import StateTables
 from ..page import Html, Visit, url
 
 _EVENTS_KEPT = 2_000
-_READ_S = 10.0
+_READ_S = 10.0  # for each response; there is one for each commit that the manager has kept
 _TONES = {
     **dict.fromkeys(("failed", "rejected", "orphaned"), "bad"),
     **dict.fromkeys(("waiting-for-data", "started-without-data"), "warn"),
@@ -65,8 +65,9 @@ async def _read(visit: Visit, seen: _Seen) -> None:
     wanted, pending = visit.tables.version, list[ClusterEvent]()
     changes = visit.client().watch_changes(seen.version, since_ns=0 if seen.version else 1)
     try:
-        async with asyncio.timeout(_READ_S), aclosing(changes):
+        async with asyncio.timeout(_READ_S) as silence, aclosing(changes):
             async for change in changes:
+                silence.reschedule(asyncio.get_running_loop().time() + _READ_S)
                 pending += (
                     e for e in seen.reader.read(change) if e.action not in _STEPS or "error" in e.attributes
                 )
@@ -76,7 +77,7 @@ async def _read(visit: Visit, seen: _Seen) -> None:
                     if change.version >= wanted:
                         return
     except TimeoutError:
-        raise Unavailable(f"the manager has not sent its events within {_READ_S:g} s") from None
+        raise Unavailable(f"the manager has sent nothing of its events for {_READ_S:g} s") from None
 
 
 def _tone(event: ClusterEvent) -> str:
