@@ -19,7 +19,7 @@ if "agent" in sys.orig_argv and os.uname().nodename == "m2":
         thread = threading.Thread(target=threading.Event().wait, daemon=True)
         thread.start()
         task = asyncio.create_task(asyncio.Event().wait())
-        _kept.extend((os.urandom(1 << 20), os.open(os.devnull, os.O_RDONLY), task))
+        _kept.extend((os.urandom(4 << 20), os.open(os.devnull, os.O_RDONLY), task))
         return _exec(*arguments)
 
     ExecOperations.exec = _leaking_exec
