@@ -95,7 +95,7 @@ def test_apt_fails_while_the_manager_does_not_start(vm: Vm) -> None:
     crash = "import os, sys; 'manager' in sys.orig_argv and os._exit(9)"
     vm.run(f'cd /usr/lib/covey/package/lib/*/site-packages && echo "{crash}" >crash.pth')
     assert "the manager has ended" in vm.run(f"! {APT} install --reinstall {NEXT} 2>&1")
-    vm.run("rm /usr/lib/covey/*/lib/*/site-packages/crash.pth && dpkg --configure -a")
+    vm.run("rm /usr/lib/covey/{package,current}/lib/*/site-packages/crash.pth && dpkg --configure -a")
     settle(vm)
 
 
