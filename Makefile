@@ -21,7 +21,7 @@ setup:  ## install what is missing: system packages (as root) and .venv
 python:
 	@deploy/setup.sh --python
 
-demo: setup  ## a cluster of three nodes on this machine, with services on it (as root)
+demo: setup  ## a cluster of five nodes on this machine, with services on it (as root)
 	@$(BIN)/python -m devcluster.demo
 
 test: root setup  ## gates and the short tests, with real containers and clusters: up to 20 minutes (as root)

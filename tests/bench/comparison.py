@@ -50,8 +50,15 @@ ROWS = (
     Row(_ROUTES, "HTTP/1.1", "CPU time of an HTTPS request to a route", ours=COVEY, other="Traefik.*"),
     Row(
         _ROUTES,
-        "with a full handshake",
-        "CPU time of one with a full handshake",
+        "with a full handshake by X25519",
+        "CPU time of a TLS handshake by X25519, as browsers make it",
+        ours=COVEY,
+        other="Traefik.*",
+    ),
+    Row(
+        _ROUTES,
+        "with a full handshake by P-384",
+        "CPU time of a TLS handshake by P-384",
         ours=COVEY,
         other="Traefik.*",
     ),

@@ -18,10 +18,13 @@ def test_requests_to_routes(table: Benchmark) -> None:
         f"small requests, {AT_ONCE} at a time, or a fiftieth of them on a new connection each. Both proxies have the "
         "same two servers, on the loopback interface. Traefik has no access log."
     )
+    # The group is named, or the machine's openssl.cnf would choose it. The certificate needs P-256 in the list.
+    anew = requests // 50, "--http1.1", "--no-sessionid", "-H", "Connection: close"
     ways = {
         "HTTP/1.1": (requests, "--http1.1"),
         "HTTP/2": (requests, "--http2"),
-        "with a full handshake": (requests // 50, "--http1.1", "--no-sessionid", "-H", "Connection: close"),
+        "with a full handshake by X25519": (*anew, "--curves", "X25519:P-256"),
+        "with a full handshake by P-384": (*anew, "--curves", "P-384:P-256"),
     }
     with proxy_bed() as bed, running_proxies(bed) as proxies:
         for _ in range(REPEATS):
