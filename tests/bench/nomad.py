@@ -105,6 +105,8 @@ class Nomad:
         """Wait until so many tasks run besides those of the allocations named, and return when the last one began to."""
 
         def last_start_s() -> float:
+            if self.request("GET", f"/job/{job}/summary")["Summary"]["sleep"]["Running"] < count:
+                return 0.0  # the whole list would cost Nomad time that it needs for the starts
             tasks = [
                 each["TaskStates"]["sleep"] for each in self.allocations(job) if each["ID"] not in besides
             ]

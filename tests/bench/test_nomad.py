@@ -12,14 +12,12 @@ import pytest
 from tests.bench import costs, test_managers, test_one_node, test_three_nodes
 from tests.bench.figures import NOMAD, Benchmark
 from tests.bench.nomad import CPU_MHZ, DISK_MB, MEMORY_MB, nomad_cluster
-from tests.bench.swarm import REST_S, add_cost, cores_in_use, wait_idle
+from tests.bench.swarm import add_cost, cores_at_rest, wait_idle
 from tests.support.real_programs import search_path
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
-SETTLE_S = (
-    3  # instead of `wait_idle`: Nomad with many tasks never is, as it reads their statistics each second
-)
+SETTLE_S = 3  # instead of `wait_idle`, as Nomad reads the statistics of each task every second
 
 
 @pytest.fixture(scope="module")
@@ -46,8 +44,9 @@ def test_starts_and_memory(program: str, table: Benchmark, versions: dict[str, s
             time.sleep(SETTLE_S)
             own = [pid for pid, command in hosts.processes().items() if command != "sleep"]
             table.add(f"memory, {tasks}", NOMAD, "MB", sum(map(costs.pss_mb, own)))
-            cores = cores_in_use([hosts], REST_S if size == 1 else test_one_node.IDLE_S)
-            table.add(f"idle, {tasks}", f"{NOMAD}: CPU time", "% of a core", 100 * cores)
+            if size == 1:
+                ((_, cores),) = cores_at_rest([hosts])
+                table.add(f"idle, {tasks}", f"{NOMAD}: CPU time", "% of a core", 100 * cores)
             add_cost(table, f"remove {tasks}", hosts, nomad.remove(job))
 
 
@@ -72,13 +71,15 @@ def test_client_loses_power(program: str, table: Benchmark) -> None:
 def test_leader_loses_power(program: str, table: Benchmark) -> None:
     table.beside = test_managers.test_leader_is_lost.__name__
     table.workload = (
-        "*Three managers*: each agent is server and client. A change registers a job without tasks."
+        "*Three managers*: each agent is server and client. A change registers a job without tasks. "
+        "A call that was on its way to the lost leader hangs until Nomad's keepalive fails, which can delay the task by "
+        "half a minute."
     )
     config = test_managers.CLUSTER
     with nomad_cluster(program, config) as nomad:
         leader = nomad.leader()
         nomad.asked = next(node for node in config.nodes if node != leader)
-        wait_idle([nomad.hosts])
+        time.sleep(SETTLE_S)
         with nomad.hosts.power_loss(leader) as cut_s:
             accepted_s = asyncio.run(nomad.first_accepted_write())
             table.add("the leader loses power, until a change is accepted", NOMAD, "s", accepted_s - cut_s)
