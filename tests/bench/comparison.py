@@ -33,6 +33,7 @@ ROWS = (
     Row(_MANAGERS, "the leader loses power, until a change is accepted", r"\g<0>"),
     Row(_ONE, "memory, 1 task", "memory of a manager node with 1 task"),
     Row(_ONE, r"memory, (\d+) tasks", r"memory of a manager node with \1 tasks"),
+    Row(_THREE, "memory of a worker, 1 task", "memory of a worker with 1 task"),
     Row(_ONE, "idle, 1 task", "CPU time at rest, one node with 1 task", "{}: CPU time"),
     Row(_MANAGERS, "CPU time of an idle manager node.*", "CPU time at rest, one of three managers"),
     Row(_MANAGERS, "services created per second, one client", r"\g<0>", more_is_better=True),

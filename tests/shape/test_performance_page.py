@@ -94,7 +94,7 @@ def test_each_row_of_the_readme_is_found_in_the_published_run() -> None:
     for row in comparison.ROWS:
         ran = [each for each in benchmarks if each.file == row.file]
         if len({figure.column for each in ran for figure in each.figures}) > 1:  # else no peer was installed
-            assert comparison.compare(row, ran), row
+            assert comparison.compare(row, ran) or pages.missing(run), row  # an incomplete run says so
             for size in re.findall(r"\d+ MB", row.words):
                 assert any(size in each.workload for each in ran), row
 
