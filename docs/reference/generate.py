@@ -26,7 +26,10 @@ def limits_page() -> str:
 
     source = (ROOT / "covey" / "limits.py").read_text()
     lines = ["# Limits and defaults", "", _NOTE.format(source="covey/limits.py"), ""]
-    lines += ["Each name ends with its unit. A value can be changed only if there is a flag for it."]
+    lines += [
+        "A name includes the unit of its value: `_s` is seconds, `_ms` milliseconds and `_ns` nanoseconds."
+    ]
+    lines += ["A value can be changed only if there is a flag for it."]
     headings, notes = _comments(source)
     for node in ast.parse(source).body:
         if not isinstance(node, ast.Assign) or not isinstance(node.targets[0], ast.Name):
@@ -67,14 +70,15 @@ def commands_page() -> str:
     from covey.cli.app import covey
 
     lines = ["# The `covey` command", "", _NOTE.format(source="covey/cli"), ""]
-    lines += ["Flags have the same meaning as in `docker swarm`, `node`, `service` and `network`.", ""]
-    lines.append((covey.epilog or "").replace("\b\n", ""))
+    lines += ["Flags have the same meaning as in `docker swarm`, `node`, `service` and `network`."]
+    lines += ["The options of `covey` itself and of `covey compose` go before the name of the command."]
+    lines += ["See also [exit codes](exit-codes.md)."]
     for path, command in _commands(covey, ("covey",)):
         # With the root's settings: a command remembers the help option of the first context it meets.
         context = click.Context(command, info_name=" ".join(path), **covey.context_settings)
         lines += ["", f"## {' '.join(path)}", "", inspect.cleandoc(command.help or ""), "", "```text"]
         lines += [" ".join([*path, *command.collect_usage_pieces(context)]), "```"]
-        options = [each for each in command.params if isinstance(each, click.Option)]
+        options = [each for each in command.params if isinstance(each, click.Option) and not each.hidden]
         if options:
             lines += [
                 "",
@@ -90,9 +94,10 @@ def commands_page() -> str:
 def _commands(
     command: click.Command, path: tuple[str, ...]
 ) -> Iterator[tuple[tuple[str, ...], click.Command]]:
-    """The commands that do something, with how they are called."""
-    if not isinstance(command, click.Group):
+    """The commands, and the groups that have options of their own, with how they are called."""
+    if not isinstance(command, click.Group) or command.params:
         yield path, command
+    if not isinstance(command, click.Group):
         return
     context = click.Context(command)
     for name in command.list_commands(context):
@@ -141,6 +146,7 @@ def states_page() -> str:
             "image present": row.image_present,
             "network exists": row.network_exists,
             "network ready": row.network_ready,
+            "files missing": row.files_missing,
             "tables in force": row.tables_in_force,
             "volumes free": row.volumes_free,
             "failed": row.failed,
@@ -165,10 +171,10 @@ def states_page() -> str:
 _REASONS_INTRO = """\
 ## Reasons
 
-In `--format json` and the API, `status.reason` is a code for the text in `status.err` of a task, or `status.message` of a
-node; in `covey service runs`, `reason` is one for `error`. Scripts should use the code. It is empty if none of these
-applies, while the cluster has a manager of release 0.3.0 or older, and in what an agent of such a release reports.
-Later releases may add codes.
+In `--format json` and the API, `status.reason` is a code for the text in `status.err` of a task, or in `status.message` of
+a node. In `covey service runs`, `reason` is the code for the text in `error`. Scripts should use the code, not the text.
+The code is empty if none of those below applies, while the cluster has a manager of release 0.3.0 or older, and in what
+an agent of such a release reports. Later releases may add codes.
 """
 
 
@@ -189,18 +195,25 @@ def _reason_tables() -> Iterator[str]:
 
 
 _TASK_WORDS = (
-    "*Wanted*: `prepare` (get ready to run), `run`, `stop`, or `remove` (the managers no longer have the task).",
-    "*Container*: what is known of it. *Image present*: the node has the image. *Network exists*: some part of the",
-    "task's network namespace may exist; *network ready*: all of it does. *Files missing*: the node has to fetch the",
-    "task's secrets and configs. *Tables in force*: the node has applied the tables of the task's networks.",
-    "*Volumes free*: no task of its slot, and none that is to stop, still runs with a named volume that this one writes",
-    "to. With start-first, tasks of its own service do not count.",
-    "*Failed*: an action failed for good. *Stop*: whether the container was asked to stop, and whether the time to",
-    "stop is over. *Drain*: how far the task has let go of its clients before it is asked to stop: `ports open`, this",
-    "node still forwards its published ports to it; `awaiting withdrawal`, other",
-    "nodes may still send it new connections; `connections open`, existing connections may go on for the service's",
-    "drain time. *Health*: the result of the health check, `none` without one. *Job done*: the container of a job has",
-    "exited with code 0. A container that exits with code 0 makes the task `COMPLETE`, any other end `FAILED`.",
+    "| Word in the table | Meaning |",
+    "|---|---|",
+    "| wanted | `prepare` (get ready to run), `run`, `stop`, or `remove` (the managers have deleted the task) |",
+    "| container | what the agent knows of the task's container |",
+    "| image present | the node has the image |",
+    "| network exists, network ready | some part of the task's network namespace may exist; all of it does |",
+    "| files missing | the node has to fetch the task's secrets and configs |",
+    "| tables in force | the node has applied the tables of the task's networks |",
+    "| volumes free | no task of the same slot, and none that is to stop, still runs with a named volume that this "
+    "task writes to. With start-first, tasks of its own service do not count |",
+    "| failed | an action has failed for good |",
+    "| stop | whether the container was asked to stop, and whether its grace period is over |",
+    "| drain | the step before the stop signal. `ports open`: this node still forwards published ports to the task. "
+    "`awaiting withdrawal`: other nodes may still send it new connections. `connections open`: existing "
+    "connections may go on for the service's drain time |",
+    "| health | the result of the health check; `none` without a health check |",
+    "| job done | the container of a job has exited with code 0 |",
+    "",
+    "A container that exits with code 0 makes the task `COMPLETE`, and any other end makes it `FAILED`.",
 )
 
 
