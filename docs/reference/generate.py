@@ -171,8 +171,8 @@ def states_page() -> str:
 _REASONS_INTRO = """\
 ## Reasons
 
-In `--format json` and the API, `status.reason` is a code for the text in `status.err` of a task, or in `status.message` of
-a node. In `covey service runs`, `reason` is the code for the text in `error`. Scripts should use the code, not the text.
+In `--format json` and the API, `status.reason` is a code for the text in `status.err` of a task, or in `status.message`
+of a node. In `covey service runs`, `reason` is the code for the text in `error`. Scripts should use the code.
 The code is empty if none of those below applies, while the cluster has a manager of release 0.3.0 or older, and in what
 an agent of such a release reports. Later releases may add codes.
 """
