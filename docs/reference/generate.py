@@ -38,7 +38,7 @@ def limits_page() -> str:
             title = headings.pop(line)
             if title not in ("gRPC", "coveyd"):
                 title = title[:1].upper() + title[1:]
-            lines += ["", f"## {title}", "", "| Name | Value | Why |", "|---|---|---|"]
+            lines += ["", f"## {title}", "", "| Name | Value | Note |", "|---|---|---|"]
         name = node.targets[0].id
         # The formatter may put a long comment inside brackets.
         note = " ".join(
