@@ -59,7 +59,7 @@ class CallAnswerer:
                 log.info("call %s ended early: %s", call.call_id, error)
         finally:
             # grpc cancels an operation that it waits for. One whose last response is stuck it leaves as it is.
-            if inspect.isasyncgen(responses) and not responses.ag_running:
+            if not _is_running(responses):
                 await responses.aclose()
 
     async def _responses(
@@ -78,6 +78,10 @@ class CallAnswerer:
         finally:
             received.close()
         yield NodeCallResponse(end=end)
+
+
+def _is_running(generator: object) -> bool:
+    return inspect.isasyncgen(generator) and generator.ag_running
 
 
 async def _unless_over(channel: Channel, call: IncomingCall, step: Awaitable[None]) -> None:
