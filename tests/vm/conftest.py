@@ -12,7 +12,7 @@ from tests.support import released
 from tests.support.waiting import wait_until
 
 SCRIPT = Path(__file__).with_name("vm.sh")
-BUILD_S, COMMAND_S, ANSWER_S = 3600, 900, 30
+BUILD_S, COMMAND_S, UNTIL_S, ANSWER_S = 3600, 900, 840, 30
 ADDRESS = "192.0.2.10"
 APT = "DEBIAN_FRONTEND=noninteractive apt-get -qy -o Dpkg::Use-Pty=0"
 # The host's only interface. After a boot it comes later than coveyd, as some do.
@@ -70,8 +70,11 @@ class Vm:
         return done.stdout.strip()
 
     def until(self, command: str) -> str:
-        """Repeat a line of shell until it succeeds; returns what it prints then."""
-        return self.run(f"until {command}; do sleep 1; done")
+        """Repeat a line of shell until it succeeds; returns what it prints then.
+
+        The host itself gives up, as it runs one line at a time: an endless one would fail all later tests.
+        """
+        return self.run(f"until {command}; do ((SECONDS < {UNTIL_S})) || exit 1; sleep 1; done")
 
     def reboot(self) -> None:
         """Boot it anew, and wait until it has. While it goes down, it may not answer."""
@@ -97,9 +100,16 @@ def first_host() -> Iterator[Vm]:
 
 
 @pytest.fixture(scope="session")
-def vm(first_host: Vm) -> Vm:
+def installed(first_host: Vm) -> Vm:
     """The virtual host, with Covey installed as `docs/how-to/deploy-on-hosts.md` says, in a cluster of its own."""
     first_host.run(f"{APT} install /root/first/covey_*.deb")
     # An emulated host is slow enough to count as down, and would lose its tasks.
     first_host.run(f"covey info && covey init --advertise-addr {ADDRESS} --dispatcher-heartbeat 1m")
     return first_host
+
+
+@pytest.fixture(scope="module")
+def vm(installed: Vm) -> Vm:
+    """That host, once it is ready: the file before may have ended with a start of coveyd."""
+    installed.until("covey node ls | grep Ready")
+    return installed
