@@ -13,7 +13,7 @@ field, member of an enumeration, kind of object, or format of the log:
   tasks as columns.
 * 3: release 0.3.0. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
   the images that the cluster keeps, and the certificates of routes.
-* 4: not released yet. From this level on, `storable` keeps new fields out of the store until the cluster has their level.
+* 4: release 0.4.0. From this level on, `storable` keeps new fields out of the store until the cluster has their level.
 """
 
 from collections.abc import Iterable, Sequence
