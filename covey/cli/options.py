@@ -14,6 +14,7 @@ from covey.errors import Refused
 from covey.model.quantity import age, plural
 from covey.wording.text import enum_text
 
+from .app import print_warnings
 from .show.templates import list_template
 
 Filters = tuple[tuple[str, str], ...]  # the keys and values of `--filter KEY=VALUE`, in order
@@ -140,8 +141,21 @@ def filters(
         type=from_text,
         multiple=True,
         metavar="KEY=VALUE",
+        callback=None if all_values else _warn_of_several_labels,
         help=f"Select only what matches. Keys: {known.replace(' ', ', ')}. {several}",
     )
+
+
+def _warn_of_several_labels(context: click.Context, _option: click.Parameter, given: Filters) -> Filters:
+    """A script from Docker would get more than it means, and may remove it. Released scripts rely on getting that."""
+    for name in () if context.resilient_parsing else ("label", "node.label"):
+        if len(labels := sorted({value for key, value in given if key == name})) > 1:
+            print_warnings(
+                [
+                    f"--filter {name} selects what has any of {', '.join(labels)}; Docker would need all of them"
+                ]
+            )
+    return given
 
 
 def _filter(text: str, known: tuple[str, ...], values: Mapping[str, Iterable[str]]) -> tuple[str, str]:

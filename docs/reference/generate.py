@@ -70,7 +70,9 @@ def commands_page() -> str:
     from covey.cli.app import covey
 
     lines = ["# The `covey` command", "", _NOTE.format(source="covey/cli"), ""]
-    lines += ["Flags have the same meaning as in `docker swarm`, `node`, `service` and `network`."]
+    lines += [
+        "Flags mean what they mean in Docker, with [a few differences](../how-to/come-from-docker-swarm.md#behaviour)."
+    ]
     lines += ["The options of `covey` itself and of `covey compose` go before the name of the command."]
     lines += ["See also [exit codes](exit-codes.md)."]
     for path, command in _commands(covey, ("covey",)):

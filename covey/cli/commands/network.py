@@ -1,5 +1,6 @@
 """`covey network`: the networks of the cluster, and the predefined ones that every node has."""
 
+from collections.abc import Sequence
 from typing import Any
 
 import click
@@ -335,17 +336,17 @@ def prune(host: Host, force: bool, filters: Filters) -> None:
 
     async def work() -> None:
         async with connect(host) as cluster:
-            await remove_unused_networks(cluster, filters)
+            await remove_unused_networks(cluster, [filters])
 
     run(work)
 
 
 async def remove_unused_networks(
-    cluster: ClusterClient, filters: Filters, before_ns: int | None = None, title: str = ""
+    cluster: ClusterClient, all_of: Sequence[Filters], before_ns: int | None = None, title: str = ""
 ) -> None:
     """Remove the networks that no service uses, and print their names, below a `title` if there are any.
 
-    With `before_ns`, only those that were created before then.
+    They must match each of `all_of`, and with `before_ns` have been created before then.
     """
     listed = await cluster.networks()
     used = await _used(cluster, listed)
@@ -354,7 +355,7 @@ async def remove_unused_networks(
         for item in listed
         if item.id not in used
         and not item.pending_delete
-        and _wanted(item, filters, used)
+        and all(_wanted(item, filters, used) for filters in all_of)
         and (before_ns is None or item.meta.created_at_ns < before_ns)
     }
 

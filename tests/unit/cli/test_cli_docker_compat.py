@@ -157,6 +157,20 @@ def test_filter_values_with_a_fixed_choice_ignore_case(capsys: pytest.CaptureFix
     assert matches_filters(context.params["filters"], {"mode": "replicated".__eq__, "name": "Web".startswith})
 
 
+@pytest.mark.parametrize(
+    ("path", "warns"),
+    [("service ls", True), ("network prune", True), ("image prune", False), ("system prune", False)],
+)
+def test_labels_that_are_alternatives_unlike_in_docker_get_a_warning(
+    path: str, warns: bool, capsys: pytest.CaptureFixture[str]
+) -> None:
+    found = command(*path.split())
+    found.make_context(path, ["--filter=label=env=test"])
+    assert not capsys.readouterr().err
+    found.make_context(path, ["--filter=label=env=test", "--filter=label=team"])
+    assert ("selects what has any of env=test, team" in capsys.readouterr().err) is warns
+
+
 class Full:
     """An output file on a full disk."""
 
