@@ -64,7 +64,8 @@ RATIO = click.FloatRange(0, 1)
 PAIR = ParsedType("key=value", pairs.key_value)
 PORT = ParsedType("port", ports.publish)
 VARIABLE = ParsedType("variable", lambda text: environment.variable(text, os.environ) or ())
-FILE = ParsedType("file", file_references.file_reference)
+SECRET = ParsedType("secret", file_references.file_reference)
+CONFIG = ParsedType("config", file_references.file_reference)
 FLAG = click.BOOL
 
 
@@ -332,7 +333,7 @@ REPEATED_OPTIONS = (
     ),
     RepeatedOption(
         "--secret",
-        FILE,
+        SECRET,
         str,
         "Show a secret to the tasks at /run/secrets/NAME: NAME, or source=NAME,target=PATH,mode=0400,version=1. "
         "With source=NAME,env=VARIABLE it is an environment variable instead.",
@@ -341,7 +342,7 @@ REPEATED_OPTIONS = (
     ),
     RepeatedOption(
         "--config",
-        FILE,
+        CONFIG,
         str,
         "Show a config to the tasks at /NAME: NAME, or source=NAME,target=PATH,mode=0400,version=1.",
         "NAME",

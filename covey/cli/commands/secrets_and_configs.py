@@ -166,7 +166,7 @@ def _wanted(file: StoredFile, filters: Filters) -> bool:
 
 
 def _inspect(kind: FileKind, noun: str) -> click.Command:
-    data_of = "Its data is never shown." if kind is FileKind.SECRET else "JSON has the data in base64."
+    data_of = "Their data is never shown." if kind is FileKind.SECRET else "JSON has the data in base64."
 
     @click.command(
         help=f"Show the details of one or more {noun}s as JSON. {data_of}",

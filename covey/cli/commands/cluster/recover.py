@@ -43,10 +43,11 @@ from .backup import restore
 @etcd_options
 @click.pass_context
 def recover(context: click.Context, /, destination: DestinationFile, name: str, **options: Any) -> None:
-    """Restore a cluster from its scheduled backups. FILE is that of the secret that names their destination.
+    """Restore a cluster from its scheduled backups.
 
-    It takes the newest backup of the cluster's state, or the one that is named, and goes on as `covey cluster restore`.
-    Images and data follow by `covey backup restore`.
+    FILE says where they are: it is your copy of the secret that you gave to `covey backup destination`. The command takes
+    the newest backup of the cluster's state, or the one that is named, and goes on as `covey cluster restore`. Then
+    restore images and data with `covey backup restore`.
     """
     passphrase = secrets.token_urlsafe(32)  # so that the cluster's keys are on no disk in plain text
     with tempfile.NamedTemporaryFile(prefix="covey-state-") as file:
