@@ -12,6 +12,7 @@ from pathlib import Path
 
 from agent.session.messages import LogSelection
 from covey import limits
+from covey.io.own_thread import run_to_end
 from covey.v1.logs_pb2 import LogRecord, LogStream
 
 from .lines import OutputLine
@@ -54,7 +55,7 @@ async def read_files(
     With `follow`, an empty batch comes after the history, and this ends once all tasks have `ended`.
     """
     history = _merged(files)
-    while batch := await _in_thread(lambda: _batch(history)):
+    while batch := await run_to_end(lambda: _batch(history)):
         for part in _parts(batch):
             yield part
     if follow:
@@ -64,7 +65,7 @@ async def read_files(
         over = {task_id for task_id in files if ended(task_id)}
         flushed = set(files) if waited else over
         waited = False
-        if batch := await _in_thread(partial(_appended, files, flushed)):
+        if batch := await run_to_end(partial(_appended, files, flushed)):
             for part in _parts(batch):
                 yield part
             continue
@@ -88,16 +89,6 @@ def log_records(batch: Sequence[TaggedLine], node_id: str) -> list[LogRecord]:
         )
         for line, task_id in batch
     ]
-
-
-async def _in_thread(read: Callable[[], list[TaggedLine]]) -> list[TaggedLine]:
-    """Run `read` in a thread. If this is cancelled, it still waits for the thread, as the files are closed afterwards."""
-    reading = asyncio.ensure_future(asyncio.to_thread(read))
-    try:
-        return await asyncio.shield(reading)
-    except asyncio.CancelledError:
-        await asyncio.wait([reading])
-        raise
 
 
 def _merged(files: dict[str, LogFiles]) -> Iterator[TaggedLine]:

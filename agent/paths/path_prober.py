@@ -11,6 +11,7 @@ from random import Random
 from agent.network.desired.facts import NetworkFacts
 from covey import limits
 from covey.io.logs import RepeatFilter
+from covey.io.own_thread import run_to_end
 from covey.model.objects import NodeCondition
 
 from .path_conditions import path_condition
@@ -56,11 +57,7 @@ class PathProber:
         wanted = self._targets.local_vteps
         if wanted == (self._devices.local_vteps if self._devices is not None else {}):
             return
-        work = asyncio.ensure_future(asyncio.to_thread(self._set_devices))
-        try:
-            await asyncio.shield(work)
-        finally:
-            await work  # also if cancelled: the devices must not be closed under the thread
+        await run_to_end(self._set_devices)  # the devices must not be closed under the thread
 
     def _set_devices(self) -> None:
         try:

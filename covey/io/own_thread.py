@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from types import TracebackType
 from typing import Self, TypeVar
 
@@ -12,14 +13,17 @@ R = TypeVar("R")
 async def run_to_end(function: Callable[[], R], on_cancel: Callable[[], None] = lambda: None) -> R:
     """Run a function in some other thread, and return its result.
 
-    It cannot be interrupted. So if the caller is cancelled, `on_cancel` is called, and the function's end awaited.
+    It cannot be interrupted. So if the caller is cancelled, `on_cancel` is called, and the function's end awaited, also
+    through further cancellations. The caller may then close what the function has used.
     """
     running = asyncio.ensure_future(asyncio.to_thread(function))
     try:
         return await asyncio.shield(running)
     except asyncio.CancelledError:
         on_cancel()
-        await asyncio.wait((running,))
+        while not running.done():
+            with suppress(asyncio.CancelledError):
+                await asyncio.wait((running,))
         raise
 
 
