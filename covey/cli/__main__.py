@@ -3,16 +3,14 @@
 import gc
 import sys
 
-__all__ = ["main"]
+from covey.io.collector import put_off_collections
 
-# More than the imports of a plain command make. They leave hardly any garbage, and Python's default of 700 would spend a
-# tenth of the command's time on looking for it.
-_OBJECTS_PER_COLLECTION = 100_000
+__all__ = ["main"]
 
 
 def main(arguments: list[str] | None = None) -> None:
     """Run the command and exit with its code."""
-    gc.set_threshold(_OBJECTS_PER_COLLECTION)
+    put_off_collections()
     try:
         from .app import run_command
 

@@ -10,6 +10,7 @@ import click
 
 from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import CoveyError, InvalidArgument, Unavailable
+from covey.io.collector import resume_collections
 from covey.version import VERSION
 
 from .docker_compat import normalized, with_own_names
@@ -165,6 +166,7 @@ def run(work: Callable[[], Awaitable[T]]) -> T:
     async def main() -> T:
         return await work()
 
+    resume_collections()
     return asyncio.run(main())
 
 

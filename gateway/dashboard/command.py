@@ -3,6 +3,7 @@
 import click
 
 from covey.client.host import Host
+from covey.io.collector import resume_collections
 
 
 @click.command(
@@ -39,4 +40,5 @@ def dashboard(host: Host, port: int, read_only: bool, name: str) -> None:
         )
         click.echo(url)
 
+    resume_collections()
     asyncio.run(serve(host, port, read_only=read_only, name=name, announce=announce))
