@@ -19,7 +19,7 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, Interrupted, InvalidArgument, NotFound
 from covey.io.waiting import Poll
-from covey.model.backups import SeriesEntry, slot_name, source_text
+from covey.model.backups import IMAGES, STATE, SeriesEntry, slot_name, source_text
 from covey.model.objects import BackupSeries
 from covey.model.quantity import counted
 from covey.wording.backups import backups_table, series_table
@@ -185,7 +185,13 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
                     poll.restart()
                 continue
             del waiting[before.id]
-            if now is None or now.failures:
+            if (
+                now is None
+                and before.source == IMAGES
+                and STATE in [each.source for each in present.values()]
+            ):
+                print_notes(["the cluster's last image was removed meanwhile, so no images were saved"])
+            elif now is None or now.failures:
                 failed += 1
                 gone = f"{slot_name(before.source)} has left that data, or has no backups any more"
                 print_error(f"{source_text(before.source)}: {gone if now is None else now.error}")
