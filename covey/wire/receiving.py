@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncGenerator
 from typing import Any
 
-import grpc.aio
+from google.protobuf.message import Message
 
 
 async def receive(call: Any) -> Any:
@@ -22,7 +22,7 @@ async def receive(call: Any) -> Any:
         )  # nobody wants its error
         raise
     message = reading.result()
-    return None if message is grpc.aio.EOF else message
+    return message if isinstance(message, Message) else None
 
 
 async def received(call: Any) -> AsyncGenerator[Any, None]:

@@ -18,6 +18,7 @@ ALLOWED = {
     # The words of other programs:
     "covey/model/cron.py": "Bad day-of-month",
     "covey/wire/channel.py": "_SENDING_FAILED",
+    "covey/wire/gate.py": "SendStatusFromServerOperation",
     # These shorten or split a message that is then shown, and decide nothing:
     "agent/device_watcher.py": '.rpartition("; ")',
     "covey/problems/backups.py": '.partition("\\n")',
