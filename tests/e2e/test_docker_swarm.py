@@ -96,7 +96,8 @@ def test_docker_creates_changes_and_leaves_a_cluster(hosts: DevCluster) -> None:
     assert "This node is not a swarm manager" in refused(w1, "node", "ls")
     known = swarm(w1)
     assert (known["NodeAddr"], known["ControlAvailable"]) == (address_of("w1"), False)
-    assert {each["Addr"] for each in known["RemoteManagers"]} == {f"{own}:2377", f"{address_of('w2')}:2377"}
+    both = {f"{own}:2377", f"{address_of('w2')}:2377"}
+    hosts.until("w1 to hear of w2", lambda: {each["Addr"] for each in swarm(w1)["RemoteManagers"]} == both)
     assert swarm(w2)["Error"] == ""
 
     # update: what Docker has no word for stays
