@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Coroutine
+from contextlib import aclosing
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -16,7 +17,6 @@ from covey.errors import CoveyError, Interrupted
 from . import tls
 from .metadata import Metadata
 from .method import Bidirectional, ClientStream, Method, RequestT, ResponseT, ServerStream, Unary
-from .receiving import receive
 from .status import FIELD_KEY, RAISED_KEY, from_status
 
 _SENDING_FAILED = "Internal error from Core"
@@ -128,8 +128,10 @@ class Channel:
     async def _many(self, call: Any, source: "_Source | None") -> AsyncGenerator[Any, None]:
         first = _FirstStatus(call)
         try:
-            while (response := await receive(call)) is not None:
-                yield response
+            # Left open, the iterator and its call keep each other alive, and with them the socket of a closed channel.
+            async with aclosing(aiter(call)) as responses:
+                async for response in responses:
+                    yield response
             await self._received(call)
         except grpc.aio.AioRpcError as error:
             status = first.of(error)

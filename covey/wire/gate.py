@@ -34,8 +34,6 @@ from .method import (
     ServerStream,
     Unary,
 )
-from .receiving import received
-from .services import DispatcherService
 from .status import error_metadata, to_status
 from .viewer_responses import for_viewer
 from .viewer_shares import ViewerShares
@@ -69,10 +67,6 @@ class _Call:
 
     def requests(self, requests: AsyncIterable[Any]) -> AsyncIterable[Any]:
         """Pass on a stream of requests. Those of a viewer are authorized one by one."""
-        if (
-            self.method is not DispatcherService.session
-        ):  # small messages, of which a leader reads hundreds a second
-            requests = received(self.context)
         return requests if self.caller.role in NODES else self._checked(requests)
 
     async def _checked(self, requests: AsyncIterable[Any]) -> AsyncIterator[Any]:
