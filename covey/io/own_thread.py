@@ -3,9 +3,10 @@
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from types import TracebackType
 from typing import Self, TypeVar
+
+from .waiting import outlast
 
 R = TypeVar("R")
 
@@ -21,9 +22,7 @@ async def run_to_end(function: Callable[[], R], on_cancel: Callable[[], None] = 
         return await asyncio.shield(running)
     except asyncio.CancelledError:
         on_cancel()
-        while not running.done():
-            with suppress(asyncio.CancelledError):
-                await asyncio.wait((running,))
+        await outlast(running)
         raise
 
 

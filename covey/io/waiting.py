@@ -1,11 +1,12 @@
 """The ways to wait: for a limited time, for a state that nobody announces, for a change, and for cancelled tasks.
 
-None of them swallows the cancellation of its caller.
+Only `outlast` swallows the cancellation of its caller.
 """
 
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any
 
 from covey.statemachine.backoff import Backoff
@@ -113,3 +114,10 @@ async def cancel_and_wait(*tasks: asyncio.Future[Any] | None, reraise: bool = Fa
     for task in present:
         if reraise and not task.cancelled():
             task.result()
+
+
+async def outlast(task: asyncio.Future[Any]) -> None:
+    """Wait for the end of a task through all further cancellations. Only for a caller that raises its own afterwards."""
+    while not task.done():
+        with suppress(asyncio.CancelledError):
+            await asyncio.wait([task])

@@ -10,7 +10,8 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(4 * 3600)]
 TOOLS = "localhost:5000/demo/tools:1"
 SETTINGS = "/etc/covey/coveyd.toml"
 CREATE = "timeout 300 covey service create --quiet --stop-grace-period 0s --restart-condition none --name"
-RESTART = "systemctl restart coveyd && until covey node ls | grep Ready; do sleep 1; done"
+RESTART = "systemctl restart coveyd"
+READY = "covey node ls | grep Ready"
 ALLOWS = "covey node inspect self | grep -q /dev/loop"
 
 
@@ -24,10 +25,12 @@ def disk(vm: Vm) -> Iterator[str]:
         vm.run(
             f"(printf '{lines}'; grep -v ^cgroup-parent /var/tmp/devices.toml || true) >{SETTINGS}; {RESTART}"
         )
+        vm.until(READY)
         vm.until(ALLOWS)
         yield loop
     finally:
         vm.run(f"mv /var/tmp/devices.toml {SETTINGS}; losetup -d {loop}; rm /var/tmp/devices.img; {RESTART}")
+        vm.until(READY)
 
 
 def test_a_device_and_its_limits_outlive_a_reload_of_systemd(vm: Vm, disk: str) -> None:

@@ -32,7 +32,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.process import ProcessResult, run
 from covey.io.syscalls import pidfd_send_signal
-from covey.io.waiting import cancel_and_wait
+from covey.io.waiting import cancel_and_wait, outlast
 
 from . import cgroups
 from .bundle import Bundle, ContainerRecord, RecordedPhase
@@ -173,7 +173,7 @@ class OciRuntime:
             return await asyncio.shield(making)
         except asyncio.CancelledError:
             # A thread or an OCI runtime that is under way cannot be cancelled: let it finish, then undo it.
-            await asyncio.wait([making])
+            await outlast(making)
             if not making.cancelled() and making.exception() is None:
                 await self.remove(container.id)
             raise

@@ -26,7 +26,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.process import ProcessTimeout, require_program, run
-from covey.io.waiting import cancel_and_wait
+from covey.io.waiting import cancel_and_wait, outlast
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
@@ -329,5 +329,5 @@ async def _to_the_end(work: Coroutine[Any, Any, T]) -> T:
     try:
         return await call_errors.shielded("a call about a volume", task)
     except asyncio.CancelledError:
-        await asyncio.wait([task])
+        await outlast(task)
         raise

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from covey.errors import NotFound
-from covey.io.waiting import Broadcast, Poll, cancel_and_wait, poll_until, within
+from covey.io.waiting import Broadcast, Poll, cancel_and_wait, outlast, poll_until, within
 from covey.statemachine.backoff import Backoff, doubled
 
 LONG_S = 30
@@ -142,5 +142,20 @@ def test_polling_ends_when_the_state_holds_or_a_check_hangs() -> None:
         assert await poll_until(lambda: asyncio.sleep(0, answers.pop(0)), 0.001, LONG_S)
         assert answers == [False]
         assert not await poll_until(lambda: asyncio.sleep(LONG_S, True), 0.001, 0.001)
+
+    asyncio.run(main())
+
+
+def test_a_task_is_outlasted_through_cancellations() -> None:
+    async def main() -> None:
+        work = asyncio.get_running_loop().create_future()
+        waiting = asyncio.create_task(outlast(work))
+        for _ in range(3):
+            await asyncio.sleep(0)
+            waiting.cancel()
+        await asyncio.sleep(0)
+        assert not waiting.done()
+        work.set_result(None)
+        await waiting
 
     asyncio.run(main())
