@@ -3,7 +3,6 @@
 # shell: calls managers
 
 import asyncio
-import inspect
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
@@ -57,10 +56,6 @@ class CallAnswerer:
                 call_errors.report(f"call {call.call_id}", error)
             else:
                 log.info("call %s ended early: %s", call.call_id, error)
-        finally:
-            # grpc cancels an operation that it waits for. One whose last response is stuck it leaves as it is.
-            if not _is_running(responses):
-                await responses.aclose()
 
     async def _responses(
         self, call: IncomingCall, received: "_Requests"
@@ -78,10 +73,6 @@ class CallAnswerer:
         finally:
             received.close()
         yield NodeCallResponse(end=end)
-
-
-def _is_running(generator: object) -> bool:
-    return inspect.isasyncgen(generator) and generator.ag_running
 
 
 async def _unless_over(channel: Channel, call: IncomingCall, step: Awaitable[None]) -> None:

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import aclosing
 from pathlib import Path
 from types import TracebackType
@@ -17,6 +17,7 @@ from covey.errors import CoveyError, Interrupted
 from . import tls
 from .metadata import Metadata
 from .method import Bidirectional, ClientStream, Method, RequestT, ResponseT, ServerStream, Unary
+from .receiving import received
 from .status import FIELD_KEY, RAISED_KEY, from_status
 
 _SENDING_FAILED = "Internal error from Core"
@@ -64,7 +65,7 @@ class Channel:
     ) -> AsyncGenerator[ResponseT, None]:
         """Send one request and yield its responses. Leaving the loop ends the call (use `aclosing`)."""
         stub = self._channel.unary_stream(*_shape(method))
-        return self._many(stub(request, timeout=timeout_s, metadata=self._sent), None)
+        return self._many(method, stub(request, timeout=timeout_s, metadata=self._sent), None)
 
     async def send(
         self,
@@ -73,11 +74,8 @@ class Channel:
         timeout_s: float | None = None,
     ) -> ResponseT:
         """Send a stream of requests and return their one response."""
-        source = _Source(requests)
-        stub = self._channel.stream_unary(*_shape(method))
-        response: ResponseT = await self._one(
-            stub(source.run(), timeout=timeout_s, metadata=self._sent), source
-        )
+        call = self._channel.stream_unary(*_shape(method))(timeout=timeout_s, metadata=self._sent)
+        response: ResponseT = await self._one(call, _Source(call, requests))
         return response
 
     def exchange(
@@ -87,9 +85,8 @@ class Channel:
         timeout_s: float | None = None,
     ) -> AsyncGenerator[ResponseT, None]:
         """Send a stream of requests and yield responses. An error in `requests` ends the call and is raised here."""
-        source = _Source(requests)
-        stub = self._channel.stream_stream(*_shape(method))
-        return self._many(stub(source.run(), timeout=timeout_s, metadata=self._sent), source)
+        call = self._channel.stream_stream(*_shape(method))(timeout=timeout_s, metadata=self._sent)
+        return self._many(method, call, _Source(call, requests))
 
     async def close(self) -> None:
         """End the connection and every call on it."""
@@ -125,11 +122,13 @@ class Channel:
         finally:
             _end(call, source)
 
-    async def _many(self, call: Any, source: "_Source | None") -> AsyncGenerator[Any, None]:
+    async def _many(
+        self, method: Method[Any, Any], call: Any, source: "_Source | None"
+    ) -> AsyncGenerator[Any, None]:
         first = _FirstStatus(call)
         try:
             # Left open, the iterator and its call keep each other alive, and with them the socket of a closed channel.
-            async with aclosing(aiter(call)) as responses:
+            async with aclosing(received(method, call)) as responses:
                 async for response in responses:
                     yield response
             await self._received(call)
@@ -168,30 +167,49 @@ class Channel:
 
 
 class _Source:
-    """A stream of requests that remembers why it failed, because grpc only cancels the call.
+    """Sends a stream of requests, closes it when the call ends, and remembers why it failed.
 
-    If the other side ends the call, grpc leaves the task that reads the stream waiting for the next request.
-    `end` stops that task too.
+    Given the stream itself, grpc would drop its error, and leave it waiting or open until garbage is collected.
     """
 
-    def __init__(self, requests: AsyncIterable[Any]) -> None:
-        self._requests = requests
-        self._reader: asyncio.Task[Any] | None = None
+    def __init__(self, call: Any, requests: AsyncIterable[Any]) -> None:
         self.failure: Exception | None = None
+        self._sending: asyncio.Task[None] | None = asyncio.create_task(self._send(call, aiter(requests)))
+        call.add_done_callback(
+            lambda _: self.end() if call.cancelled() else None
+        )  # as by closing the channel
 
     def end(self) -> None:
-        """End the call."""
-        if self._reader is not None:
-            self._reader.cancel()
+        """Send no more. The stream's own cleanup is not interrupted."""
+        sending, self._sending = self._sending, None
+        if sending is not None:
+            sending.cancel()
 
-    async def run(self) -> AsyncIterator[Any]:
-        self._reader = asyncio.current_task()
+    async def _send(self, call: Any, requests: AsyncIterator[Any]) -> None:
         try:
-            async for request in self._requests:
-                yield request
-        except Exception as error:
-            self.failure = error
-            raise
+            async for request in requests:
+                if not await _is_sent(call.write(request)):
+                    return
+            await _is_sent(call.done_writing())
+        except BaseException as error:
+            self._sending = None
+            self.failure = error if isinstance(error, Exception) else None
+            call.cancel()  # or the server would wait for the rest
+            if self.failure is None:
+                raise
+        finally:
+            self._sending = None
+            if isinstance(requests, AsyncGenerator):
+                await requests.aclose()
+
+
+async def _is_sent(sending: Awaitable[None]) -> bool:
+    """Return False if the call has ended. Its status says why."""
+    try:
+        await sending
+    except (grpc.aio.AioRpcError, grpc.aio.InternalError, asyncio.InvalidStateError):
+        return False
+    return True
 
 
 class _FirstStatus:

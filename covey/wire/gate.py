@@ -34,6 +34,7 @@ from .method import (
     ServerStream,
     Unary,
 )
+from .receiving import received
 from .status import error_metadata, to_status
 from .viewer_responses import for_viewer
 from .viewer_shares import ViewerShares
@@ -67,6 +68,7 @@ class _Call:
 
     def requests(self, requests: AsyncIterable[Any]) -> AsyncIterable[Any]:
         """Pass on a stream of requests. Those of a viewer are authorized one by one."""
+        requests = received(self.method, requests)
         return requests if self.caller.role in NODES else self._checked(requests)
 
     async def _checked(self, requests: AsyncIterable[Any]) -> AsyncIterator[Any]:

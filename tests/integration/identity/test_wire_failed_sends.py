@@ -79,3 +79,26 @@ def test_a_refusal_reaches_the_caller(pause_s: float) -> None:
             await read_all(channel, "refuse", pause_s)
 
     with_channel(call)
+
+
+def test_the_requests_are_closed_without_the_garbage_collector() -> None:
+    """The end finds this stream at its `yield`, where no cancellation reaches it."""
+
+    async def call(channel: Channel) -> None:
+        closed = asyncio.Event()
+
+        async def requests() -> AsyncIterator[NodeCallRequest]:
+            try:
+                while True:
+                    yield NodeCallRequest(task_id="refuse")
+            finally:
+                await asyncio.sleep(0.001)
+                closed.set()
+
+        kept = requests()
+        with pytest.raises(NotFound):
+            async for _ in channel.exchange(NodeAgentService.call, kept):
+                pass
+        await asyncio.wait_for(closed.wait(), 30)
+
+    with_channel(call)

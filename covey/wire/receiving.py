@@ -1,0 +1,53 @@
+"""Reads the messages of a call so that a reader can be cancelled without a leak.
+
+grpc frees a message only in the coroutine that has asked for it. If that is cancelled while the message is on its way,
+the message stays in memory for good. So each read has a task of its own, which ends with its message or its call.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from typing import Any
+
+from .method import Method
+from .services import DispatcherService, RaftService
+
+# These end only with their connection, and a busy leader cannot spare the turns of its loop that a task takes.
+_READ_DIRECTLY = (DispatcherService.session.path, RaftService.replicate.path)
+
+
+def received(method: Method[Any, Any], stream: Any) -> AsyncGenerator[Any, None]:
+    """Yield the messages of a client's call, or of a server's requests. Whoever stops early must end the call."""
+    return aiter(stream) if method.path in _READ_DIRECTLY else _by_tasks(aiter(stream))
+
+
+async def _by_tasks(messages: AsyncGenerator[Any, None]) -> AsyncGenerator[Any, None]:
+    is_wanted = True
+
+    async def read() -> Any:
+        message = await anext(messages, None)
+        if not is_wanted:
+            await messages.aclose()
+        return message
+
+    reading = asyncio.create_task(read())
+    try:
+        while True:
+            await asyncio.wait([reading])
+            if (message := reading.result()) is None:
+                return
+            yield message
+            reading = asyncio.create_task(read())
+    finally:
+        is_wanted = False
+        reading.add_done_callback(_drop_error)
+        if reading.done():
+            await messages.aclose()
+        del (
+            reading
+        )  # its error refers to this frame, and that cycle would keep a closed channel's socket open
+
+
+def _drop_error(reading: asyncio.Task[Any]) -> None:
+    """The reader has it already, or has gone."""
+    if not reading.cancelled():
+        reading.exception()
