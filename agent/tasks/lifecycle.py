@@ -196,6 +196,7 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_STOP, RUNNING, UP, ActionKind.DRAIN, drain=DrainPhase.CONNECTIONS_OPEN),
     Rule(TO_STOP, NOT_ENDED, UP, ActionKind.SIGNAL),
     Rule(TO_STOP, STARTED, EXITED, EnterState(S.COMPLETE), job_done=True),
+    Rule(TO_STOP, PREPARING | READY, EXITED, ActionKind.REMOVE),  # half made: a process of it may still wait
     Rule(TO_STOP, NOT_ENDED, None, EnterState(S.SHUTDOWN)),
     # An action has failed for good.
     Rule(TO_RUN, NOT_STARTED, None, EnterState(S.REJECTED), failed=True),

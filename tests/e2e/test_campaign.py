@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from random import Random
 
 import pytest
@@ -66,6 +67,21 @@ def faults(dev: DevCluster, node: str, rng: Random) -> dict[str, Callable[[], No
     }
 
 
+def odd_task(dev: DevCluster, id: str, process: traces.Process | None) -> str:
+    """All that is known of a task that runs without a container, or has one and should not."""
+    command = b"no container"
+    with suppress(OSError):
+        command = Path(f"/proc/{process.pid}/cmdline").read_bytes() if process else command
+    known = [task for name in queries.services(dev.paths) for task in queries.tasks(dev.paths, name)]
+    logs = [(node, dev.paths.log(node).read_text(errors="replace")) for node in dev.config.nodes]
+    return "\n".join(
+        [
+            f"task {id}: {command!r}, {next((each for each in known if each.id == id), 'of no service')}",
+            *(f"{node}: {line}" for node, log in logs for line in log.splitlines() if id in line),
+        ]
+    )
+
+
 def problem(dev: DevCluster) -> str:
     """The first thing that has not recovered yet, if any."""
     services = queries.services(dev.paths)
@@ -75,7 +91,7 @@ def problem(dev: DevCluster) -> str:
     if len(wanted) != desired:
         return f"{len(wanted)} tasks run, and {desired} should"
     if wanted != there.keys():
-        return f"{wanted - there.keys()} have no container, {there.keys() - wanted} no task"
+        return "; ".join(odd_task(dev, id, there.get(id)) for id in sorted(wanted ^ there.keys()))
     clients = {task.node: there[task.id] for task in dev.running("client")}
     for node, client in clients.items():
         found = addresses_of(client, "tasks.web")

@@ -1,6 +1,7 @@
 import pytest
 
 from agent.network.networks import Attachment
+from agent.runtime.runtime import ContainerState
 from agent.tasks.assignment_cache import REDACTED
 from agent.tasks.concurrency_limits import TASK_NETWORK_ACTIONS_AT_ONCE, TASK_RUNTIME_ACTIONS_AT_ONCE
 from agent.tasks.events import (
@@ -345,6 +346,22 @@ def test_a_container_whose_namespace_was_not_saved_is_created_again() -> None:
     host.run()
     assert host.state("t1") is S.RUNNING
     assert host.tasks.records["t1"].netns == "/netns/t1"
+
+
+def test_a_half_made_container_does_not_stay_with_a_task_that_is_shut_down() -> None:
+    """Its first process waits for a start, and would do so for as long as the task is in the history."""
+    host = TaskHost()
+    host.settle()
+    host.step(AssignmentsReceived(full(task("t1"))))
+    host.finish("t1")
+    host.finish("t1")
+    assert isinstance(host.pending["t1"], CreateContainer)
+    host.step(AssignmentsReceived(full(task("t1", desired=S.SHUTDOWN))))
+    host.containers["t1"] = ContainerState.CREATED  # it is made, and nobody hears of it any more
+    host = host.restart()
+    host.run()
+    assert host.state("t1") is S.SHUTDOWN
+    assert host.containers == {}
 
 
 def test_after_a_reboot_what_ran_is_lost_and_what_was_only_prepared_is_prepared_again() -> None:
