@@ -212,7 +212,7 @@ def _peak_bytes(dev: DevCluster) -> dict[str, int]:
 def test_only_missing_layers_travel_and_none_is_kept_in_memory(three: SeveralManagers) -> None:
     dev, before = three, _peak_bytes(three)
     load(dev, "large", "1", 2 * LARGE)
-    dev.covey("service", "create", "--detach", "--name", "app", *SHORT_DELAYS, "--mode", "global", "large")
+    dev.covey("service", "create", "--name", "app", *SHORT_DELAYS, "--mode", "global", "large", timeout_s=300)
     until_prints(dev, "app", "1")
     grown = {name: size - before[name] for name, size in _peak_bytes(dev).items() if name in before}
     received = {node: _received_bytes(dev, node) for node in dev.config.nodes}
