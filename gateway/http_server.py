@@ -18,6 +18,13 @@ from aiohttp import web
 from .tls_transport import TlsConnection
 
 
+def has_left(request: web.BaseRequest, error: BaseException | None) -> bool:
+    """Whether an error only means that the client has gone. aiohttp cancels a handler a moment too late for that."""
+    return isinstance(error, ConnectionError) and (
+        request.transport is None or request.transport.is_closing()
+    )
+
+
 class HttpConnection(web.RequestHandler):  # type: ignore[misc]
     """The connection of one client.
 
@@ -55,7 +62,8 @@ class HttpConnection(web.RequestHandler):  # type: ignore[misc]
     ) -> web.StreamResponse:
         """Answer a request that is not HTTP, or one that a bug has stopped. Only the latter is logged."""
         if status >= 500:
-            super().handle_error(request, status, exc, message)  # which logs it
+            if not has_left(request, exc):
+                super().handle_error(request, status, exc, message)  # which logs it
             text = "internal error; see the log of coveyd"
         else:
             what = (message or "").strip().partition("\n")[0].partition(": bytearray(")[0].rstrip(":")

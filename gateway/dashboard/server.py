@@ -27,6 +27,7 @@ from covey.errors import CoveyError, InvalidArgument, NotFound, PermissionDenied
 from covey.identity.remote_certificates import read_operator
 from covey.io.waiting import cancel_and_wait
 from covey.model.states import ClientRole
+from gateway.http_server import has_left
 
 from . import access
 from .live_cluster import LiveCluster
@@ -127,7 +128,12 @@ class _Site:
             host, origin = request.headers.get("Host", ""), request.headers.get("Origin")
             if refusal := access.refusal(self.token, request.method, request.path, host, origin):
                 return web.Response(status=403, text=f"Refused: {refusal}\n")
-            return await handler(request)
+            try:
+                return await handler(request)
+            except ConnectionError as error:
+                if not has_left(request, error):
+                    raise
+                return web.Response(status=499)  # nobody gets it
 
         async def add_headers(request: web.Request, response: web.StreamResponse) -> None:
             response.headers.update(access.HEADERS)

@@ -2,8 +2,11 @@
 
 import asyncio
 import re
+import signal
+import socket
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from urllib.parse import urlsplit
 
 import aiohttp
 
@@ -29,10 +32,10 @@ def until_shown(dashboard: Dashboard, path: str, text: str) -> str:
         async with (
             asyncio.timeout(TIMEOUT_S),
             aiohttp.ClientSession() as session,
-            session.ws_connect(dashboard.url + path, origin=dashboard.origin) as socket,
+            session.ws_connect(dashboard.url + path, origin=dashboard.origin) as page_socket,
         ):
             while True:
-                name, page = await socket.receive_json()
+                name, page = await page_socket.receive_json()
                 if name == "page" and text in page:
                     return str(page)
 
@@ -80,3 +83,21 @@ def test_plans_name_what_they_do_and_events_tell_of_it() -> None:
         assert confirm(dashboard, "services/web/start").count(">create<") == 2
         until_shown(dashboard, "services/web", "2 of 2 up to date")
         assert ">create<" in until_shown(dashboard, "events?type=service&q=job", 'href="services/job"')
+
+
+def test_a_browser_that_leaves_at_once_is_no_error() -> None:
+    """The dashboard is frozen meanwhile, so that it finds each request together with its end. It logs no traceback."""
+    with (
+        TemporaryDirectory() as folder,
+        FakeCluster(Path(folder)) as cluster,
+        run_dashboard(cluster.host) as dashboard,
+    ):
+        url = urlsplit(dashboard.url)
+        head = f"{url.path}services HTTP/1.1\r\nHost: {url.netloc}\r\nOrigin: {dashboard.origin}\r\n"
+        upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+        dashboard.process.send_signal(signal.SIGSTOP)
+        for request in (f"GET {head}", f"GET {head}{upgrade}Sec-WebSocket-Key: {'A' * 22}==\r\n"):
+            with socket.create_connection(("127.0.0.1", url.port or 0), TIMEOUT_S) as browser:
+                browser.sendall(f"{request}\r\n".encode())
+        dashboard.process.send_signal(signal.SIGCONT)
+        assert dashboard.request("services")[0] == 200

@@ -108,3 +108,23 @@ def test_no_private_attribute_of_aiohttp_is_used_or_overwritten() -> None:
     for module in (http_server, connection, metrics_server):
         nodes = ast.walk(ast.parse(inspect.getsource(module)))
         assert not private & {node.attr for node in nodes if isinstance(node, ast.Attribute)}
+
+
+@pytest.mark.parametrize("is_gone", [False, True])
+def test_a_broken_connection_is_logged_unless_it_is_that_of_the_client(
+    is_gone: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def handler(request: web.BaseRequest) -> web.StreamResponse:
+        if is_gone:
+            assert request.transport is not None
+            request.transport.close()
+            await web.StreamResponse().prepare(request)
+        raise ConnectionResetError("of another server")
+
+    async def test() -> None:
+        async with connected(handler) as (reader, writer):
+            writer.write(GET)
+            assert (await reader.read())[9:12] == (b"" if is_gone else b"500")
+
+    asyncio.run(test())
+    assert [each.levelname for each in caplog.records] == ([] if is_gone else ["ERROR"])
