@@ -142,8 +142,9 @@ class Fabric:
             self._ip(f"link set {_port(member)} down")
 
     def heal(self, member: str) -> None:
-        """Set the member's link up again."""
-        self._ip(f"link set {_port(member)} up")
+        """Set the member's link up again. One without power has none, and gets a working one when it boots."""
+        if _port(member) in self._ports():
+            self._ip(f"link set {_port(member)} up")
 
     def block(self, sender: str, receiver: str) -> None:
         """Drop all packets from `sender` to `receiver`, but not those in the other direction."""
