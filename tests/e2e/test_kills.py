@@ -98,7 +98,9 @@ def test_agents_die_while_a_service_comes_and_goes(dev: DevCluster, seed: int) -
             dev.covey("service", "rm", "churn")
 
     with Prober(dev, clients(dev), PORT) as prober:
-        for _ in range(2 * KILLS):
+        for number in range(1, 2 * KILLS + 1):
+            if number % 10 == 0:  # a node whose agents are all killed while they start is rightly given up
+                dev.until_agents_answer()
             attempt(change)
             time.sleep(rng.uniform(0, 0.8))
             dev.kill(rng.choice(dev.config.nodes), "agent")
