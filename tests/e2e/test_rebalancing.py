@@ -1,5 +1,7 @@
 """Rebalancing on real nodes."""
 
+import time
+
 import pytest
 
 from devcluster import nodes
@@ -25,6 +27,7 @@ def test_tasks_move_on_request_as_the_plan_says(dev: DevCluster) -> None:
 
 @pytest.mark.campaign
 def test_a_node_that_returns_gets_tasks_and_no_request_is_lost(dev: DevCluster) -> None:
+    began = str(time.time())  # the test before has moved a task too
     service = ServiceUnderLoad(dev, 2 * len(dev.config.nodes))
     even = dict.fromkeys(dev.config.nodes, 2)
     service.begin()
@@ -47,7 +50,7 @@ def test_a_node_that_returns_gets_tasks_and_no_request_is_lost(dev: DevCluster) 
     assert dev.spread("web") == even
     assert "Nothing to move" in dev.covey("cluster", "rebalance")
     assert f"rebalanced to {DRAINED}" in dev.covey("service", "ps", "--no-trunc", "web")
-    events = dev.covey("events", "--since", "5m", "--until", "0s", "--filter", "event=rebalance")
+    events = dev.covey("events", "--since", began, "--until", "0s", "--filter", "event=rebalance")
     assert events.count(f"node={DRAINED}") == 2
     assert f"-> {DRAINED}" in dev.paths.log("m1").read_text()
 
