@@ -251,6 +251,15 @@ def test_lock_files_have_hashes_and_name_no_index(lock: str) -> None:
     assert "://" not in text
 
 
+def test_hosts_get_the_versions_that_are_tested() -> None:
+    tested, shipped = (
+        set(re.findall(r"(?m)^([\w.-]+)==(\S+)", (ROOT / lock).read_text()))
+        for lock in ("requirements.lock", "requirements-host.lock")
+    )
+    assert shipped & tested
+    assert not {(name, version) for name, version in shipped - tested if name in dict(tested)}
+
+
 def test_supported_pythons_are_the_same_everywhere() -> None:
     """Tests run on one of them; one type checker checks for the oldest, the other one for the newest."""
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text())
