@@ -170,6 +170,7 @@ class Notifications:
         )
         results = list(zip(receivers, errors, strict=True))
         if (notifier := self._notifier) is not None:
+            notifier.follow_receivers(self._store)  # they may be newer than its last look
             for receiver, error in results:
                 notifier.note(receiver, error, time.time_ns())
             await self._commit(notifier.write)

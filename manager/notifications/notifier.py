@@ -63,13 +63,7 @@ class Notifier:
         self, view: View, problems: Sequence[ClusterProblem], now_ms: int, now_ns: int
     ) -> list[Delivery]:
         """Return the deliveries to begin. Call it every few seconds; `problems` only count while `is_notifying`."""
-        cluster = next(iter(view.all(Cluster)))
-        secret = cluster.spec.notify_secret
-        receivers = receivers_in(view, secret)[1] if secret else []
-        self._states = {
-            each.id: replace(self._states.get(each.id) or NotificationReceiver(each.id), name=each.name)
-            for each in receivers
-        }
+        cluster, receivers = next(iter(view.all(Cluster))), self.follow_receivers(view)
         is_on = is_notifying(cluster)
         self._attempts = {
             id: each
@@ -79,6 +73,16 @@ class Notifier:
         self._delay_ms = (cluster.spec.notify_after_ns or limits.notify_after_s * 10**9) // 10**6
         self._seen.look(problems if is_on else (), now_ms, self._delay_ms, QUIET_MAX_MS)
         return [found for each in receivers if is_on and (found := self._next(each, cluster.id, now_ns))]
+
+    def follow_receivers(self, view: View) -> list[Receiver]:
+        """Return the receivers that the secret has now. Results for others are dropped from now on."""
+        secret = next(iter(view.all(Cluster))).spec.notify_secret
+        receivers = receivers_in(view, secret)[1] if secret else []
+        self._states = {
+            each.id: replace(self._states.get(each.id) or NotificationReceiver(each.id), name=each.name)
+            for each in receivers
+        }
+        return receivers
 
     def _next(self, receiver: Receiver, cluster_id: str, now_ns: int) -> Delivery | None:
         state, attempts = self._states[receiver.id], self._attempts.setdefault(receiver.id, _Attempts())
