@@ -9,6 +9,7 @@ release's logs, and comes from its leaders during an upgrade.
 """
 
 from itertools import cycle
+from typing import Any
 
 import msgspec
 from msgspec import Raw, Struct
@@ -73,7 +74,9 @@ _body_decoders: dict[bytes, msgspec.msgpack.Decoder[_Body]] = {
     bytes((FORMAT,)): msgspec.msgpack.Decoder(_Body),
     bytes((_FORMAT_WITH_COLUMNS,)): msgspec.msgpack.Decoder(_BodyWithColumns),
 }
-_object_decoders = {tag: msgspec.msgpack.Decoder(kind) for tag, kind in KIND_OF_TAG.items()}
+_object_decoders: dict[int, msgspec.msgpack.Decoder[Any]] = {
+    tag: msgspec.msgpack.Decoder(kind) for tag, kind in KIND_OF_TAG.items()
+}
 
 
 def encode_object(obj: Object) -> tuple[int, Raw]:
