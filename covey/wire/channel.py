@@ -175,9 +175,8 @@ class _Source:
     def __init__(self, call: Any, requests: AsyncIterable[Any]) -> None:
         self.failure: Exception | None = None
         self._sending: asyncio.Task[None] | None = asyncio.create_task(self._send(call, aiter(requests)))
-        call.add_done_callback(
-            lambda _: self.end() if call.cancelled() else None
-        )  # as by closing the channel
+        # Closing the channel cancels the call, also if nobody reads it.
+        call.add_done_callback(lambda _: self.end() if call.cancelled() else None)
 
     def end(self) -> None:
         """Send no more. The stream's own cleanup is not interrupted."""

@@ -42,9 +42,8 @@ async def _by_tasks(messages: AsyncGenerator[Any, None]) -> AsyncGenerator[Any, 
         reading.add_done_callback(_drop_error)
         if reading.done():
             await messages.aclose()
-        del (
-            reading
-        )  # its error refers to this frame, and that cycle would keep a closed channel's socket open
+        # Its error refers to this frame, and that cycle would keep a closed channel's socket open.
+        del reading
 
 
 def _drop_error(reading: asyncio.Task[Any]) -> None:
