@@ -5,6 +5,9 @@ list. They see every packet, after the translation, and ask conntrack who has co
 list also cuts open connections, in both directions and whatever port they were made to, and the ICMP errors of routers
 pass. A service without a list has no rules here.
 
+The first packet of a connection meets them before the translation too. Only the rules of one hook are certain to be of
+one transaction: else a packet could be translated just before a port is removed, and forwarded just after its list is.
+
 Loopback is always admitted. Tasks of this node never are: their addresses differ from start to start, and would be in
 a list of private subnets by accident.
 """
@@ -25,9 +28,11 @@ from ..firewall import (
     InSubnets,
     IsDnatted,
     IsOriginal,
+    Jump,
     KeyKind,
     NftRule,
     ServerJump,
+    SourceAddress,
     VerdictMap,
     family_of,
 )
@@ -60,6 +65,13 @@ def host_mode_limits(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family: 
     elements = {address: chain.name for address, chain in chains.items()}
     # also what is not translated: a neighbour of this host can route packets to the task's own address
     return _limits(tuple(chains.values()), elements, family, (ServerJump(_LIMITED),))
+
+
+def before_translation(owner: str, allow_from: tuple[str, ...], family: Family) -> tuple[NftRule, ...]:
+    """Rules for the chain of a port whose `owner` is a service or, in host mode, a task."""
+    if not allow_from:
+        return ()
+    return ((SourceAddress(LOOPBACK[family], negated=True), Jump(f"{_LIMITED}-{owner}")),)
 
 
 def subnets_in(family: Family, subnets: tuple[str, ...]) -> str:

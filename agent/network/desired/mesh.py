@@ -38,7 +38,7 @@ from ..firewall import (
     VmapJump,
     family_of,
 )
-from .allow_lists import mesh_limits
+from .allow_lists import before_translation, mesh_limits
 from .cache import PortChains
 from .closed_ingress import is_closed, mesh_closure, routed_back
 from .facts import NetworkFacts
@@ -168,7 +168,8 @@ def _chain(
             balance = balance_rules(
                 targets, RejectCode.PORT_UNREACHABLE, facts.host.node_id, by_client=by_client
             )
-            rules += only_at_port(port, (*jump_to(refuse_ipv6_loopback(facts, family)), *balance))
+            listed = before_translation(service_id, service.allow_from, family)
+            rules += only_at_port(port, (*listed, *jump_to(refuse_ipv6_loopback(facts, family)), *balance))
     return Chain(_name(key), tuple(rules))
 
 

@@ -42,7 +42,7 @@ from ..networks import Sandbox
 from ..state import Address, Link, LinkKind, LinkMac, Netns, Vxlan
 from . import mesh, underlay
 from .addressing import subnet
-from .allow_lists import host_mode_limits
+from .allow_lists import before_translation, host_mode_limits
 from .bridge_filter import bridge_table
 from .closed_ingress import gateway_closure
 from .facts import NetworkFacts, has_ipv6, ingress_attachment, local_vtep, mtu
@@ -242,7 +242,8 @@ def _host_port_chains(facts: NetworkFacts, tasks: Mapping[str, Sandbox], family:
             if port.publish_mode is PublishMode.HOST and is_published_in(port, family):
                 target = DnatTarget(facts.gateway.task_address_in(family, task), port.target_port)
                 balance = balance_rules((target,), RejectCode.PORT_UNREACHABLE, task)
-                balance = (*_refuse_lost(facts, family), *balance)
+                listed = before_translation(task, sandbox.allow_from, family)
+                balance = (*listed, *_refuse_lost(facts, family), *balance)
                 rules.setdefault(port_key(port), []).extend(only_at_port(port, balance))
     return {key: Chain(f"host-{key.replace(' ', '-')}", tuple(balance)) for key, balance in rules.items()}
 

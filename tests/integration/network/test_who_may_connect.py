@@ -317,6 +317,20 @@ def test_only_listed_clients_and_loopback_reach_limited_ports(bed: Bed) -> None:
     assert all(ask_tcp(second.path, *each) for each in ports)
 
 
+def test_a_client_outside_the_list_is_dropped_where_its_packet_would_be_translated(bed: Bed) -> None:
+    """If that were left to a later hook, the list could be gone by then, together with the port."""
+    first, _ = bed.hosts
+    count = "type filter hook forward priority -10; ct direction original ct status dnat counter;"
+    run_in(first.path, "nft", f"table inet seen {{ chain forward {{ {count} }}; }}")
+    ports = list(product((first.address, first.ipv6), (PUBLISHED, HOST_PORT)))
+    bed.limit(*OTHERS)
+    assert not admitted(bed.outside, ports)
+    assert "packets 0 " in run_in(first.path, "nft", "list", "table", "inet", "seen")
+    bed.limit(*LISTED)
+    assert all(ask_tcp(bed.outside, *each, 2) for each in ports)
+    assert "packets 0 " not in run_in(first.path, "nft", "list", "table", "inet", "seen")
+
+
 def test_a_list_ends_exactly_where_it_says(bed: Bed) -> None:
     first, _ = bed.hosts
     ports = [(first.address, PUBLISHED), (first.ipv6, HOST_PORT)]
