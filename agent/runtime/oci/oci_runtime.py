@@ -483,7 +483,10 @@ class OciRuntime:
         record = bundle.read_record()
         place = cgroups.location(record.cgroup) if record and record.cgroup else ""
         is_plain = record is not None and place and not record.has_hooks
-        if (self._runtime_root / bundle.id).exists() and (not is_plain or await self._programs.must_delete()):
+        state = self._runtime_root / bundle.id
+        for left_mounted in state.glob("runc.*"):  # runc 1.1 mounts itself there, and may be killed meanwhile
+            await asyncio.to_thread(unmount, left_mounted)
+        if state.exists() and (not is_plain or await self._programs.must_delete()):
             await self._runtime("delete", "--force", bundle.id)
         left: Sequence[str] = ()
         for _ in range(_CLEAN_UP_TRIES):

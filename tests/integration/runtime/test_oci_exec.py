@@ -253,6 +253,19 @@ def test_a_command_cancelled_at_any_moment_leaves_nothing(bed: ContainerBed, aft
     played(bed, steps)
 
 
+def test_what_a_killed_runc_left_mounted_goes_with_the_container(bed: ContainerBed) -> None:
+    """That moment is too short to hit on purpose, so the mount is made here as runc 1.1 makes it."""
+
+    async def steps() -> None:
+        left = bed.directory / "run/runtime/a/runc.afG3hR"
+        left.touch()
+        subprocess.run(["mount", "--bind", bed.runc, left], check=True)
+        assert await bed.runtime.exec("a", ("true",), 30) == ExecResult(0)
+
+    played(bed, steps)
+    assert not (bed.directory / "run/runtime/a").exists()
+
+
 AGENT = """
 import asyncio, sys
 from pathlib import Path
