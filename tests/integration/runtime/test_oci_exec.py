@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from agent.runtime.oci import mounts
 from agent.runtime.runtime import Command, ExecResult
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
@@ -259,7 +260,7 @@ def test_what_a_killed_runc_left_mounted_goes_with_the_container(bed: ContainerB
     async def steps() -> None:
         left = bed.directory / "run/runtime/a/runc.afG3hR"
         left.touch()
-        subprocess.run(["mount", "--bind", bed.runc, left], check=True)
+        mounts.mount(str(bed.runc), left, "", flags=mounts.BIND_RECURSIVE)
         assert await bed.runtime.exec("a", ("true",), 30) == ExecResult(0)
 
     played(bed, steps)
