@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
+from tests.support.dev_cluster import remove_cluster
 
 
 @contextmanager
@@ -17,4 +18,4 @@ def dev_cluster(config: DevClusterConfig) -> Iterator[ClusterPaths]:
         cluster.up(paths, config, lambda _step: None)
         yield paths
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)

@@ -13,14 +13,13 @@ from covey.client.cluster import connect
 from covey.client.daemon import connect_daemon
 from covey.client.host import Host
 from covey.model.states import NodeRole
-from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
 from tests.bench import docker_swarm
 from tests.bench.figures import Benchmark
 from tests.bench.swarm import Swarm, covey_swarm, wait_idle
 from tests.bench.timing import poll_until
-from tests.support.dev_cluster import boot_hosts
+from tests.support.dev_cluster import boot_hosts, remove_cluster
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
@@ -52,7 +51,7 @@ def test_init_and_join(table: Benchmark) -> None:
                     row = "`init`" if node == "m1" else "`join` of a worker"
                     table.add(row, swarm.name, "s", time.monotonic() - began_s)
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 async def enter(paths: ClusterPaths, node: str) -> None:

@@ -8,10 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
-from tests.support.dev_cluster import DevCluster, boot_hosts
+from tests.support.dev_cluster import DevCluster, boot_hosts, remove_cluster
 from tests.support.docker_command import docker
 from tests.support.real_programs import program
 from tests.support.unix_http import get
@@ -60,7 +59,7 @@ def test_ansible_creates_a_cluster_once(tmp_path: Path) -> None:
             assert changed == expected, output
         assert get(api, "/swarm")["Spec"]["Raft"]["SnapshotInterval"] == 5000
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 def test_ansible_creates_services_once(dev: DevCluster, tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
 from tests.support import traces, warm_covey
 from tests.support.dashboard import Dashboard, open_browser, run_dashboard
-from tests.support.dev_cluster import DevCluster
+from tests.support.dev_cluster import DevCluster, remove_cluster
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page
@@ -29,7 +29,7 @@ def session_cluster() -> Iterator[DevCluster]:
         made.until_gateways_answer()
         yield made
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
     left = [each for kind, after in traces.of_machine().items() for each in after - before[kind]]
     assert not [each for each in left if paths.tag in each], "nothing is left"
 

@@ -7,11 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
 from tests.fakes.fake_hosts import FakeHosts, build_package
-from tests.support.dev_cluster import DevCluster, boot_hosts
+from tests.support.dev_cluster import DevCluster, boot_hosts, remove_cluster
 from tests.support.locked_managers import key_in
 from tests.support.managers import SeveralManagers
 from tests.support.released import ROOT
@@ -58,7 +57,7 @@ def test_blank_hosts_become_a_locked_cluster_that_is_upgraded(tmp_path: Path) ->
         assert key not in hosts.calls
         assert "COVEY-1-" not in hosts.calls
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 def add_all(hosts: FakeHosts, dev: SeveralManagers) -> str:

@@ -11,12 +11,12 @@ import pytest
 
 from covey.identity import create_request, node_identity, sign_request
 from covey.identity.unlock_keys import new_unlock_key
-from devcluster import cluster, members, nodes, queries
+from devcluster import members, nodes, queries
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
 from manager.api.backup import archive
 from tests.support import traces
-from tests.support.dev_cluster import DevCluster, boot_hosts
+from tests.support.dev_cluster import DevCluster, boot_hosts, remove_cluster
 from tests.support.docker_command import docker, shown
 from tests.support.expiry import DAY_NS, root_of
 from tests.support.locked_managers import boot, files_with, key_in, restart, unlock
@@ -174,7 +174,7 @@ def test_a_new_cluster_and_a_key_file_that_comes_late(
         dev.until("a rotation", lambda: dev.covey("unlock-key", "--rotate"))
         dev.until("a warning", lambda: f"no key in {file} opens this manager" in dev.covey("info"))
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 def test_dockers_client() -> None:
@@ -234,4 +234,4 @@ def test_dockers_client() -> None:
         shown(api, "swarm", "leave", "--force")
         assert state() == "inactive"
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from devcluster import cluster, members
+from devcluster import members
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
-from tests.support.dev_cluster import DevCluster, boot_hosts
+from tests.support.dev_cluster import DevCluster, boot_hosts, remove_cluster
 from tests.support.docker_command import docker, shown
 from tests.support.unix_http import ask
 
@@ -31,7 +31,7 @@ def hosts() -> Iterator[DevCluster]:
         booted.until("all gateways", lambda: states(booted) == ["inactive"] * 3)
         yield booted
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 def states(hosts: DevCluster) -> list[str | None]:

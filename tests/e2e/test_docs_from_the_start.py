@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import cluster
 from devcluster.paths import ClusterPaths
 from tests.support.buildah import private_buildah
 from tests.support.campaign import in_campaign
+from tests.support.dev_cluster import remove_cluster
 from tests.support.pages import ROOT, WITH_THEIR_OWN, check_output, run_commands
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
@@ -32,7 +32,7 @@ def paths() -> Iterator[ClusterPaths]:
     paths = ClusterPaths(f"t{os.getpid()}")
     yield paths
     if paths.root.exists():
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)

@@ -13,7 +13,7 @@ from covey.model.states import TaskState
 from devcluster import cluster, members, queries
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
-from tests.support.dev_cluster import SHORT_DELAYS, DevCluster
+from tests.support.dev_cluster import SHORT_DELAYS, DevCluster, remove_cluster
 from tests.support.docker_command import shown
 from tests.support.managers import several_managers
 from tests.support.small_disk import empty, fill, immutable, small_disk
@@ -31,7 +31,7 @@ def dev() -> Iterator[DevCluster]:
         cluster.up(paths, config, lambda _step: None)
         yield DevCluster(paths, config)
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 def start_filler(dev: DevCluster, node: str, name: str = "filler") -> None:

@@ -28,7 +28,7 @@ from devcluster import cluster, members, nodes
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of
 from tests.e2e.test_metrics import scrape
-from tests.support.dev_cluster import DevCluster
+from tests.support.dev_cluster import DevCluster, remove_cluster
 from tests.support.localhost import forwarding, free_port
 from tests.support.pki import own_root
 from tests.support.proxy_bed import certificate_of
@@ -359,6 +359,6 @@ def test_the_proxy_goes_with_its_node_and_with_the_cluster(tmp_path: Path) -> No
         assert not list(paths.run("w1").glob("proxy*"))
         pidfd = open_pidfd(pids["m1"])
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
     with open(pidfd, "rb", buffering=0):
         assert select.select([pidfd], [], [], 0)[0], "it has ended"

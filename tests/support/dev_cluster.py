@@ -31,8 +31,19 @@ from tests.support.waiting import TIMEOUT_S, wait_until
 
 Row = dict[str, object]
 ANSWER = re.compile(r"version=(\S+) task=(\S+) node=(\S+) client=(\S+)")
+_CRASH = re.compile(r"\w+ \(\d+\) was killed by SIG(?:SEGV|ABRT|BUS|ILL|FPE)")
 T = TypeVar("T")
 SHORT_DELAYS = ("--update-monitor", "100ms", "--rollback-monitor", "100ms", "--restart-delay", "100ms")
+
+
+def remove_cluster(paths: ClusterPaths) -> None:
+    """Remove a dev cluster. Fail if one of its processes has crashed, which a restart hides from most tests."""
+    try:
+        logs = {log: log.read_text(errors="replace") for log in paths.root.glob("*/log/output.log")}
+    finally:
+        cluster.down(paths)
+    crashes = [f"{log}: {line}" for log, text in logs.items() for line in _CRASH.findall(text)]
+    assert not crashes, "\n".join(crashes)
 
 
 def boot_hosts(paths: ClusterPaths, config: DevClusterConfig) -> None:

@@ -14,7 +14,7 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import ClusterPaths
 from tests.support import traces, warm_covey
-from tests.support.dev_cluster import DevCluster, Row
+from tests.support.dev_cluster import DevCluster, Row, remove_cluster
 from tests.support.traces import Process
 from tests.support.waiting import TIMEOUT_S
 
@@ -32,7 +32,7 @@ def several_managers(name: str, managers: int = 3, workers: int = 1) -> Iterator
         made.until_these_vote(set(config.manager_nodes))
         yield made
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 class SeveralManagers(DevCluster):

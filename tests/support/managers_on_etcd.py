@@ -15,6 +15,7 @@ from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import OUTSIDE, REGISTRY, ClusterPaths, address_of
 from tests.support import warm_covey
+from tests.support.dev_cluster import remove_cluster
 from tests.support.managers import SeveralManagers
 from tests.support.waiting import TIMEOUT_S
 
@@ -110,7 +111,7 @@ def first_host(name: str, managers: int = 2, workers: int = 1) -> Iterator[Manag
     finally:
         for number in list(dev.etcds):
             dev.kill_etcd(number)
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 def form_cluster(dev: ManagersOnEtcd) -> None:
