@@ -2,6 +2,7 @@
 
 import gc
 import os
+import signal
 import sys
 from collections.abc import Generator
 from pathlib import Path
@@ -18,6 +19,8 @@ settings.load_profile("ci")
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(skips)
+    # A run that a script begins in the background ignores Ctrl-C, and so would every command that a test interrupts.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     # On a machine without Docker, `make setup` puts its client into .venv/bin.
     if (Path(sys.executable).parent / "docker").exists():
         os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
