@@ -320,6 +320,8 @@ def test_a_host_that_left_and_is_restored_holds_its_images_again(tmp_path: Path)
         advertise = ("--advertise-addr", address_of("m1"))
         dev.covey("cluster", "restore", *advertise, str(tmp_path / "backup"), node="m1", timeout_s=120)
         dev.until("the new node to hold it", lambda: len(listed(dev)[digest].holders) == 2, CHECKS_S)
+        # Until then it could get the task, which would be replaced but never end.
+        dev.until("the old node to be down", lambda: "down" in dev.covey("node", "ls").lower())
         dev.covey("service", "create", "--detach", "--name", "app", "app")
         until_prints(dev, "app", "1")
 

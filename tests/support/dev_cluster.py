@@ -109,7 +109,12 @@ class DevCluster:
             tasks = self.call(lambda client: _ready_tasks(client, service))
             return bool(tasks) and tasks <= traces.all_containers(self.paths, self.config.nodes).keys()
 
-        self.until(f"{service} to be ready", is_ready)
+        def details() -> str:
+            with suppress(CoveyError):  # the logs tell why
+                return f"{self.covey('service', 'ps', '--no-trunc', service)}\n{self.log_tails()}"
+            return self.log_tails()
+
+        wait_until(f"{service} to be ready", is_ready, TIMEOUT_S, details)
 
     def kill(self, node: str, module: str, number: int = signal.SIGKILL) -> None:
         """Send a signal to a node's process, if it runs: `node` (coveyd), `manager`, `agent`, `agent.dns`, `gateway`."""
