@@ -53,7 +53,8 @@ def assert_shown_everywhere(dev: DevCluster, words: str) -> None:
     for command in (("node", "inspect", "--pretty", "w2"), ("service", "why", "web"), ("cluster", "status")):
         assert words in dev.covey(*command)
     assert "CONDITIONS" in dev.covey("node", "ls")
-    assert words in dev.exec("m1", "curl", "-sf", "http://127.0.0.1:9323/metrics")
+    scrape = ("curl", "-sf", "http://127.0.0.1:9323/metrics")  # it leaves out a process that is slow
+    dev.until("the metrics to show it", lambda: words in dev.exec("m1", *scrape))
 
 
 def test_closed_ports_are_named_and_move_no_task(night: DevCluster) -> None:
