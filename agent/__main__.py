@@ -18,6 +18,7 @@ from importlib import import_module
 from pathlib import Path
 
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
+from agent.free_memory import keep_trimming
 from agent.network.io.client_address_probe import cannot_keep_client_address
 from agent.network.io.sysctl import has_ipv6
 from agent.tunnels.io.underlay import mtu_of
@@ -64,6 +65,7 @@ def _serve(config: NodeConfig) -> None:
     from agent.wiring import serve
 
     gc.freeze()  # else each full garbage collection spends 30 ms on the loaded modules
+    keep_trimming()
     asyncio.run(serve(config, networking, why_no_tunnels))
 
 
