@@ -7,7 +7,6 @@ import signal
 import subprocess
 import sys
 from collections.abc import Mapping
-from pathlib import Path
 
 import pytest
 
@@ -47,8 +46,9 @@ def commands_in(task_id: str) -> int:
     """How many processes in a container are none of its own."""
     trees = probe_host().trees
     tree = cgroups.exec_hierarchy(trees)
-    found = Path(tree.mount).rglob(f"{task_id}/**/covey-*/cgroup.procs")
-    return sum(len(each.read_text().split()) for each in found)
+    # `rglob` fails if a cgroup is removed meanwhile
+    found = (each for each, _, _ in os.walk(tree.mount) if re.search(rf"/{task_id}/(.*/)?covey-[^/]*$", each))
+    return len({pid for each in found for pid in cgroups.processes((tree,), each.removeprefix(tree.mount))})
 
 
 def begin(dev: DevCluster, name: str, replicas: int = 1, *options: str) -> None:

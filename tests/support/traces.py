@@ -1,6 +1,7 @@
 """What the containers of a dev cluster's node have left on the host, read from the kernel and the disk."""
 
 import json
+import os
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -89,10 +90,10 @@ def of_machine() -> dict[str, set[str]]:
         "named namespaces": {str(each["name"]) for each in json.loads(listed.stdout or "[]")},
         "mounts": {line.split(" ")[4] for line in _lines("/proc/self/mountinfo") if "covey" in line},
         "cgroups": {
-            str(path)
+            path
             for hierarchy in cgroups.cgroup_trees()
-            for path in hierarchy.root.rglob("*covey*")
-            if path.is_dir()
+            for path, _, _ in os.walk(hierarchy.root)  # `rglob` fails if another test removes one meanwhile
+            if "covey" in Path(path).name
         },
         "files": {str(path) for path in Path("/var/lib/covey-dev").glob("*")},
         "links": {line.split(":")[0].strip() for line in _lines("/proc/net/dev")[2:]},
