@@ -26,7 +26,7 @@ from tests.support.terminal_session import in_terminal
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
-COVEY = ("env", "--default-signal=INT", sys.executable, "-m", "covey.cli")
+COVEY = (sys.executable, "-m", "covey.cli")
 TIMEOUT_S = 120
 ON_W1 = ("--constraint", "node.hostname==w1")
 
