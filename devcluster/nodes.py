@@ -129,12 +129,17 @@ def kill_process(paths: ClusterPaths, node: str, role: str) -> None:
     pids = members.processes_of_module(paths, node, modules[role])
     if not pids:
         raise FailedPrecondition(f"{node} has no running {role}")
+    kill_and_wait(pids, f"the {role} of {node}")
+
+
+def kill_and_wait(pids: Iterable[int], what: str) -> None:
+    """Kill processes, and wait for their end: until then, they would be taken for running ones."""
     for pid in pids:
         # A process loses its command line before it closes its sockets; its pidfd tells when it has done both.
         with suppress(ProcessLookupError), open(open_pidfd(pid), "rb", buffering=0) as pidfd:
             os.kill(pid, signal.SIGKILL)
             if not select.select([pidfd], [], [], _killed_timeout_s)[0]:
-                raise Unavailable(f"the {role} of {node} has not ended {_killed_timeout_s:g} s after SIGKILL")
+                raise Unavailable(f"{what} has not ended {_killed_timeout_s:g} s after SIGKILL")
 
 
 def pause(paths: ClusterPaths, node: str, role: str | None = None) -> None:

@@ -201,14 +201,12 @@ class Churn:
 
     def kill(self, module: str) -> str:
         node = self._node()
-        for pid in members.processes_of_module(self.dev.paths, node, module):
-            _kill(pid)
+        self.dev.kill(node, module)
         return node
 
     def kill_coveyd(self) -> str:
         node = self._node()
-        for pid in members.processes_of_module(self.dev.paths, node, "node"):
-            _kill(pid, self.rng.choice((signal.SIGKILL, signal.SIGTERM)))
+        self.dev.kill(node, "node", self.rng.choice((signal.SIGKILL, signal.SIGTERM)))
         # A coveyd that is ending still answers, and `restore` must not take it for one that runs.
         self.dev.until("its end", lambda: not nodes.coveyd_runs(self.dev.paths, node))
         if self.rng.random() < 0.7:
@@ -217,8 +215,7 @@ class Churn:
 
     def kill_manager(self) -> str:
         node = self.rng.choice(self.dev.config.manager_nodes)
-        for pid in members.processes_of_module(self.dev.paths, node, "manager"):
-            _kill(pid)
+        self.dev.kill(node, "manager")
         return node
 
     def power_off(self) -> str:
@@ -270,9 +267,9 @@ class Churn:
         return ["--publish", f"published={PORTS[name]},target=80,{mode}"]
 
 
-def _kill(pid: int, number: int = signal.SIGKILL) -> None:
+def _kill(pid: int) -> None:
     with suppress(ProcessLookupError):
-        os.kill(pid, number)
+        os.kill(pid, signal.SIGKILL)
 
 
 def _program(pid: int) -> str:

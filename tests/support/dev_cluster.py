@@ -118,7 +118,11 @@ class DevCluster:
 
     def kill(self, node: str, module: str, number: int = signal.SIGKILL) -> None:
         """Send a signal to a node's process, if it runs: `node` (coveyd), `manager`, `agent`, `agent.dns`, `gateway`."""
-        for pid in members.processes_of_module(self.paths, node, module):
+        pids = members.processes_of_module(self.paths, node, module)
+        if number == signal.SIGKILL:
+            nodes.kill_and_wait(pids, f"{module} on {node}")
+            return
+        for pid in pids:
             with suppress(ProcessLookupError):
                 os.kill(pid, number)
 
