@@ -51,6 +51,9 @@ class _Recorder:
         self._seconds += report.duration
         if report.when == "call" or not report.passed:
             self._outcomes[report.outcome] += 1
+        if report.failed:  # the summary comes hours later, or never; and this test will not run again
+            sections = (f"--- {title}\n{text}" for title, text in report.sections)
+            print(f"\n{report.nodeid} failed:", report.longreprtext, *sections, sep="\n", flush=True)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:

@@ -15,6 +15,8 @@ MAKEFILE = f"""
 PYTEST = PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 PYTHONPATH={CHECKOUT} {sys.executable} -B -m pytest -p no:cacheprovider
 vm:
 \t@$(PYTEST) -x
+clients:
+\t@$(PYTEST)
 sim:
 \t@echo $$COVEY_SIM_FIRST >>../ran; echo "$$COVEY_SIM_RUNS of $$COVEY_SIM_RUNS seeds from 1 on passed"
 test:
@@ -76,6 +78,12 @@ def test_it_goes_on_by_file_and_repeats_a_failure_only_after_a_mend(
     assert f"| vm | {first} | 1 | 1 | 0 | 0 |" in told
     assert f"| vm | {second} | 4 | 4 | 0 | 0 |" in told
     assert f"The code has changed since {first}" in told
+
+
+def test_the_log_says_why_a_test_has_failed_although_the_run_is_killed(checkout: Path) -> None:
+    made = commit(checkout, noting("a", "raise KeyError(6 * 7)") | noting("b", "os.kill(os.getpid(), 9)"))
+    run(checkout, "clients")
+    assert "KeyError: 42" in checkout.with_name(f"clients-{made}.log").read_text()
 
 
 def test_a_target_that_fails_after_its_tests_has_failed(
