@@ -41,8 +41,11 @@ def past_due(state: ScheduleState, schedule: Schedule, now_ns: int) -> ScheduleS
 def _with_next(state: ScheduleState, schedule: Schedule, after_ns: int) -> ScheduleState:
     from .cron import next_instant_ns  # here, because commands that only show runs need no time zones
 
+    begun = {run.due_ns for run in state.runs}  # ahead of time, if a clock was wrong
     try:
-        return replace(state, next_ns=next_instant_ns(schedule, after_ns), error="")
+        while (next_ns := next_instant_ns(schedule, after_ns)) in begun:
+            after_ns = next_ns
+        return replace(state, next_ns=next_ns, error="")
     except InvalidArgument as error:  # this manager lacks the time zone; the one that validated it had it
         return replace(state, next_ns=0, error=str(error))
 

@@ -197,6 +197,18 @@ def test_a_clock_that_was_years_ahead_does_not_end_the_schedule() -> None:
 
 
 @pytest.mark.parametrize(
+    ("times", "instants"),
+    [(EACH_MINUTE, ["01 00:01", "01 00:02"]), ("0 0 10,20 * *", ["10 00:00", "20 00:00"])],
+)
+def test_an_instant_that_ran_early_by_such_a_clock_is_not_repeated(times: str, instants: list[str]) -> None:
+    cluster = Scheduled(job(times))
+    for now in ("2040-01-01 00:00", "2030-01-01 00:00", *(f"2030-01-{each}" for each in instants)):
+        cluster.set_clock(f"{now}:10+00:00")
+        cluster.go(30)
+    assert cluster.due() == instants
+
+
+@pytest.mark.parametrize(
     ("times", "since", "due"),
     [
         ("30 2 * * *", "2030-03-31T00:00:10+00:00", ["31 01:00"]),
