@@ -125,6 +125,7 @@ up() {
     ! running || fail "it runs already; first: vm.sh down"
     [[ -s $folder/disk ]] || fail "there is no disk; first: vm.sh build"
     words="quiet systemd.show_status=no mitigations=off" # each saves time
+    words+=" norandmaps" # at the same addresses, QEMU need not translate a program again: it starts in half the time
     words+=" net.ifnames=0"
     if [[ $host == first ]]; then
         files >"$folder/checkout.tar"
