@@ -57,11 +57,12 @@ def test_a_failure_says_why_and_quotes_nothing(inbox: Receivers) -> None:
 def test_a_receiver_that_hangs_is_given_up_and_its_url_is_in_no_process_list(inbox: Receivers) -> None:
     def senders() -> list[bytes]:
         children = Path("/proc/thread-self/children").read_text().split()
-        found = [
-            b"".join(Path(f"/proc/{pid}/{n}").read_bytes() for n in ("cmdline", "environ"))
-            for pid in children
+        commands = {pid: Path(f"/proc/{pid}/cmdline").read_bytes() for pid in children}
+        return [  # an ended child of an earlier test has no environment to read
+            command + Path(f"/proc/{pid}/environ").read_bytes()
+            for pid, command in commands.items()
+            if b"io/sender.py" in command
         ]
-        return [each for each in found if b"io/sender.py" in each]
 
     async def send() -> None:
         sending = asyncio.create_task(
