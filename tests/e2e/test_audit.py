@@ -66,6 +66,7 @@ def test_normal_use_leaves_no_problems(dev: DevCluster) -> None:
     assert "No problems on 3 nodes" in audit(dev)
 
 
+@pytest.mark.campaign
 def test_changes_in_progress_are_no_findings(dev: DevCluster) -> None:
     dev.create("web", "--publish", "8087:80", f"{dev.web}:1")
 
@@ -144,6 +145,7 @@ def damage(dev: DevCluster) -> None:
     (run / "runtime" / GONE).mkdir()
 
 
+@pytest.mark.campaign
 def test_a_node_that_does_not_respond_is_named(dev: DevCluster) -> None:
     nodes.power_loss(dev.paths, "w2")
     words = dev.refused("system", "audit")

@@ -170,6 +170,7 @@ def test_a_server_that_binds_to_its_own_name_is_reached(dev: DevCluster) -> None
     assert dev.curl("w2", 8094) == "I am here"
 
 
+@pytest.mark.campaign
 def test_a_restarted_agent_kills_a_container_after_its_grace_period(dev: DevCluster) -> None:
     stubborn = ("sh", "-c", "trap '' TERM; while :; do sleep 0.1; done")
     options = ("--stop-grace-period", "3s", "--constraint", "node.hostname==w1")

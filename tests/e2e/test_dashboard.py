@@ -37,6 +37,7 @@ def test_a_walk_through_the_pages(dev: DevCluster, page: "Page") -> None:
     page.get_by_title("web.1: running").wait_for()
 
 
+@pytest.mark.campaign
 def test_the_page_of_a_node_names_the_task_that_fills_it(dev: DevCluster, dashboard: Dashboard) -> None:
     script = "head -c 3000000 /dev/zero >/data/a; head -c 2000000 /dev/zero >/b; echo done; exec sleep 999"
     where = ("--constraint", "node.hostname==w1", "--mount", "src=ballast,dst=/data")

@@ -152,6 +152,7 @@ def test_answers_are_never_stale(api: Path, dev: DevCluster) -> None:
     assert get(api, "/services/web")["Spec"]["Labels"]["n"] == "19", "the next manager's answer is waited for"
 
 
+@pytest.mark.campaign
 def test_a_reload_of_the_settings_closes_and_opens_the_socket(dev: DevCluster) -> None:
     path, settings = dev.paths.docker_socket("m1"), dev.paths.home("m1") / "coveyd.toml"
     before = settings.read_text()

@@ -102,6 +102,7 @@ def test_a_refused_service_leaves_nothing(dev: DevCluster, tmp_path: Path) -> No
     assert shown(api, "service", "ls", "-q") == []
 
 
+@pytest.mark.campaign
 def test_clients_that_create_and_wait_while_processes_die(dev: DevCluster) -> None:
     """Each service that was acknowledged exists, and none is created twice. The gateway waits for a new manager."""
     api, rng = dev.paths.docker_socket("m1"), Random(14)

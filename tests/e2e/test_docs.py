@@ -20,6 +20,21 @@ SLOW = (
     "find-out-why-a-start-is-slow.md",
     "drain-a-node.md",
     "deploy-stacks.md",
+    "audit-a-cluster.md",
+    "check-health.md",
+    "encrypt-a-network.md",
+    "find-out-why.md",
+    "keep-data.md",
+    "make-networks.md",
+    "monitor-a-cluster.md",
+    "mount-volumes.md",
+    "report-a-problem.md",
+    "run-commands-in-containers.md",
+    "run-jobs.md",
+    "run-one-off-tasks.md",
+    "start-services-in-order.md",
+    "update-and-roll-back.md",
+    "use-a-registry.md",
 )
 PAGES = [in_campaign(page) if page.name in SLOW else page for page in ON_A_CLUSTER]
 

@@ -146,6 +146,7 @@ def nothing_lost(dev: DevCluster) -> Iterator[None]:
         assert set(range(1, last)) - replies() == set(), "these packets were lost"
 
 
+@pytest.mark.campaign
 def test_tunnels_survive_their_agent_and_are_restarted(dev: DevCluster) -> None:
     create(dev, "--opt", "encrypted", "--ipv6")
     until_all_reach_all(dev)
@@ -172,6 +173,7 @@ def test_traffic_of_a_plain_network_is_readable(dev: DevCluster) -> None:
     ]
 
 
+@pytest.mark.campaign
 def test_a_node_that_cannot_encrypt_gets_no_task(dev: DevCluster) -> None:
     taken = netns.socket_inside(dev.paths.netns("w2"), socket.AF_INET, socket.SOCK_DGRAM)
     with taken:
@@ -193,6 +195,7 @@ def test_a_node_that_cannot_encrypt_gets_no_task(dev: DevCluster) -> None:
     dev.until("a task there, too", lambda: set(dev.spread("web")) == set(dev.config.nodes))
 
 
+@pytest.mark.campaign
 def test_published_ports_use_tunnels_if_the_ingress_network_is_encrypted(dev: DevCluster) -> None:
     dev.replace_ingress("--opt", "encrypted", "--ipv6")
     try:

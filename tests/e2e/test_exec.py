@@ -139,6 +139,7 @@ def test_commands_by_docker(dev: DevCluster) -> None:
     assert commands_in(task.id) == 1
 
 
+@pytest.mark.campaign
 def test_many_sessions_during_a_rollout(dev: DevCluster) -> None:
     """They go on, and one that floods its terminal delays nobody."""
     begin(dev, "web")

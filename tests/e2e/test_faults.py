@@ -63,6 +63,7 @@ def moved_from(dev: DevCluster, *lost: str) -> bool:
     return sum(spread.values()) == REPLICAS and not set(lost) & spread.keys()
 
 
+@pytest.mark.campaign
 def test_a_worker_whose_link_is_cut_and_healed(dev: DevCluster) -> None:
     create_web(dev)
     Fabric(dev.paths).cut("w1")

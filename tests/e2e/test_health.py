@@ -56,6 +56,7 @@ def test_a_task_runs_once_it_is_healthy_and_is_replaced_once_it_is_not(dev: DevC
     assert has_error(dev, "unhealthy: exit code 3: not well")
 
 
+@pytest.mark.campaign
 def test_a_check_that_hangs_leaves_nothing_in_the_container(dev: DevCluster) -> None:
     hangs = "[ -e /well ] || { trap '' TERM HUP; setsid sleep 1000 & sleep 1000; }"
     options = ("--health-cmd", hangs, *QUICK, "--health-timeout", "500ms", "--health-retries", "99")
@@ -67,6 +68,7 @@ def test_a_check_that_hangs_leaves_nothing_in_the_container(dev: DevCluster) -> 
     dev.until("what it began to be gone", lambda: "sleep 1000" not in inside(it, "ps"))
 
 
+@pytest.mark.campaign
 def test_a_running_check_ends_with_its_agent_and_the_next_agent_continues(dev: DevCluster) -> None:
     hangs_once = "if [ -e /hang ]; then rm /hang; (setsid sleep 1001 &); sleep 1000; fi; echo x >> /asked"
     options = ("--health-cmd", hangs_once, *QUICK, "--health-timeout", "1h", "--health-retries", "1")

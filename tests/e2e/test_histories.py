@@ -109,6 +109,7 @@ def test_three_managers_are_linearizable_under_faults(dev: SeveralManagers) -> N
     clients.history.check()
 
 
+@pytest.mark.campaign
 def test_the_checker_finds_stale_reads_of_a_manager_that_is_cut_off(dev: SeveralManagers) -> None:
     """Only a client that asks for stale reads gets them."""
     history = History()

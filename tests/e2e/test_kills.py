@@ -120,6 +120,7 @@ def attempt(change: Callable[[], None]) -> None:
         print(error)
 
 
+@pytest.mark.campaign
 def test_an_exit_without_an_agent_is_reported_by_the_next_agent(dev: DevCluster) -> None:
     create_web(dev)
     victim = next(task for task in dev.running("web") if task.node == "w1")

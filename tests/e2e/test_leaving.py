@@ -64,6 +64,7 @@ def test_a_connection_is_waited_for_also_by_the_next_agent(dev: DevCluster, mode
     dev.until("the task's end", lambda: dev.running("web") == [])
 
 
+@pytest.mark.campaign
 def test_the_wait_ends_with_the_drain_time(dev: DevCluster) -> None:
     web = served(dev, "--publish", "8086:80", drain="1s")
     dev.until("the port to answer", lambda: dev.answers("w1", 8086))

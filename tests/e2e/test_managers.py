@@ -76,6 +76,7 @@ def test_a_worker_is_promoted_and_demoted_while_its_containers_run_on(dev: Sever
     assert dev.processes("web") == before
 
 
+@pytest.mark.campaign
 def test_a_leader_that_demotes_itself_hands_over(dev: SeveralManagers) -> None:
     leader = dev.leader()
     assert f"{leader} is now a worker" in dev.covey("node", "demote", leader, node=leader, timeout_s=120)
@@ -85,7 +86,9 @@ def test_a_leader_that_demotes_itself_hands_over(dev: SeveralManagers) -> None:
     dev.until_these_vote(set(MANAGERS))
 
 
-@pytest.mark.parametrize("how", ["power loss", "stalled", in_campaign("kill -9"), in_campaign("its link")])
+@pytest.mark.parametrize(
+    "how", ["power loss", in_campaign("stalled"), in_campaign("kill -9"), in_campaign("its link")]
+)
 def test_a_leaders_death_disturbs_no_container_and_loses_no_write(dev: SeveralManagers, how: str) -> None:
     create_web(dev)
     leader = dev.leader()
@@ -139,6 +142,7 @@ def _all_answer(dev: SeveralManagers) -> bool:
     )
 
 
+@pytest.mark.campaign
 def test_no_status_is_lost_without_a_leader(dev: SeveralManagers) -> None:
     create_web(dev)
     victim = next(task for task in dev.running("web") if task.node == "w1")
@@ -188,6 +192,7 @@ def test_a_quorum_that_comes_back_needs_no_help(dev: SeveralManagers) -> None:
     assert kept <= {task.id for task in dev.running("web")}, "what had lived on was kept"
 
 
+@pytest.mark.campaign
 def test_a_manager_that_lost_its_disk_comes_back_as_another_member(dev: SeveralManagers) -> None:
     victim = dev.followers()[0]
     before = dev.managers()[victim].raft_id
@@ -199,6 +204,7 @@ def test_a_manager_that_lost_its_disk_comes_back_as_another_member(dev: SeveralM
     assert "probe" in queries.services(dev.paths, victim)
 
 
+@pytest.mark.campaign
 def test_a_manager_leaves_and_the_group_shrinks_first(dev: SeveralManagers) -> None:
     victim = dev.followers()[0]
     token = dev.covey("join-token", "-q", "manager").strip()
@@ -261,6 +267,7 @@ def test_every_manager_takes_every_command(dev: SeveralManagers) -> None:
     assert dev.roles() == {"w1": NodeRole.WORKER, **dict.fromkeys(MANAGERS, NodeRole.MANAGER)}
 
 
+@pytest.mark.campaign
 def test_readers_of_the_feed_miss_nothing_while_leaders_die(dev: SeveralManagers) -> None:
     """Two readers, on managers that do not lead, see the same changes in the same order."""
     leader, (one, other) = dev.leader(), dev.followers()

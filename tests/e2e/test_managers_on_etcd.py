@@ -97,6 +97,7 @@ def test_a_worker_is_promoted_and_the_leader_demoted(dev: ManagersOnEtcd) -> Non
     dev.until("it to be back", lambda: leader in dev.voters())
 
 
+@pytest.mark.campaign
 def test_without_etcd_nothing_changes_and_with_it_all_goes_on(dev: ManagersOnEtcd) -> None:
     node = dev.leader()
     running = dev.processes("web")

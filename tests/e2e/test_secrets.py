@@ -92,6 +92,7 @@ def test_a_secret_is_only_in_the_memory_of_its_containers(dev: DevCluster) -> No
     assert not places(dev, text)
 
 
+@pytest.mark.campaign
 def test_secrets_come_and_go_while_agents_and_managers_die(dev: DevCluster) -> None:
     """Every container has the version that its revision names, whoever was killed meanwhile."""
     rng = Random(1)

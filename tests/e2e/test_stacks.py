@@ -111,6 +111,7 @@ def test_both_commands_have_the_same_stacks(dev: DevCluster, shop: StackFolder) 
     assert shop.stored() == by_covey
 
 
+@pytest.mark.campaign
 def test_updates_prunes_and_failures(dev: DevCluster, shop: StackFolder) -> None:
     shop.write(more=MORE)
     shop.run("deploy")

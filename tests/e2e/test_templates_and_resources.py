@@ -46,6 +46,7 @@ def test_templates_are_filled_in_on_each_node_and_names_lead_to_their_tasks(dev:
     dev.until("all names", lambda: logged(dev, "client") >= found)
 
 
+@pytest.mark.campaign
 def test_a_label_that_changes_is_in_containers_made_later(dev: DevCluster) -> None:
     set_zones(dev, m1="old", w1="old", w2="old")
     dev.create("db", "--hostname", "db-{{.Node.Labels.zone}}", dev.tools, *SHOW)

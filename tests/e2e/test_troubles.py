@@ -44,6 +44,7 @@ def listening(dev: DevCluster, node: str, port: int) -> Iterator[None]:
         yield
 
 
+@pytest.mark.campaign
 def test_ports_that_programs_of_the_host_have(dev: DevCluster) -> None:
     with listening(dev, "w1", 8081):
         dev.covey(
@@ -84,6 +85,7 @@ def test_a_firewall_and_a_route_in_the_way_are_named(dev: DevCluster) -> None:
     assert "10.200.7.0/24 of network net1" in overlapping
 
 
+@pytest.mark.campaign
 def test_leaving_and_joining_with_tokens_of_all_kinds(dev: DevCluster) -> None:
     manager = f"{address_of('m1')}:2377"
     dev.create("web", "--replicas", "3", f"{dev.web}:1")

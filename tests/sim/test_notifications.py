@@ -5,13 +5,14 @@ from random import Random
 import pytest
 
 from covey.model.states import NodeState
+from tests.support.campaign import in_campaign
 from tests.support.notified_cluster import HOOK, NotifiedCluster
 
 HOURS = 3
 EARLY_PAIRS = 3  # until a problem that keeps coming back must be gone for an hour
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", [0, 1, *map(in_campaign, range(2, 6))])
 def test_flapping_makes_few_messages_and_the_last_one_is_true(seed: int) -> None:
     rng, cluster = Random(seed), NotifiedCluster()
     cluster.checked = False

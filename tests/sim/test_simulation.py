@@ -11,10 +11,11 @@ from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from tests.sim.__main__ import profile_of, run_seed, run_seeds
 from tests.sim.world import World
+from tests.support.campaign import in_campaign
 
 OnCommit = Callable[[Commit, Tables], None]
 
-_RUNS, _RUNS_PER_TEST = 20, 10
+_RUNS_PER_TEST = 10
 
 
 @pytest.fixture
@@ -26,7 +27,7 @@ def silence() -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("silence")
-@pytest.mark.parametrize("first", range(1, _RUNS, _RUNS_PER_TEST))
+@pytest.mark.parametrize("first", [1, in_campaign(1 + _RUNS_PER_TEST)])
 def test_invariants_hold_under_faults(first: int) -> None:
     assert run_seeds(first, _RUNS_PER_TEST) == []
 

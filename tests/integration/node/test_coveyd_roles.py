@@ -107,6 +107,7 @@ def test_promotion_survives_a_crash_at_any_step() -> None:
     assert outcomes == {NodeRole.WORKER, NodeRole.MANAGER}
 
 
+@pytest.mark.campaign
 def test_demotion_survives_a_crash_at_any_step() -> None:
     outcomes = set()
     for kill_at in count(1):

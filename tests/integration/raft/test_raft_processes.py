@@ -90,6 +90,7 @@ def test_all_members_are_killed_at_once_and_come_back(ring: RaftRing) -> None:
     assert all_agree(ring) == [(b"%04d" % n).hex() for n in range(50)]
 
 
+@pytest.mark.campaign
 def test_a_stalled_follower_causes_no_election(ring: RaftRing) -> None:
     leader = ring.leader()
     term = leader.ask("look")["term"]
@@ -102,6 +103,7 @@ def test_a_stalled_follower_causes_no_election(ring: RaftRing) -> None:
     assert all_agree(ring) == ["01"]
 
 
+@pytest.mark.campaign
 def test_a_rolling_restart_hands_leadership_on_and_loses_nothing(ring: RaftRing) -> None:
     acknowledged: list[str] = []
 

@@ -140,6 +140,7 @@ def test_what_was_acknowledged_survives_a_power_loss(tmp_path: Path, seed: int) 
         "installed before the log is empty",
     ],
 )
+@pytest.mark.campaign
 def test_a_planted_fault_is_found(tmp_path: Path, fault: str) -> None:
     events = written(tmp_path, 1, "--plant", fault)
     states = STATES * (10 if fault == "unsynced key" else 4)  # some moments are short

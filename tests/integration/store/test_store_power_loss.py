@@ -99,5 +99,6 @@ def test_what_was_acknowledged_survives_a_power_loss(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "fault", ["synchronous=OFF", "synchronous=NORMAL", "unsynced snapshots", "unsynced directories"]
 )
+@pytest.mark.campaign
 def test_a_planted_fault_is_found(tmp_path: Path, fault: str) -> None:
     assert cut(write(tmp_path, "--plant", fault), tmp_path, STATES, stop_at_first=True)

@@ -148,6 +148,7 @@ def test_a_node_that_was_away_over_rotations_comes_back(tunnels: TunnelBed) -> N
 
 
 @pytest.mark.parametrize("pause_s", [0.0, 0.05])
+@pytest.mark.campaign
 def test_an_agent_killed_while_keys_change_loses_nothing(tunnels: TunnelBed, pause_s: float) -> None:
     first, second = tunnels.members
     meets(tunnels)
