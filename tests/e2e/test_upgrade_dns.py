@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from devcluster import members
-from tests.support.campaign import in_campaign
 from tests.support.dev_cluster import DevCluster
 from tests.support.managers import several_managers
 from tests.support.released import V0_1, V0_2, Release
@@ -19,7 +18,7 @@ def processes(dev: DevCluster, *modules: str) -> list[list[int]]:
 
 
 # The DNS server of 0.3.0 knows all fields of the tables.
-@pytest.mark.parametrize("commit", [V0_2, in_campaign(V0_1)], ids=lambda commit: commit[:7])
+@pytest.mark.parametrize("commit", [V0_2, V0_1], ids=lambda commit: commit[:7])
 @pytest.mark.campaign
 def test_a_new_agent_has_the_old_dns_server_replaced(tmp_path: Path, commit: str) -> None:
     release = Release(tmp_path / "released", commit)
