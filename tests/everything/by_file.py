@@ -10,6 +10,8 @@ import pytest
 
 from tests.everything.results import Result, Results
 
+pytest_plugins = ["tests.support.failures_at_once"]
+
 VARIABLE = "COVEY_EVERYTHING"
 
 
@@ -51,9 +53,6 @@ class _Recorder:
         self._seconds += report.duration
         if report.when == "call" or not report.passed:
             self._outcomes[report.outcome] += 1
-        if report.failed:  # the summary comes hours later, or never; and this test will not run again
-            sections = (f"--- {title}\n{text}" for title, text in report.sections)
-            print(f"\n{report.nodeid} failed:", report.longreprtext, *sections, sep="\n", flush=True)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:

@@ -12,6 +12,8 @@ import pytest
 from xdist.scheduler import LoadFileScheduling
 from xdist.workermanage import WorkerController
 
+pytest_plugins = ["tests.support.failures_at_once"]
+
 E2E = "tests/e2e/"
 LONGEST = tuple(
     f"{E2E}test_{name}.py"
@@ -64,9 +66,3 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         return (yield)
     finally:
         os.nice(-_NICE)
-
-
-def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Show a failure at once: the summary never comes if the run is stopped because it takes too long."""
-    if report.failed and "PYTEST_XDIST_WORKER" not in os.environ:
-        print(f"\n{report.nodeid} failed ({report.when}):\n{report.longreprtext[-3000:]}", flush=True)
