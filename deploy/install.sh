@@ -36,7 +36,8 @@ optional=(
 declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.11)
 dev=(
     docker-registry=docker-registry              # registry of dev clusters
-    busybox-static=busybox iputils-ping=ping curl=curl bind9-dnsutils=nslookup  # contents of the sample images
+    busybox-static=busybox iputils-ping=ping curl=curl  # contents of the sample images
+    bind9-dnsutils=dig                           # asks the DNS server in tests
     redis-tools=redis-check-rdb                  # the sample database
     buildah=buildah                              # builds images for `covey build`
     util-linux=nsenter make=make git=git

@@ -26,7 +26,7 @@ printf 'version={version} task=%s node=%s client=%s\\n' "$COVEY_TASK_NAME" "$COV
 """
 references = ("demo/web:1", "demo/web:2", "demo/tools:1")
 _REDIS = Path("/usr/bin/redis-check-rdb")  # Debian's server, in a package that starts no daemon
-_TOOLS = ("ping", "curl", "nslookup")
+_TOOLS = ("ping", "curl")  # nslookup is busybox's: the libraries of BIND's would triple what each node pulls
 _PATH = "PATH=/bin:/usr/bin"
 
 

@@ -33,7 +33,7 @@ def asked_by_name(client: Process, url: str = "http://web/") -> str:
 def addresses_of(client: Process, name: str) -> list[str]:
     """What a name resolves to in a container."""
     lines = inside(client, "nslookup", "-type=a", name).splitlines()
-    return sorted(line.split()[-1] for line in lines if line.startswith("Address") and "#" not in line)
+    return sorted(line.split()[-1] for line in lines if line.startswith("Address") and ":53" not in line)
 
 
 def web_and_clients(dev: DevCluster, replicas: int, port: int) -> None:
