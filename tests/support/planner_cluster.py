@@ -72,6 +72,7 @@ class PlannerCluster:
         self.now_ms = 1_000
         self.tables = Tables()
         self.checked = True
+        self._valid: tuple[Tables, int, bool] | None = None  # the state that was checked last
         self.fails: Callable[[Task], TaskState | None] = lambda task: None  # which tasks end, and how
         # Which tasks are held back from a state.
         self.holds: Callable[[Task, TaskState], bool] = lambda task, state: False
@@ -252,9 +253,11 @@ class PlannerCluster:
                 self.check(at_rest=self.interfere is None and not (more and small))
 
     def check(self, *, at_rest: bool) -> None:
-        if self.checked:
+        state = (self.tables, self.tables.index, at_rest)
+        if self.checked and state != self._valid:
             problems = validate(self.tables, at_rest=at_rest)
             assert not problems, "\n".join(problems)
+            self._valid = state
 
     def agents(self) -> None:
         """Move each task of every reporting agent one state further."""

@@ -353,10 +353,10 @@ def member_log(member: MemberOfNetwork) -> dict[int, RaftEntry]:
 def check_matching(one: dict[int, RaftEntry], other: dict[int, RaftEntry]) -> None:
     """If two logs have an entry with the same index and term, they are the same up to there."""
     common = one.keys() & other.keys()
-    agreed = [index for index in common if one[index].term == other[index].term]
+    agreed = max((index for index in common if one[index].term == other[index].term), default=-1)
     for index in common:
-        if agreed and index <= max(agreed):
-            assert one[index] == other[index], f"logs differ at {index} and agree at {max(agreed)}"
+        if index <= agreed:
+            assert one[index] == other[index], f"logs differ at {index} and agree at {agreed}"
 
 
 def check_complete(id: int, base: int, log: dict[int, RaftEntry], history: dict[int, RaftEntry]) -> None:
