@@ -16,7 +16,7 @@ from covey.client.host import Host
 from covey.errors import CoveyError
 from devcluster import members, nodes, queries
 from tests.support import traces
-from tests.support.campaign import LONG, SEED
+from tests.support.campaign import LONG, SEED, in_campaign
 from tests.support.dev_cluster import ANSWER, DevCluster
 from tests.support.ledger import Writer, numbers
 from tests.support.prober import Prober, addresses_of, asked_by_name, web_and_clients
@@ -146,7 +146,7 @@ def test_names_resolve_again_after_the_dns_server_died(dev: DevCluster) -> None:
         dev.until("all addresses", lambda: addresses_of(client, "tasks.web") == known)
 
 
-@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGKILL, in_campaign(signal.SIGTERM)])
 def test_containers_go_on_without_coveyd(dev: DevCluster, number: signal.Signals) -> None:
     create_web(dev)
     before, asking = of_service(dev, "web") | of_service(dev, "client"), clients(dev)

@@ -175,6 +175,7 @@ def test_nodes_stay_ready_during_elections(dev: SeveralManagers) -> None:
     assert dev.processes("web") == before
 
 
+@pytest.mark.campaign
 def test_a_quorum_that_comes_back_needs_no_help(dev: SeveralManagers) -> None:
     create_web(dev)
     before = dev.processes("web")

@@ -302,6 +302,7 @@ def test_settings_reach_the_proxies_and_localhost(dev: DevCluster, tmp_path: Pat
 
 
 @pytest.mark.usefixtures("quick_commands")
+@pytest.mark.campaign
 def test_a_node_that_is_denied_routes_stops_its_proxy(dev: DevCluster, tmp_path: Path) -> None:
     dev.create("web", "--route", "shop.test=80", f"{dev.web}:1")
     clients = clients_of(dev, tmp_path)
