@@ -298,6 +298,12 @@ def kill_agent(command: list[str], is_time: Callable[[], bool]) -> None:
         agent.stdout.close()
 
 
+def runtime_runs(bed: ContainerBed) -> bool:
+    """Whether an OCI runtime is at work for a command in the container `a`."""
+    argv = ["pgrep", "--full", f"{bed.directory}/state/containers/a/covey-exec-"]
+    return bool(subprocess.run(argv, stdout=subprocess.PIPE, timeout=30, check=False).stdout)
+
+
 @pytest.mark.parametrize("pause_s", [0.0, 0.01, 0.02, 0.03, 0.05, 0.5])
 def test_commands_of_a_killed_agent_are_killed_by_the_next(bed: ContainerBed, pause_s: float) -> None:
     async def steps() -> None:
@@ -316,7 +322,8 @@ def test_commands_of_a_killed_agent_are_killed_by_the_next(bed: ContainerBed, pa
             assert bed.processes("a") > 1
         await bed.start_agent()
         await wait_until_async("the command to be gone", lambda: bed.processes("a") <= 1)
-        await asyncio.sleep(0.1)
+        # It outlives its agent, and may write its pid file late. The next command removes that.
+        await wait_until_async("the OCI runtime of the command to end", lambda: not runtime_runs(bed))
         assert bed.processes("a") == 1, "nor does anything come later"
         assert await bed.runtime.exec("a", ("true",), 30) == ExecResult(0)
         assert list((bed.directory / "state/containers/a").glob("*exec*")) == []
