@@ -135,6 +135,7 @@ def test_prometheus_finds_nodes_services_and_tasks(api: Path) -> None:
         assert {attached["Network"]["ID"] for attached in task["NetworksAttachments"]} <= networks
 
 
+@pytest.mark.campaign
 def test_answers_are_never_stale(api: Path, dev: DevCluster) -> None:
     for number in range(20):
         dev.covey("service", "update", "-d", "--label-add", f"n={number}", "web")

@@ -154,6 +154,7 @@ def running_since(dev: DevCluster, service: str) -> str:
     return str(since)
 
 
+@pytest.mark.campaign
 def test_the_whole_cluster_without_power(dev: DevCluster) -> None:
     """Everything runs again, and in order: the database takes longer, and what depends on it waits for it."""
     create_web(dev)

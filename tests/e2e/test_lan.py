@@ -42,6 +42,7 @@ def test_tasks_have_addresses_on_the_lan_of_their_nodes(dev: DevCluster) -> None
     assert "provides the settings of" in dev.refused("network", "rm", "base")
 
 
+@pytest.mark.campaign
 def test_a_node_without_the_interface_gets_no_task(dev: DevCluster) -> None:
     dev.covey("network", "create", "-d", "macvlan", "-o", "parent=lan7", "lan")
     dev.exec("w2", "ip", "link", "add", "lan7", "type", "veth", "peer", "name", "lan8")

@@ -254,6 +254,7 @@ def _address(dev: SeveralManagers, node: str) -> str:
     return dev.managers()[node].address
 
 
+@pytest.mark.campaign
 def test_every_manager_takes_every_command(dev: SeveralManagers) -> None:
     for number, node in enumerate(MANAGERS):
         says = ("sh", "-c", f"echo hello from {number}; exec idle")

@@ -24,7 +24,8 @@ def test_no_request_is_lost_whatever_is_done_to_a_service(dev: DevCluster) -> No
         assert asked[name].connections > 30, f"few connections during {name}: {asked[name]}"
         assert asked[name].tasks > 1, f"only one task answered during {name}: {asked[name]}"
 
-    _without_draining(service)
+    if LONG:
+        _without_draining(service)
 
 
 def _everything(service: ServiceUnderLoad) -> Load:

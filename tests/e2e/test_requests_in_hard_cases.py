@@ -10,7 +10,6 @@ import pytest
 
 from devcluster import nodes, queries
 from devcluster.paths import address_of
-from tests.support.campaign import LONG, in_campaign
 from tests.support.dev_cluster import DevCluster
 from tests.support.load import Load
 from tests.support.managers import several_managers
@@ -20,7 +19,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 PAUSE_MS = 60
 ORDERS = ("stop-first", "start-first")
-REPLICAS = 10 if LONG else 4
+REPLICAS = 10
 VICTIM = "w1"  # the node whose daemons are killed
 
 
@@ -82,7 +81,8 @@ def test_the_death_of_coveyd_loses_no_request(dev: DevCluster, order: str) -> No
     service.lose_nothing(load, but=(f"a container on {VICTIM}", "resolve"))
 
 
-@pytest.mark.parametrize("order", [in_campaign("stop-first"), "start-first"])
+@pytest.mark.parametrize("order", ["stop-first", "start-first"])
+@pytest.mark.campaign
 def test_the_death_of_an_agent_loses_no_request(dev: DevCluster, order: str) -> None:
     """Its coveyd starts another at once, which confirms the network tables in time."""
     service = ServiceUnderLoad(dev, REPLICAS)

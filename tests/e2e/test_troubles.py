@@ -117,6 +117,7 @@ def test_leaving_and_joining_with_tokens_of_all_kinds(dev: DevCluster) -> None:
     dev.until("tasks on w2", lambda: dev.spread("web")["w2"] == 1)
 
 
+@pytest.mark.campaign
 def test_a_full_disk_of_an_agent(dev: DevCluster) -> None:
     here = ("--constraint", "node.hostname==w2")
     with small_disk(dev, "w2", "40m"):

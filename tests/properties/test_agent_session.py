@@ -26,6 +26,7 @@ from agent.session.messages import (
 from covey.model.assignments import TaskReport
 from covey.model.objects import ClusterVersion, NodeDescription, TaskStatus
 from covey.statemachine import Tick
+from tests.support.campaign import examples
 
 STEPS = st.lists(
     st.one_of(
@@ -98,7 +99,7 @@ class Manager:
                 self.wire = []
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(300), deadline=None)
 @given(STEPS, st.integers(0, 1000))
 def test_every_status_is_acknowledged_in_the_end(steps: list[tuple], seed: int) -> None:  # type: ignore[type-arg]
     manager = Manager(seed)

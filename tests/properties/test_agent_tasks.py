@@ -17,6 +17,7 @@ from covey import limits
 from covey.model.objects import Task
 from covey.model.specs import HealthCheck
 from covey.model.states import HealthState, TaskState
+from tests.support.campaign import examples
 from tests.support.task_host import FATAL, NOT_ATTEMPTED, TRANSIENT, TaskHost, full, revision, task
 
 CHECK = HealthCheck(test=("CMD", "ask"), interval_ns=1_000_000_000, start_period_ns=2_000_000_000, retries=2)
@@ -211,7 +212,7 @@ class AgentModel:
         assert {kind for kind, _ in self.host.disk} <= {"revision", "network"}
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(300), deadline=None)
 @given(STEPS)
 def test_tasks_end_cleanly_after_any_sequence_of_events(steps: list[tuple]) -> None:  # type: ignore[type-arg]
     model = AgentModel()

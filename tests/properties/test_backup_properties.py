@@ -15,6 +15,7 @@ from covey.model.objects import Cluster, Node, Object, Task
 from manager.api.backup import BackupHeader, open_archive, pack
 from manager.store import snapshot
 from manager.store.tables import Tables
+from tests.support.campaign import examples
 from tests.support.cluster_objects import change
 
 HEADER = BackupHeader("c", 2, 9, 1, "0.1.0")
@@ -50,7 +51,7 @@ def test_a_backup_survives_a_round_trip(tasks: dict[str, bytes], nodes: set[str]
 WHOLE = file_of([Cluster(id="c"), *(Task(id=f"t{i}") for i in range(20))])
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(st.integers(0, len(WHOLE)), st.integers(0, 40), st.binary(max_size=40))
 def test_removed_or_inserted_bytes_are_detected(at: int, length: int, put_in: bytes) -> None:
     damaged = WHOLE[:at] + put_in + WHOLE[at + length :]
@@ -64,7 +65,7 @@ ENCRYPTOR = Encryptor("a", cost=1)
 ENCRYPTED = ENCRYPTOR.start() + ENCRYPTOR.add(WHOLE) + ENCRYPTOR.finish()
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(st.integers(0, len(ENCRYPTED)), st.integers(0, 40), st.binary(max_size=40))
 def test_a_modified_encrypted_backup_is_detected(at: int, length: int, put_in: bytes) -> None:
     damaged = ENCRYPTED[:at] + put_in + ENCRYPTED[at + length :]
@@ -74,7 +75,7 @@ def test_a_modified_encrypted_backup_is_detected(at: int, length: int, put_in: b
         opened(damaged, "a")
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(st.integers(15, len(WHOLE) - 33), st.integers(0, 40), st.binary(max_size=40))
 def test_invalid_content_with_a_valid_checksum_does_not_crash(at: int, length: int, put_in: bytes) -> None:
     body = WHOLE[:-32]

@@ -72,7 +72,7 @@ def test_service_create_gives_a_valid_spec_or_an_error(words: list[str]) -> None
             check_spec(create_spec({"name": "web", **found}))
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(300), deadline=None)
 @given(arguments_of(update))
 def test_service_update_gives_a_valid_spec_or_an_error(words: list[str]) -> None:
     found = options(update, [*words, "web"])

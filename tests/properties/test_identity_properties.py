@@ -20,6 +20,7 @@ from covey.identity import (
 )
 from covey.ids import ALPHABET, is_id
 from covey.model.states import NodeRole
+from tests.support.campaign import examples
 
 CLUSTER = "0123456789abcdefghijklmno"
 NOW_NS = 1_700_000_000_000_000_000
@@ -63,7 +64,7 @@ def test_a_token_with_one_character_changed_is_another_token_or_refused(
 @pytest.mark.filterwarnings("ignore::cryptography.utils.CryptographyDeprecationWarning")
 @given(st.integers(0, len(CERTIFICATE) - 1), st.integers(0, 255))
 @example(44, 66)  # an unknown X.509 version
-@settings(max_examples=200)
+@settings(max_examples=examples(200))
 def test_a_corrupt_certificate_is_read_or_refused(at: int, byte: int) -> None:
     damaged = CERTIFICATE[:at] + bytes([byte]) + CERTIFICATE[at + 1 :]
     try:
@@ -77,7 +78,7 @@ def test_a_corrupt_certificate_is_read_or_refused(at: int, byte: int) -> None:
 @given(st.one_of(st.binary(), st.tuples(st.integers(0, len(REQUEST) - 1), st.integers(0, 255)).map(
     lambda change: REQUEST[: change[0]] + bytes([change[1]]) + REQUEST[change[0] + 1 :]
 )))  # fmt: skip
-@settings(max_examples=200)
+@settings(max_examples=examples(200))
 def test_any_bytes_are_a_valid_request_or_refused(pem: bytes) -> None:
     with suppress(InvalidArgument):
         assert is_id(node_id_of(pem))

@@ -17,6 +17,7 @@ from manager.group.roles.raft_group import group_state
 from manager.raft.entry import Member, RaftMembership
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup, FakePeer
+from tests.support.campaign import examples
 from tests.support.cluster_objects import change
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
@@ -153,7 +154,7 @@ class World:
         assert self.has_quorum(), "the voters that answer are a majority still"
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(NUMBERS, MOVES)
 def test_no_step_of_the_role_manager_costs_the_quorum(managers: int, moves: list[Move]) -> None:
     world = World(managers)

@@ -10,6 +10,7 @@ from covey.model.objects import Cluster, Network, Node, NodeDescription
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec
 from manager.allocator.pool import pools_of
 from manager.allocator.subnets import InUse, allocate_network, node_addresses
+from tests.support.campaign import examples
 
 GIVEN = (
     "",
@@ -35,7 +36,7 @@ NODES = [
 ]
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(300), deadline=None)
 @given(
     st.sampled_from(CLUSTERS),
     st.lists(

@@ -24,6 +24,7 @@ from manager.dispatcher import events as dispatcher_events
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
+from tests.support.campaign import examples
 from tests.support.cluster_objects import change, task, two_nodes_one_service
 
 NETWORKS = ("net", "net2")
@@ -242,7 +243,7 @@ def content(table: NetworkTable) -> NetworkTable:
     return msgspec.structs.replace(table, version=ClusterVersion())
 
 
-@settings(max_examples=120, deadline=None)
+@settings(max_examples=examples(120), deadline=None)
 @given(st.integers(0, 2**32), st.integers(0, 60))
 def test_every_node_ends_up_with_exactly_the_tables_of_its_networks(seed: int, steps: int) -> None:
     rng = Random(seed)

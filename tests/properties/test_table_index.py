@@ -142,7 +142,7 @@ def test_an_updated_index_equals_one_of_the_whole_table(seed: int, steps: int) -
         have = want
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(st.integers(0, 2**32))
 def test_a_difference_turns_one_table_into_the_other(seed: int) -> None:
     rng = Random(seed)
@@ -155,7 +155,7 @@ def test_a_difference_turns_one_table_into_the_other(seed: int) -> None:
         old = new
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(st.lists(st.integers(0, 9)), st.lists(st.integers(0, 9)))
 def test_changes_of_lists(old: list[int], new: list[int]) -> None:
     one, other = ([f"{each}" for each in sorted(set(some))] for some in (old, new))
@@ -169,7 +169,7 @@ Entries = dict[int, str]
 MAPPINGS = st.dictionaries(st.integers(0, 9), st.sampled_from(["a", "b", "c"]))
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(MAPPINGS, st.lists(st.tuples(MAPPINGS, st.lists(st.integers(0, 9))), max_size=3))
 def test_known_changes_give_the_same_difference(
     first: Entries, steps: list[tuple[Entries, list[int]]]

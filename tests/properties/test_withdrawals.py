@@ -37,6 +37,7 @@ from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
+from tests.support.campaign import examples
 
 NODES, NETWORKS = ("n0", "n1", "n2"), ("a", "b")
 
@@ -229,7 +230,7 @@ class World:
             self.apply(number, 0)
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(steps)
 def test_a_task_is_withdrawn_exactly_when_no_node_can_reach_it(script: list[Step]) -> None:
     world = World()

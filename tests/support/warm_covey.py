@@ -5,6 +5,7 @@ environment and output, as if somebody had typed it.
 """
 
 import atexit
+import gc
 import json
 import os
 import pkgutil
@@ -78,6 +79,7 @@ def _serve(address: str) -> None:
     for module in pkgutil.walk_packages(covey.__path__, "covey."):
         if not module.name.endswith("__main__"):
             import_module(module.name)
+    gc.freeze()  # or a collection in a command would copy all pages of this process
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps the children
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listening:
         listening.bind(address)

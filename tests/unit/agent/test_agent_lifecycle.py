@@ -1,3 +1,4 @@
+from functools import cache
 from itertools import product
 from typing import Any
 
@@ -56,9 +57,14 @@ ALL = [
 ]
 
 
+@cache
+def steps() -> list[object]:
+    """The next step in each situation."""
+    return list(map(next_step, ALL))
+
+
 def test_every_situation_has_a_step_and_states_only_rise() -> None:
-    for situation in ALL:
-        step = next_step(situation)
+    for situation, step in zip(ALL, steps(), strict=True):
         if isinstance(step, EnterState):
             assert step.state > situation.state, situation
         if isinstance(step, EnterExitState):
@@ -66,7 +72,7 @@ def test_every_situation_has_a_step_and_states_only_rise() -> None:
 
 
 def test_a_container_is_started_only_in_starting() -> None:
-    starting = [s for s in ALL if next_step(s) is ActionKind.START]
+    starting = [s for s, step in zip(ALL, steps(), strict=True) if step is ActionKind.START]
     assert starting
     assert all(
         s.state is S.STARTING and s.container is ContainerPhase.CREATED and s.goal <= Goal.RUN
@@ -107,8 +113,7 @@ def test_a_task_in_use_gets_no_stop_signal() -> None:
 
 
 def test_only_the_healthy_run_and_the_unhealthy_fail() -> None:
-    for situation in ALL:
-        step = next_step(situation)
+    for situation, step in zip(ALL, steps(), strict=True):
         if step == EnterState(S.RUNNING):
             assert situation.health in (HealthState.NONE, HealthState.HEALTHY)
         if (
