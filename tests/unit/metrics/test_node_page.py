@@ -112,9 +112,11 @@ def test_neither_silent_processes_nor_lazy_scrapers_hold_others_up(tmp_path: Pat
     config = NodeConfig(str(tmp_path), str(tmp_path), metrics_address=f"127.0.0.1:{(port := free_port())}")
     many = {f"{number:10000}": 1 for number in range(1_000)}  # more than sockets can buffer
 
-    async def page_with(*lines: str) -> None:
+    async def page_with(*lines: str, at: int | Path = port) -> None:
+        """On a busy machine, so large a page can miss the time that a process has for it."""
+
         async def has_lines() -> bool:
-            status, body = await ask(port)
+            status, body = await ask(at)
             assert status == "HTTP/1.1 200 OK"
             return all(line.encode() in body for line in lines)
 
@@ -138,7 +140,7 @@ def test_neither_silent_processes_nor_lazy_scrapers_hold_others_up(tmp_path: Pat
                 writer.write(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")
             await page_with(up, silent_one, f'number="{999:10000}"')
             for_containers = config.metrics_dir / "metrics.sock"
-            assert up.encode() in (await ask(for_containers))[1]
+            await page_with(up, at=for_containers)
             assert for_containers.stat().st_mode & 0o777 == 0o666, "for programs that do not run as root, too"
             assert (await ask(port, "GET / HTTP/1.1"))[0] == "HTTP/1.1 404 Not Found"
             assert (await ask(port, "POST /metrics HTTP/1.1"))[0] == "HTTP/1.1 405 Method Not Allowed"
