@@ -13,7 +13,7 @@ _FROM_CONDA_FORGE = {
     "traefik": "traefik",
     "docker": "docker-cli",
     "docker-compose": "docker-compose",
-    "buildah": "buildah",
+    "buildah": "buildah netavark",
 }
 _FROM_PYPI = {"ansible-playbook": "ansible docker requests jsondiff"}
 
