@@ -81,7 +81,7 @@ def test_the_death_of_coveyd_loses_no_request(dev: DevCluster, order: str) -> No
     service.lose_nothing(load, but=(f"a container on {VICTIM}", "resolve"))
 
 
-@pytest.mark.parametrize("order", ["stop-first", "start-first"])
+@pytest.mark.parametrize("order", ORDERS)
 @pytest.mark.campaign
 def test_the_death_of_an_agent_loses_no_request(dev: DevCluster, order: str) -> None:
     """Its coveyd starts another at once, which confirms the network tables in time."""
