@@ -13,6 +13,9 @@ from covey import limits
 from covey.statemachine import StateMachine, Tick
 from manager.dispatcher.events import LoopLagged
 
+# Agents that lost their manager may first try one that is down, and come back with backoff.
+_ATTEMPT_MS = limits.manager_answer_ms + limits.search_pause_ms_max
+
 
 @dataclass(frozen=True, slots=True)
 class NodeHeard:
@@ -30,7 +33,7 @@ class NodeExpected:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionClosed:
-    """A node closed its connection. So its host is up, and its agent may be restarting."""
+    """A node closed its connection. So its host is up, and its agent may be restarting or searching."""
 
     node_id: str
 
@@ -71,6 +74,11 @@ class Liveness:
         """How long a node may send nothing."""
         return self.period_ms * limits.heartbeat_grace_periods
 
+    @property
+    def _search_ms(self) -> int:
+        """The time of two attempts to connect. With many nodes, agents both wait and pause longer by the spread."""
+        return 2 * (_ATTEMPT_MS + 2 * reconnect_spread_ms(len(self.deadline_ms)))
+
     def step(
         self, event: NodeHeard | NodeExpected | ConnectionClosed | NodeForgotten | LoopLagged | Tick
     ) -> Sequence[MarkDown]:
@@ -83,15 +91,17 @@ class Liveness:
                 self._set_deadline(node_id, self.grace_ms)
                 if node_id in self.expected:
                     self.expected.remove(node_id)
-                    self.expected_until_ms = self.now_ms + 2 * reconnect_spread_ms(len(self.deadline_ms))
+                    if len(self.deadline_ms) >= limits.large_cluster_nodes:
+                        # Another agent may just have given up waiting for its turn.
+                        self.expected_until_ms = self.now_ms + self._search_ms
             case NodeExpected(node_id):
-                # Agents that lost their manager may first try one that is down, and come back with backoff.
-                attempt_ms = limits.manager_answer_ms + limits.search_pause_ms_max
-                self._set_deadline(node_id, self.grace_ms + 2 * attempt_ms)
+                self._set_deadline(node_id, self.grace_ms + 2 * _ATTEMPT_MS)
                 self.expected.add(node_id)
             case ConnectionClosed(node_id):
                 # Only a host that is up closes a connection; one without power or link just stops sending.
-                self._set_deadline(node_id, max(self.grace_ms, limits.agent_restart_grace_ms))
+                self._set_deadline(
+                    node_id, max(self.grace_ms, limits.agent_restart_grace_ms, self._search_ms)
+                )
             case NodeForgotten(node_id):
                 self.deadline_ms.pop(node_id, None)
                 self.heard_ms.pop(node_id, None)

@@ -67,14 +67,14 @@ def test_time_in_which_the_manager_lagged_does_not_count() -> None:
     assert [liveness.step(Tick(now)) for now in (110, 120)] == [[], [MarkDown("a")]]
 
 
-@pytest.mark.parametrize(("nodes", "last_back_ms", "down_ms"), [(3, 14_000, 15_000), (1000, 40_000, 45_000)])
+@pytest.mark.parametrize(("nodes", "last_back_ms", "down_ms"), [(3, 14_000, 15_000), (1000, 40_000, 62_000)])
 def test_a_new_leader_of_many_nodes_waits_while_they_keep_coming_back(
     nodes: int, last_back_ms: int, down_ms: int
 ) -> None:
     liveness, back, down = Liveness(), list[str](), dict[str, int]()
     for number in range(nodes):
         liveness.step(NodeExpected(f"n{number}"))
-    for now in range(1_000, 50_000, 1_000):
+    for now in range(1_000, 65_000, 1_000):
         down |= {each.node_id: now for each in liveness.step(Tick(now))}
         if now <= last_back_ms and len(back) < nodes - 1:
             back.append(f"n{len(back)}")

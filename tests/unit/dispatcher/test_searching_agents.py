@@ -1,0 +1,74 @@
+"""The leader waits for as long as agents may need to find it: their real sessions against its real deadlines."""
+
+from collections.abc import Sequence
+from random import Random
+
+import pytest
+
+from agent.session.events import MessageReceived, OpenStream, StreamClosed, StreamOpened
+from agent.session.manager_session import ManagerSession, SessionPhase
+from agent.session.messages import Redirect
+from covey import limits
+from covey.model.objects import NodeDescription
+from covey.statemachine import Tick
+from manager.dispatcher.liveness import (
+    ConnectionClosed,
+    Liveness,
+    NodeExpected,
+    NodeHeard,
+    heartbeat_period_ms,
+    reconnect_spread_ms,
+)
+
+MANAGERS = DEAD, FOLLOWER, LEADER = "10.0.0.1:2377", "10.0.0.2:2377", "10.0.0.3:2377"
+AGENTS = 100
+
+
+def search_ms(seed: int, nodes: int, lost: str, busy_ms: int) -> int:
+    """When an agent that has lost a manager registers with the leader, which has no time for it until `busy_ms`."""
+    session = ManagerSession(
+        NodeDescription(),
+        MANAGERS,
+        Random(seed),
+        phase=SessionPhase.OPEN,
+        address=lost,
+        spread_ms=reconnect_spread_ms(nodes),
+    )
+    session.step(StreamClosed(session.number, "silent"))
+    for _ in range(1_000):
+        if OpenStream(session.number + 1, FOLLOWER) in session.step(Tick(session.wake_ms)):
+            session.step(StreamOpened(session.number))
+            session.step(MessageReceived(session.number, Redirect(leader=LEADER, managers=MANAGERS)))
+        asks_leader = session.phase is SessionPhase.CONNECTING and session.address == LEADER
+        if asks_leader and session.deadline_ms > busy_ms:
+            return max(session.now_ms, busy_ms)
+    raise AssertionError("the agent never finds the leader")
+
+
+def marked_down(back_ms: Sequence[int], event: type[NodeExpected | ConnectionClosed]) -> list[str]:
+    """The nodes that are given up before they are back."""
+    liveness = Liveness(heartbeat_period_ms(len(back_ms), limits.heartbeat_period_ms))
+    for kind in (NodeHeard, event):
+        for node in range(len(back_ms)):
+            liveness.step(kind(str(node)))
+    down = []
+    for now_ms in range(0, max(back_ms), 1_000):
+        down += [each.node_id for each in liveness.step(Tick(now_ms))]
+        for node, at_ms in enumerate(back_ms):
+            if at_ms <= now_ms:
+                liveness.step(NodeHeard(str(node)))
+    return down
+
+
+@pytest.mark.parametrize("busy_ms", [0, 15_000, 40_000])
+@pytest.mark.parametrize("nodes", [100, 1_000, 3_000])
+def test_a_busy_new_leader_waits_for_the_agent_that_it_had_no_time_for(nodes: int, busy_ms: int) -> None:
+    others = [busy_ms * each // nodes for each in range(1, nodes)]
+    slowest = max(search_ms(seed, nodes, DEAD, busy_ms) for seed in range(AGENTS))
+    assert marked_down([*others, slowest], NodeExpected) == [], slowest
+
+
+@pytest.mark.parametrize("nodes", [3, 1_000, 3_000])
+def test_a_leader_waits_for_the_agent_that_took_it_for_dead(nodes: int) -> None:
+    slowest = max(search_ms(seed, nodes, LEADER, 0) for seed in range(AGENTS))
+    assert marked_down([*[0] * (nodes - 1), slowest], ConnectionClosed) == [], slowest
