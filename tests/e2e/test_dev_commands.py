@@ -12,7 +12,7 @@ import pytest
 from devcluster import cgroups, mounts
 from devcluster.paths import ClusterPaths
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
 
 def dev(*arguments: str) -> subprocess.CompletedProcess[str]:

@@ -14,9 +14,8 @@ from tests.support.pages import ROOT, WITH_THEIR_OWN, check_output, run_commands
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
-# `make test` does what these pages say in `test_managers.py`, `test_managers_lost.py`, `test_dev_commands.py`,
-# `test_faults.py` and `test_templates_and_resources.py`, and has the decisions of a recovery in
-# `test_awaited_backups.py`.
+# `make test` does what these pages say in `test_managers.py`, `test_managers_lost.py`, `test_faults.py` and
+# `test_templates_and_resources.py`, and has the decisions of a recovery in `test_awaited_backups.py`.
 SLOW = (
     "first-cluster.md",
     "recover-a-cluster.md",

@@ -18,14 +18,14 @@ from covey.client.host import Host, Staleness
 from covey.errors import FailedPrecondition
 from devcluster import nodes
 from devcluster.fabric import Fabric
-from tests.support.campaign import LONG, SEED
+from tests.support.campaign import SEED
 from tests.support.histories import NOTHING_YET, Client, Clients, History
 from tests.support.linearizability import NotLinearizable
 from tests.support.managers import MANAGERS, SeveralManagers, several_managers
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(5400)]
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(5400)]
 
-ROUNDS = 240 if LONG else 4
+ROUNDS = 240
 REGISTERS = ("a", "b", "c")
 Fault = tuple[Callable[[], None], Callable[[], None]]
 
@@ -109,7 +109,6 @@ def test_three_managers_are_linearizable_under_faults(dev: SeveralManagers) -> N
     clients.history.check()
 
 
-@pytest.mark.campaign
 def test_the_checker_finds_stale_reads_of_a_manager_that_is_cut_off(dev: SeveralManagers) -> None:
     """Only a client that asks for stale reads gets them."""
     history = History()

@@ -29,6 +29,18 @@ def dev() -> Iterator[SeveralManagers]:
         yield made
 
 
+def test_one_of_two_is_lost_and_the_other_forces_a_new_cluster() -> None:
+    with several_managers("q", managers=2, workers=0) as dev:
+        dev.create("web", "--constraint", "node.hostname==m1", f"{dev.web}:1")
+        (process,) = dev.processes("web").values()
+        nodes.power_loss(dev.paths, "m2")
+        dev.until("the loss to be noticed", lambda: not dev.status("m1")["has_quorum"])
+        assert "only manager" in dev.covey("init", "--force-new-cluster", timeout_s=120)
+        dev.covey("service", "scale", "web=2")
+        assert process.lives
+
+
+@pytest.mark.campaign
 @pytest.mark.usefixtures("quick_commands")
 def test_two_of_three_are_lost_and_the_third_forces_a_new_cluster(dev: SeveralManagers) -> None:
     survivor = dev.followers()[0]

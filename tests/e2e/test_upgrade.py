@@ -60,6 +60,22 @@ def dev(release: Release) -> Iterator[SeveralManagers]:
         yield dev
 
 
+@pytest.mark.usefixtures("quick_commands")
+def test_a_worker_and_then_the_only_manager_are_upgraded(release: Release) -> None:
+    with ExitStack() as stack:
+        with release.for_new_nodes():
+            dev = stack.enter_context(several_managers("u", managers=1))
+        service = ServiceUnderLoad(dev, replicas=2)
+        service.begin()
+        with service.load(PAUSE_MS, connections=6) as load:
+            for node in ("w1", "m1"):
+                with load.phase(f"upgrade of {node}"):
+                    _upgrade(dev, release, node)
+        service.lose_nothing(load)
+        _use_a_secret(dev)
+
+
+@pytest.mark.campaign
 def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, release: Release) -> None:
     service = ServiceUnderLoad(dev, replicas=5)
     service.begin()
@@ -143,7 +159,7 @@ def _restart(dev: SeveralManagers, node: str) -> None:
     dev.until(f"the end of {node}'s coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
     nodes.boot(dev.paths, node)
     nodes.wait_for_answer(dev.paths, node)
-    dev.until("all managers to answer", lambda: _answering(dev) == set(MANAGERS))
+    dev.until("all managers to answer", lambda: _answering(dev) == set(dev.config.manager_nodes))
     dev.until("all nodes to be ready", lambda: queries.ready(dev.paths) >= set(dev.config.nodes))
 
 

@@ -32,7 +32,7 @@ def test_invariants_hold_under_faults(first: int) -> None:
     assert run_seeds(first, _RUNS_PER_TEST) == []
 
 
-@pytest.mark.parametrize("seed", [2, 3, 5])
+@pytest.mark.parametrize("seed", [2, in_campaign(3), in_campaign(5)])
 def test_a_seed_gives_the_same_run_again(seed: int) -> None:
     runs = []
     for _ in range(2):

@@ -24,7 +24,6 @@ LONGEST = tuple(
         "upgrade",
         "paths",
         "kills",
-        "managers_lost",
         "no_request_lost",
     )
 )

@@ -55,6 +55,7 @@ def test_starting_it_again_changes_nothing(place: ClusterPaths) -> None:
     assert members.processes_of_member(place, REGISTRY) == before
 
 
+@pytest.mark.campaign
 def test_only_one_process_writes_images_at_a_time(tmp_path: Path) -> None:
     folder = tmp_path / "images"
     (folder / "old").mkdir(parents=True)
@@ -69,6 +70,7 @@ def test_only_one_process_writes_images_at_a_time(tmp_path: Path) -> None:
     assert {path.name for path in folder.iterdir()} == WRITTEN
 
 
+@pytest.mark.campaign
 def test_written_images_are_kept_while_current(tmp_path: Path) -> None:
     samples.write_all(tmp_path)
     before = (tmp_path / "demo-tools-1" / "index.json").stat().st_mtime_ns

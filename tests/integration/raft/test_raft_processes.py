@@ -40,6 +40,7 @@ def all_agree(ring: RaftRing) -> list[str]:
     return told
 
 
+@pytest.mark.campaign
 def test_leaders_are_killed_while_they_write(ring: RaftRing) -> None:
     rng, acknowledged, written = Random(SEED), [], 0
     for _ in range(KILLS):

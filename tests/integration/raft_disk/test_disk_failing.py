@@ -49,6 +49,7 @@ async def found(directory: Path, seed: int, count: int) -> int:
         await disk.close()
 
 
+@pytest.mark.campaign
 def test_what_was_acknowledged_survives_kill_9(tmp_path: Path) -> None:
     rng, count = Random(int(os.environ.get("COVEY_TEST_SEED", "1"))), 4000
     most = 0
