@@ -106,6 +106,7 @@ heartbeat_period_ms_min = 100
 heartbeat_period_ms_max = 60_000
 clock_offset_s_max = 10  # a node whose clock differs more from the cluster's has a condition
 manager_answer_ms = 2_000  # how long an agent waits for a manager before it tries another one; then doubled
+leader_answer_ms_max = 60_000  # how far that grows for a leader at which many agents wait for their turn
 search_pause_ms_max = 4_000  # agents must find a new leader before it declares their nodes down
 status_reports_in_flight_max = 16
 status_report_tasks_max = 1_000

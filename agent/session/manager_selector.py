@@ -30,6 +30,7 @@ class ManagerSelector:
     failures: dict[str, int] = field(default_factory=dict[str, int])  # by address, since its last answer
     redirects: int = 0  # in a row, without a session in between
     leaderless: int = 0  # answers in a row that named no leader to connect to
+    named_leader: str = ""  # by the last answer of this search
 
     def choose(self, managers: Sequence[str], last: str, now_ms: int) -> str:
         """Choose one of `managers`.
@@ -62,6 +63,7 @@ class ManagerSelector:
         """The manager has started a session with this agent: the search is over."""
         self.answered(address)
         self.redirects = self.leaderless = 0
+        self.named_leader = ""
 
     def redirected(self, by: str, leader: str, now_ms: int) -> bool:
         """The manager `by` does not lead. Returns whether to connect to the `leader` that it named at once.
@@ -69,6 +71,7 @@ class ManagerSelector:
         Redirects in a row are bounded: two managers might each take the other for the leader.
         """
         self.redirects += 1
+        self.named_leader = leader
         self.answered(by)
         named = leader not in ("", by) and not self.is_avoided(leader, now_ms)
         if named and self.redirects <= REDIRECTS_IN_A_ROW_MAX:

@@ -271,11 +271,18 @@ class ManagerSession:
 
     @property
     def _answer_timeout_ms(self) -> int:
-        """How long to wait for a manager's answer: short while there are others to try, longer after each round."""
-        if len(self.managers) < 2:
-            return REGISTER_TIMEOUT_MS + self.spread_ms
+        """How long to wait for a manager's answer: short while there are others to try, longer after each round.
+
+        The wait for the leader grows much further. If agents gave up before their turn and queued again, a leader that
+        has once fallen behind would serve only those who have left, for ever.
+        """
+        alone = len(self.managers) < 2
+        first_ms = REGISTER_TIMEOUT_MS if alone else limits.manager_answer_ms
+        if alone or self.address == self.selector.named_leader:
+            failures = self.selector.failures.get(self.address, 0)
+            return doubled(first_ms, limits.leader_answer_ms_max, failures) + self.spread_ms
         rounds = self.failures // len(self.managers)
-        return doubled(limits.manager_answer_ms, REGISTER_TIMEOUT_MS, rounds // 2) + self.spread_ms
+        return doubled(first_ms, REGISTER_TIMEOUT_MS, rounds // 2) + self.spread_ms
 
     def _dial(self, address: str = "") -> Sequence[Effect]:
         self.address = address or self.selector.choose(self.managers, self.address, self.now_ms)

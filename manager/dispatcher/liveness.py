@@ -33,7 +33,7 @@ class NodeExpected:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionClosed:
-    """A node closed its connection. So its host is up, and its agent may be restarting or searching."""
+    """A node closed its connection. So its host is up, and its agent may be restarting."""
 
     node_id: str
 
@@ -99,9 +99,7 @@ class Liveness:
                 self.expected.add(node_id)
             case ConnectionClosed(node_id):
                 # Only a host that is up closes a connection; one without power or link just stops sending.
-                self._set_deadline(
-                    node_id, max(self.grace_ms, limits.agent_restart_grace_ms, self._search_ms)
-                )
+                self._set_deadline(node_id, max(self.grace_ms, limits.agent_restart_grace_ms))
             case NodeForgotten(node_id):
                 self.deadline_ms.pop(node_id, None)
                 self.heard_ms.pop(node_id, None)

@@ -1,6 +1,7 @@
-"""The leader waits for as long as agents may need to find it: their real sessions against its real deadlines."""
+"""A busy leader and its agents wait long enough for each other: their real sessions against its real deadlines."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import islice
 from random import Random
 
 import pytest
@@ -24,11 +25,11 @@ MANAGERS = DEAD, FOLLOWER, LEADER = "10.0.0.1:2377", "10.0.0.2:2377", "10.0.0.3:
 AGENTS = 100
 
 
-def search_ms(seed: int, nodes: int, lost: str, busy_ms: int) -> int:
-    """When an agent that has lost a manager registers with the leader, which has no time for it until `busy_ms`."""
+def attempts(seed: int, nodes: int, lost: str, managers=MANAGERS) -> Iterator[tuple[int, int]]:
+    """From when to when an agent that has lost a manager waits for the leader, which never answers."""
     session = ManagerSession(
         NodeDescription(),
-        MANAGERS,
+        managers,
         Random(seed),
         phase=SessionPhase.OPEN,
         address=lost,
@@ -39,10 +40,16 @@ def search_ms(seed: int, nodes: int, lost: str, busy_ms: int) -> int:
         if OpenStream(session.number + 1, FOLLOWER) in session.step(Tick(session.wake_ms)):
             session.step(StreamOpened(session.number))
             session.step(MessageReceived(session.number, Redirect(leader=LEADER, managers=MANAGERS)))
-        asks_leader = session.phase is SessionPhase.CONNECTING and session.address == LEADER
-        if asks_leader and session.deadline_ms > busy_ms:
-            return max(session.now_ms, busy_ms)
-    raise AssertionError("the agent never finds the leader")
+        if session.phase is SessionPhase.CONNECTING and session.address == LEADER:
+            yield session.now_ms, session.deadline_ms
+        elif session.phase is SessionPhase.CONNECTING:
+            session.step(Tick(min(session.now_ms + limits.connect_timeout_ms, session.deadline_ms)))
+            session.step(StreamClosed(session.number, "cannot connect"))
+
+
+def search_ms(seed: int, nodes: int, lost: str, busy_ms: int) -> int:
+    """When an agent registers with a leader that has no time for it until `busy_ms`."""
+    return next(max(begin, busy_ms) for begin, end in attempts(seed, nodes, lost) if end > busy_ms)
 
 
 def marked_down(back_ms: Sequence[int], event: type[NodeExpected | ConnectionClosed]) -> list[str]:
@@ -72,3 +79,12 @@ def test_a_busy_new_leader_waits_for_the_agent_that_it_had_no_time_for(nodes: in
 def test_a_leader_waits_for_the_agent_that_took_it_for_dead(nodes: int) -> None:
     slowest = max(search_ms(seed, nodes, LEADER, 0) for seed in range(AGENTS))
     assert marked_down([*[0] * (nodes - 1), slowest], ConnectionClosed) == [], slowest
+
+
+@pytest.mark.parametrize("managers", [MANAGERS, (LEADER,)], ids=["three", "one"])
+@pytest.mark.parametrize("nodes", [0, 1_000], ids=["just started", "paced"])
+def test_agents_outwait_a_long_queue_at_the_leader(nodes: int, managers: tuple[str, ...]) -> None:
+    """If all gave up before their turn and queued again, the queue would never get shorter."""
+    for seed in range(AGENTS):
+        waits = [end - begin for begin, end in islice(attempts(seed, nodes, LEADER, managers), 10)]
+        assert 45_000 < waits[-1] <= limits.leader_answer_ms_max + reconnect_spread_ms(nodes)
