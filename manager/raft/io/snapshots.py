@@ -115,6 +115,10 @@ class SnapshotFiles:
                 _log.error("%s; it is renamed to %s.corrupt, and the one before is used", error, path.name)
                 path.rename(path.with_name(f"{path.name}.corrupt"))
                 sync_directory(self.directory)
+            except (FileNotFoundError, errors.Unavailable):
+                if index in self.indexes():
+                    raise
+                return self.newest(since)  # another thread has replaced it meanwhile
         return None
 
     def staged(self) -> SnapshotMark | None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import resource
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -16,6 +17,7 @@ from manager.raft.entry import (
     RaftEntry,
     SnapshotMark,
 )
+from manager.raft.io.keys import DataKey
 from manager.raft.io.snapshots import SnapshotFiles
 from manager.raft.io.sqlite_disk import LOG_GROUP_BYTES_MAX, SqliteDisk
 from tests.support.raft_files import entries, load, run
@@ -198,3 +200,21 @@ def test_what_the_kernel_refuses_to_write_is_refused_and_the_log_goes_on(tmp_pat
         await disk.close()
 
     run(test())
+
+
+@pytest.mark.parametrize("opened", [0, 1], ids=["before its header", "before its chunks"])
+def test_a_snapshot_that_is_replaced_while_it_is_checked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, opened: int
+) -> None:
+    files, open_file, calls = SnapshotFiles(tmp_path, "c1", DataKey(bytes(32))), Path.open, itertools.count()
+    files.save(SnapshotMark(1, 1), [b"old"])
+
+    def open_late(path: Path, *arguments: str):
+        if next(calls) == opened:
+            for index in (2, 3):
+                files.save(SnapshotMark(index, 1), [b"new"])
+            files.forget_old()
+        return open_file(path, *arguments)
+
+    monkeypatch.setattr(Path, "open", open_late)
+    assert files.newest().mark.index == 3
