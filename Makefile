@@ -55,7 +55,7 @@ newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path
 deb:  ## build the Debian package of hosts into dist/, for the release of this machine or FOR=debian12|debian13
 	@$(if $(FOR),deploy/deb/build-for.sh '$(FOR)',deploy/deb/build.sh)
 
-vm: setup  ## what only a host with systemd can show, on one that is emulated here: half an hour or more (as root)
+vm: setup  ## what only a host with systemd can show, on one that is emulated here: up to some hours (as root)
 	@$(PYTEST) -x -s $(call tests,vm)
 
 soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n

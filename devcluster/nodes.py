@@ -21,7 +21,7 @@ from . import cluster_config, members
 from .fabric import Fabric
 from .paths import REGISTRY, ClusterPaths, address_of
 
-_boot_timeout_s = 60.0
+_boot_timeout_s = 300.0  # an emulated host can take over a minute; a coveyd that dies ends the wait at once
 _killed_timeout_s = 5.0
 modules = {"agent": "agent", "dns": "agent.dns", "gateway": "gateway", "manager": "manager"}
 

@@ -12,7 +12,7 @@ from tests.support import released
 from tests.support.waiting import wait_until
 
 SCRIPT = Path(__file__).with_name("vm.sh")
-BUILD_S, COMMAND_S, UNTIL_S, ANSWER_S = 3600, 900, 840, 30
+BUILD_S, COMMAND_S, UNTIL_S, ANSWER_S = 3600, 1800, 840, 30
 ADDRESS = "192.0.2.10"
 APT = "DEBIAN_FRONTEND=noninteractive apt-get -qy -o Dpkg::Use-Pty=0"
 # The host's only interface. After a boot it comes later than coveyd, as some do.
