@@ -111,7 +111,6 @@ def test_an_archive_there_and_back_is_the_same_to_the_byte(bed: ContainerBed) ->
 
 
 @pytest.mark.parametrize("commit", [in_campaign(V0_2), V0_3], ids=lambda commit: commit[:7])
-@pytest.mark.campaign
 def test_a_release_restores_our_backups_and_we_its(tmp_path: Path, commit: str) -> None:
     released = Release(tmp_path / "released", commit).folder / "agent/runtime/oci/io/volume_files.py"
     tree = tmp_path / "tree"
