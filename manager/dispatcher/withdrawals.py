@@ -135,7 +135,7 @@ class Withdrawals:
         hear first that a task is to stop.
         """
         for task_id in sorted(self.changed_tasks):
-            self._check_task(task_id, may_lag)
+            self._check_task(task_id, may_lag, session_id_of)
         self.changed_tasks.clear()
         for point in list(self.blockers) if self.changed_nodes else ():
             if point in self.blockers:  # else it was deleted with the last of its tasks
@@ -143,12 +143,15 @@ class Withdrawals:
         self.changed_nodes.clear()
         return self._announce(session_id_of, outdated_nodes)
 
-    def _check_task(self, task_id: str, may_lag: MayLag) -> None:
-        """Find out anew whether a task leaves, and what blocks it."""
+    def _check_task(self, task_id: str, may_lag: MayLag, session_id_of: SessionIdOf) -> None:
+        """Find out anew whether a task leaves, and what blocks it.
+
+        Not while there is no agent to tell: for the tasks of many dead nodes, that would stall the leader for seconds.
+        """
         self._unblock(task_id)
         self.withdrawn.discard(task_id)
         task = self.view.get(Task, task_id)
-        if task is None or not is_leaving(task):
+        if task is None or not is_leaving(task) or session_id_of(task.node_id) is None:
             self.leaving.pop(task_id, None)
             return
         leaving = self.leaving.setdefault(task_id, _LeavingTask(task.node_id))

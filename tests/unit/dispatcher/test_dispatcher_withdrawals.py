@@ -224,3 +224,12 @@ def test_a_task_that_has_ended_is_forgotten() -> None:
     assert [cluster.apply(number) for number in (1, 2, 3)] == [[], [], []]
     assert not cluster.sessions.withdrawals.leaving
     assert not cluster.sessions.withdrawals.blockers
+
+
+def test_the_task_of_a_node_without_a_session_costs_nothing_until_it_is_back() -> None:
+    cluster = DrainingCluster()
+    cluster.sessions.step(SessionClosed("s1"))
+    cluster.stop("t1")
+    assert not cluster.sessions.withdrawals.blockers
+    assert [cluster.apply(2), cluster.register(1), cluster.apply(1)] == [[], [], []]
+    assert cluster.apply(3) == [("s1", ("t1",))]
