@@ -25,6 +25,13 @@ class NodeHeard:
 
 
 @dataclass(frozen=True, slots=True)
+class NodeRegistered:
+    """A node asked for a session. Its agent sends nothing more until it has the answer."""
+
+    node_id: str
+
+
+@dataclass(frozen=True, slots=True)
 class NodeExpected:
     """A node is up according to the store. It gets a first grace period after this manager started to lead."""
 
@@ -43,6 +50,9 @@ class NodeForgotten:
     """A node was removed from the cluster, or is known to be down."""
 
     node_id: str
+
+
+LivenessEvent = NodeHeard | NodeRegistered | NodeExpected | ConnectionClosed | NodeForgotten | LoopLagged
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,19 +89,21 @@ class Liveness:
         """The time of two attempts to connect. With many nodes, agents both wait and pause longer by the spread."""
         return 2 * (_ATTEMPT_MS + 2 * reconnect_spread_ms(len(self.deadline_ms)))
 
-    def step(
-        self, event: NodeHeard | NodeExpected | ConnectionClosed | NodeForgotten | LoopLagged | Tick
-    ) -> Sequence[MarkDown]:
+    @property
+    def _is_large(self) -> bool:
+        return len(self.deadline_ms) >= limits.large_cluster_nodes
+
+    def step(self, event: LivenessEvent | Tick) -> Sequence[MarkDown]:
         """Process one event. Returns the nodes whose deadline has passed, ordered by id."""
         match event:
-            case NodeHeard(node_id):
-                if node_id in self.deadline_ms and self._is_late(node_id):
-                    self.was_late_ms[node_id] = self.now_ms
-                self.heard_ms[node_id] = self.now_ms
-                self._set_deadline(node_id, self.grace_ms)
+            case NodeRegistered(node_id) if self._is_large:
+                # The answer may queue behind those to hundreds of others, where this manager cannot see it.
+                self._hear(node_id, max(self.grace_ms, self._search_ms))
+            case NodeHeard(node_id) | NodeRegistered(node_id):
+                self._hear(node_id, self.grace_ms)
                 if node_id in self.expected:
                     self.expected.remove(node_id)
-                    if len(self.deadline_ms) >= limits.large_cluster_nodes:
+                    if self._is_large:
                         # Another agent may just have given up waiting for its turn.
                         self.expected_until_ms = self.now_ms + self._search_ms
             case NodeExpected(node_id):
@@ -99,7 +111,9 @@ class Liveness:
                 self.expected.add(node_id)
             case ConnectionClosed(node_id):
                 # Only a host that is up closes a connection; one without power or link just stops sending.
-                self._set_deadline(node_id, max(self.grace_ms, limits.agent_restart_grace_ms))
+                self._set_deadline(
+                    node_id, max(self.grace_ms, limits.agent_restart_grace_ms, self._search_ms)
+                )
             case NodeForgotten(node_id):
                 self.deadline_ms.pop(node_id, None)
                 self.heard_ms.pop(node_id, None)
@@ -110,6 +124,12 @@ class Liveness:
             case Tick(now_ms):
                 return self._expire(now_ms)
         return ()
+
+    def _hear(self, node_id: str, grace_ms: int) -> None:
+        if node_id in self.deadline_ms and self._is_late(node_id):
+            self.was_late_ms[node_id] = self.now_ms
+        self.heard_ms[node_id] = self.now_ms
+        self._set_deadline(node_id, grace_ms)
 
     def _set_deadline(self, node_id: str, after_ms: int) -> None:
         self.deadline_ms[node_id] = self.now_ms + after_ms
@@ -144,7 +164,7 @@ class Liveness:
         return [MarkDown(node_id) for node_id in late]
 
 
-_: type[StateMachine[NodeHeard | NodeExpected | ConnectionClosed | NodeForgotten, MarkDown]] = Liveness
+_: type[StateMachine[LivenessEvent, MarkDown]] = Liveness
 
 
 def heartbeat_period_ms(nodes: int, configured_ms: int) -> int:

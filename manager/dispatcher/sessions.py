@@ -59,6 +59,7 @@ from manager.dispatcher.liveness import (
     NodeExpected,
     NodeForgotten,
     NodeHeard,
+    NodeRegistered,
     heartbeat_period_ms,
     reconnect_spread_ms,
 )
@@ -340,7 +341,7 @@ class Sessions:
             write = WriteNode(node.id, NodeState.DOWN, why, reason=NodeReason.WRONG_ADDRESS_FAMILY)
             return [*effects, write, EndSession(event.session_id, why)]
         self.silence.returned(node.id, self.now_ms)
-        self.liveness.step(NodeHeard(node.id))
+        self.liveness.step(NodeRegistered(node.id))
         if refusal := self.lost_log.refusal(event, node, self._version().epoch):
             self.liveness.step(ConnectionClosed(node.id))  # its agent asks again, with backoff
             return [*effects, *refusal]

@@ -17,6 +17,7 @@ from manager.dispatcher.liveness import (
     Liveness,
     NodeExpected,
     NodeHeard,
+    NodeRegistered,
     heartbeat_period_ms,
     reconnect_spread_ms,
 )
@@ -52,10 +53,10 @@ def search_ms(seed: int, nodes: int, lost: str, busy_ms: int) -> int:
     return next(max(begin, busy_ms) for begin, end in attempts(seed, nodes, lost) if end > busy_ms)
 
 
-def marked_down(back_ms: Sequence[int], event: type[NodeExpected | ConnectionClosed]) -> list[str]:
+def marked_down(back_ms: Sequence[int], *events: type) -> list[str]:
     """The nodes that are given up before they are back."""
     liveness = Liveness(heartbeat_period_ms(len(back_ms), limits.heartbeat_period_ms))
-    for kind in (NodeHeard, event):
+    for kind in (NodeHeard, *events):
         for node in range(len(back_ms)):
             liveness.step(kind(str(node)))
     down = []
@@ -79,6 +80,20 @@ def test_a_busy_new_leader_waits_for_the_agent_that_it_had_no_time_for(nodes: in
 def test_a_leader_waits_for_the_agent_that_took_it_for_dead(nodes: int) -> None:
     slowest = max(search_ms(seed, nodes, LEADER, 0) for seed in range(AGENTS))
     assert marked_down([*[0] * (nodes - 1), slowest], ConnectionClosed) == [], slowest
+
+
+@pytest.mark.parametrize("event", [NodeRegistered, ConnectionClosed])
+def test_a_leader_of_many_waits_for_an_agent_that_has_no_answer_yet(event: type) -> None:
+    assert marked_down([*[0] * 998, 20_000, 25_000], event) == ["999"]
+
+
+def test_a_new_leader_waits_for_an_agent_whose_first_session_came_to_nothing() -> None:
+    back_ms = [*range(0, 40_000, 40), 70_000]
+    assert marked_down(back_ms, NodeExpected, NodeRegistered, ConnectionClosed) == ["1000"]
+
+
+def test_a_leader_of_few_gives_a_new_session_no_extra_time() -> None:
+    assert marked_down([0, 2_000, 4_000], NodeRegistered) == ["2"]
 
 
 @pytest.mark.parametrize("managers", [MANAGERS, (LEADER,)], ids=["three", "one"])
