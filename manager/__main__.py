@@ -17,6 +17,10 @@ from covey.model import node_config
 from manager.gc_tuning import freeze_survivors
 from manager.manager import run
 
+# While one thread computes (a plan, a snapshot), each system call of another waits this long for the GIL. With Python's
+# 5 ms, TLS handshakes time out, and hold up the threads of grpc for so long that heartbeats come seconds late.
+THREAD_SWITCH_S = 0.000_25
+
 
 def main() -> int:
     """Run a manager; returns 0 after SIGTERM, 1 if it had to give up."""
@@ -29,6 +33,7 @@ def main() -> int:
         forbid_core_dumps()
         host_key.inherit()
         freeze_survivors()
+        sys.setswitchinterval(THREAD_SWITCH_S)
         asyncio.run(_main(config))
     except* CoveyError as group:
         for error in group.exceptions:

@@ -234,7 +234,7 @@ class Store:
     async def read(self, look: Callable[[], R]) -> R:
         """Let `look` read the tables; if there are many tasks, in another thread, so that heartbeats go on.
 
-        That thread releases the GIL every few milliseconds (`sys.getswitchinterval`). Nothing is applied meanwhile.
+        That thread releases the GIL at short intervals (`sys.getswitchinterval`). Nothing is applied meanwhile.
         """
         if self.count(Task) < PLANNER_THREAD_TASKS:
             return look()

@@ -31,7 +31,7 @@ class StoreCopyWorker:
     async def run(self, what: Callable[[Tables, IsCancelled], R]) -> R:
         """Call `what` with a copy of the store's tables; raises what it raises.
 
-        Meanwhile the event loop runs: Python switches threads every few milliseconds (`sys.getswitchinterval`).
+        Meanwhile the event loop runs: Python switches threads at short intervals (`sys.getswitchinterval`).
         """
         try:
             async with asyncio.timeout(limits.store_copy_wait_s):
