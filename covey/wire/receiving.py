@@ -6,6 +6,7 @@ the message stays in memory for good. So each read has a task of its own, which 
 
 import asyncio
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from typing import Any
 
 from .method import Method
@@ -17,10 +18,18 @@ _READ_DIRECTLY = (DispatcherService.session.path, RaftService.replicate.path)
 
 def received(method: Method[Any, Any], stream: Any) -> AsyncGenerator[Any, None]:
     """Yield the messages of a client's call, or of a server's requests. Whoever stops early must end the call."""
-    return aiter(stream) if method.path in _READ_DIRECTLY else _by_tasks(aiter(stream))
+    # grpc's iterator is made at the first read: one that is never read would put a warning into the log.
+    return _directly(stream) if method.path in _READ_DIRECTLY else _by_tasks(stream)
 
 
-async def _by_tasks(messages: AsyncGenerator[Any, None]) -> AsyncGenerator[Any, None]:
+async def _directly(stream: Any) -> AsyncGenerator[Any, None]:
+    async with aclosing(aiter(stream)) as messages:
+        async for message in messages:
+            yield message
+
+
+async def _by_tasks(stream: Any) -> AsyncGenerator[Any, None]:
+    messages: AsyncGenerator[Any, None] = aiter(stream)
     is_wanted = True
 
     async def read() -> Any:

@@ -14,9 +14,12 @@ from covey.io.waiting import within
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel, connect_unix
 from covey.wire.method import Caller, bind
+from covey.wire.receiving import received
 from covey.wire.server import serve_unix
-from covey.wire.services import NodeAgentService
+from covey.wire.services import DispatcherService, NodeAgentService
 from tests.support.leftovers import prefix
+
+import grpc  # isort: skip  # after covey.wire
 
 CALLS, DATA, READ_S = 60, bytes(500_000), 0.01
 
@@ -78,3 +81,27 @@ def test_no_message_stays_in_memory(reader: str) -> None:
         before = allocated_bytes()
         asyncio.run(calls(Path(folder) / "agent.sock", CALLS))
     assert allocated_bytes() - before < 5 * len(DATA)
+
+
+@pytest.mark.parametrize("method", [DispatcherService.session, NodeAgentService.call], ids=lambda m: m.name)
+def test_requests_that_nobody_reads_cause_no_warning(method, recwarn: pytest.WarningsRecorder) -> None:
+    """As when a follower sends an agent on to the leader: the warning would be in its log."""
+
+    async def unread(requests, _context) -> AsyncIterator[bytes]:
+        received(method, requests)
+        yield b"elsewhere"
+
+    async def ask() -> list[bytes]:
+        server, handlers = grpc.aio.server(), {"m": grpc.stream_stream_rpc_method_handler(unread)}
+        server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("s", handlers)])
+        port = server.add_insecure_port("127.0.0.1:0")
+        await server.start()
+        try:
+            async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
+                return [each async for each in channel.stream_stream("/s/m")(timeout=60)]
+        finally:
+            await server.stop(None)
+
+    assert asyncio.run(ask()) == [b"elsewhere"]
+    gc.collect()
+    assert [str(each.message) for each in recwarn] == []
