@@ -14,8 +14,8 @@ from tests.support.pages import ROOT, WITH_THEIR_OWN, check_output, run_commands
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
-# `make test` does what these pages say in `test_managers.py`, `test_managers_lost.py`, `test_faults.py` and
-# `test_templates_and_resources.py`, and has the decisions of a recovery in `test_awaited_backups.py`.
+# Only the campaign runs these pages. `make test` has short cases of most of their features: `test_managers.py`,
+# `test_managers_lost.py`, `test_faults.py`, `test_templates_and_resources.py` and `test_awaited_backups.py`.
 SLOW = (
     "first-cluster.md",
     "recover-a-cluster.md",
