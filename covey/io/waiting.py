@@ -13,6 +13,7 @@ from covey.statemachine.backoff import Backoff
 
 _ALIGNED_S_MAX = 5.0  # a longer period is shortened by at most this much
 _EARLY_S = 1e-6  # a timer may end this much before its time
+_TURNS_PER_S, _TURNS_MAX = 5_000, 500  # that work owes the event loop; an empty one takes about 10 µs
 
 
 async def within(timeout_s: float | None, step: Awaitable[object]) -> bool:
@@ -33,6 +34,18 @@ async def poll_until(is_done: Callable[[], Awaitable[bool]], period_s: float, ti
             await asyncio.sleep(period_s)
 
     return await within(timeout_s, poll())
+
+
+async def give_way(begun_s: float) -> float:
+    """Let the event loop catch up after work that began at `time.monotonic()`. Returns when the next work begins.
+
+    One `sleep(0)` is not enough where there are hundreds of streams. Once grpc is behind, it completes one read or
+    write for each turn of the loop, and none at all for 200 turns. If each of these has a piece of work in it, the
+    process hears nothing for seconds, although its timers are on time.
+    """
+    for _ in range(1 + min(int((time.monotonic() - begun_s) * _TURNS_PER_S), _TURNS_MAX)):
+        await asyncio.sleep(0)
+    return time.monotonic()
 
 
 def aligned_s(period_s: float) -> float:

@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from covey.errors import Conflict, ResourceExhausted
 from covey.io.clock import now_ms
-from covey.io.waiting import Broadcast
+from covey.io.waiting import Broadcast, give_way
 from covey.model.objects import Network
 from covey.statemachine import Tick
 from covey.statemachine.backoff import Backoff
@@ -268,7 +268,7 @@ class Dispatcher:
         ticked_ms = now_ms()
         while True:
             idle_ms = await self._wait_for_work()
-            await self._step_events()
+            begun_s = await self._step_events()
             if (managers := self._managers()) != self.core.managers:
                 self._step(ManagersChanged(managers))
             before_ms, ticked_ms = ticked_ms, now_ms()
@@ -278,6 +278,7 @@ class Dispatcher:
             self._step(Tick(ticked_ms))
             self._encoder.forget(ticked_ms)
             self._turn_ended.notify()
+            await give_way(begun_s)
 
     async def _wait_for_work(self) -> int:
         """Wait for an event or for the time of a `Tick`. Returns for how many milliseconds there was nothing to do.
@@ -289,7 +290,6 @@ class Dispatcher:
         if (flush_at_ms := self.core.flush_at_ms) is not None:
             due_ms = min(due_ms, flush_at_ms)
         if due_ms <= begun_ms or not self._events.empty():
-            await asyncio.sleep(0)
             return 0
         with suppress(TimeoutError):
             async with asyncio.timeout((due_ms - begun_ms) / 1000):
@@ -298,18 +298,21 @@ class Dispatcher:
                 self._step(event)
         return due_ms - begun_ms
 
-    async def _step_events(self) -> None:
-        """Pass on all events, and in the end all commits: then the state machine need not rebuild whole tables."""
+    async def _step_events(self) -> float:
+        """Pass on all events, and in the end all commits: then the state machine need not rebuild whole tables.
+
+        Returns since when no other work has run.
+        """
         begun_s = time.monotonic()
         while not self._events.empty():
             self._step(self._events.get_nowait())
             if time.monotonic() - begun_s > YIELD_AFTER_MS / 1000:
-                await asyncio.sleep(0)
-                begun_s = time.monotonic()
+                begun_s = await give_way(begun_s)
         with suppress(Lagged):  # `_follow_store` gets it, too
             for commit in self._watch.take():
                 self._post_commit(commit)
                 self._step(self._events.get_nowait())
+        return begun_s
 
     def _step(self, event: Event | Tick) -> None:
         if self._store.leader_status.term != self._term:

@@ -10,6 +10,7 @@ from random import Random
 
 from covey import errors
 from covey.io.clock import now_ms
+from covey.io.waiting import give_way
 from covey.statemachine import Tick
 from manager.autoscaler.samples import Samples
 from manager.orchestrator.outage import BootIdOf
@@ -43,8 +44,9 @@ async def lead(
                 store, rng, now_ms(), time.time_ns, in_turns=True, boot_id_of=boot_id_of, samples=samples
             )
             _index, objects = store.objects()  # no await since the watch began, so there is no gap
+            begun_s = time.monotonic()
             for _turn in leader.load(objects):
-                await asyncio.sleep(0)
+                begun_s = await give_way(begun_s)
             begun(leader)
             await _plan(store, watch, leader, stats)
             return

@@ -10,6 +10,7 @@ from random import Random
 
 from covey import limits
 from covey.errors import NotFound, Unavailable
+from covey.io.waiting import give_way
 from covey.model import difference
 from covey.model.objects import Network, Revision, Service, Task
 from covey.model.specs import ServiceSpec
@@ -332,8 +333,9 @@ class ServiceServer:
         details.add_data_notes(detail, self._store, service, revisions, tasks)
         response = pb.WatchServiceResponse(detail=detail, down_nodes=details.down_nodes(self._store))
         for page in split_pages(tasks):
+            begun_s = time.monotonic()
             response.tasks.extend([details.task_message(self._store, task) for task in page])
-            await asyncio.sleep(0)
+            await give_way(begun_s)
         return response
 
 
