@@ -93,11 +93,12 @@ class ForwardedReads:
         return asked[0] if asked else None
 
     def tick(self) -> list[int]:
-        """Take the keys of reads that have waited for an election timeout: request or answer was lost."""
+        """Take the keys of reads that nobody waits for any more: request or answer was lost."""
         if not self._asked:
             return []
         self._asked = {number: (key, waited + 1) for number, (key, waited) in self._asked.items()}
-        late = [n for n, (_, waited) in self._asked.items() if waited >= limits.raft_election_ticks]
+        ticks_max = limits.raft_read_timeout_s * 1000 / limits.raft_tick_ms
+        late = [n for n, (_, waited) in self._asked.items() if waited >= ticks_max]
         return [self._asked.pop(number)[0] for number in late]
 
     def give_up(self) -> list[int]:

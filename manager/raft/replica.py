@@ -156,9 +156,6 @@ class Replica:
         try:
             async with asyncio.timeout(limits.raft_read_timeout_s):
                 index = await self._loop.read_index()
-                while index is None:
-                    await asyncio.sleep(limits.raft_tick_ms / 1000)
-                    index = await self._loop.read_index()
                 while self.applied < index:
                     self._loop.refuse_if_ended()
                     await self.changed()

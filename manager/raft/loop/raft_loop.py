@@ -17,7 +17,7 @@ from ..entry import NOBODY, EntryKind, Member, RaftEntry, RaftMembership, Snapsh
 from ..interfaces import RaftDisk, Removed, Transport
 from ..messages import AnyMessage, InstallSnapshot
 from ..ready import RaftRole, Ready, SoftState
-from .pending_reads import PendingReads
+from .pending_reads import PendingReads, ReadFuture
 from .proposals import ProposalOutcome, Proposals
 
 RAFT_ALONE_TICK_MS = 500  # of a leader without other members, which has nobody to hear or to tell
@@ -104,18 +104,26 @@ class RaftLoop:
         self.wake()
         await waiter
 
-    async def read_index(self) -> int | None:
-        """Ask for a read index once; None if there is no leader, or no answer in time."""
-        self.refuse_if_ended()
-        answer, key = self._reads.join()
-        if key is not None:
-            self.raft.read(key)
-            self.wake()
-        try:
-            async with asyncio.timeout(RAFT_READ_RETRY_MS / 1000):
-                return await asyncio.shield(answer)
-        except TimeoutError:
-            return None
+    async def read_index(self) -> int:
+        """Ask for a read index until one comes; the caller bounds the time.
+
+        The answer to an earlier request counts, too: that of a busy or distant leader may come late every time.
+        """
+        asked = set[ReadFuture]()
+        while True:
+            self.refuse_if_ended()
+            answer, key = self._reads.join()
+            if key is not None:
+                self.raft.read(key)
+                self.wake()
+            answered, asked = await asyncio.wait(
+                {*asked, answer}, timeout=RAFT_READ_RETRY_MS / 1000, return_when=asyncio.FIRST_COMPLETED
+            )
+            for each in answered:
+                if (index := each.result()) is not None:
+                    return index
+            if answered:  # there is no leader
+                await asyncio.sleep(limits.raft_tick_ms / 1000)
 
     def refuse_if_ended(self) -> None:
         """Raise why the member stopped, if it has."""

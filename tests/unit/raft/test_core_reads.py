@@ -147,12 +147,12 @@ def test_a_former_leader_reports_that_it_does_not_lead() -> None:
 
 
 @pytest.mark.parametrize("lost", [ReadRequest, ReadReply])
-def test_a_lost_question_or_answer_is_given_up_after_an_election_timeout(lost: type[RaftMessage]) -> None:
+def test_a_lost_question_or_answer_is_given_up_when_its_reader_has(lost: type[RaftMessage]) -> None:
     network = RaftNetwork(3)
     network.elect(1)
     network.drop = lambda message: isinstance(message, lost)
     network[3].core.read(7)
-    network.tick(limits.raft_election_ticks - 1)
+    network.tick(round(limits.raft_read_timeout_s * 1000 / limits.raft_tick_ms) - 1)
     assert network[3].reads == []
     network.tick(1)
     assert network[3].reads == [ReadAnswer(7, None)]

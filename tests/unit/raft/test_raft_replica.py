@@ -11,6 +11,8 @@ from covey.errors import LogFailed, NotLeader
 from covey.model.objects import Task
 from manager.raft.entry import RaftMembership
 from manager.raft.interfaces import Removed, SavedSnapshot
+from manager.raft.loop.raft_loop import RAFT_READ_RETRY_MS, RaftLoop
+from manager.raft.messages import ReadReply
 from manager.raft.ready import RaftRole
 from manager.store.log.replicated_log import ReplicatedLog
 from manager.store.store import Store
@@ -153,6 +155,26 @@ def test_a_follower_reads_what_the_leader_acknowledged_before() -> None:
             assert group.members[3].applied >= index
         await group.stop()
 
+    run(test())
+
+
+def test_a_read_takes_an_answer_that_comes_after_it_has_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    receive = RaftLoop.receive
+
+    def receive_answers_late(loop: RaftLoop, message) -> None:
+        if isinstance(message, ReadReply):
+            asyncio.get_running_loop().call_later(1.5 * RAFT_READ_RETRY_MS / 1000, receive, loop, message)
+        else:
+            receive(loop, message)
+
+    async def test() -> None:
+        group = Group()
+        leader = await group.form(3)
+        written = leader.applied
+        assert await group.members[3].read() >= written
+        await group.stop()
+
+    monkeypatch.setattr(RaftLoop, "receive", receive_answers_late)
     run(test())
 
 
