@@ -4,7 +4,8 @@ Each container with a volume stands for a database server: when it starts, it co
 
 * No two servers have one directory. Start-first, which people ask for, may have two of one service there.
 * A server finds every row that its slot has committed. The only exception is a slot that has left its data: somebody
-  must have allowed that, and a task on the new node must have said so.
+  must have allowed that, and a task on the new node must have said so. If that task never started, the slot has no
+  new volume yet, and its first server may be on another node.
 """
 
 from collections import defaultdict
@@ -34,6 +35,7 @@ class VolumeChecker:
     committed: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))  # by volume
     may_leave: set[str] = field(default_factory=set)  # services, by name
     announced: set[Copy] = field(default_factory=set)  # where a task said that it does without its data
+    between_nodes: set[str] = field(default_factory=set)  # volumes that were left, and had no server since
     departures: int = 0
 
     def on_commit(self, commit: Commit) -> None:
@@ -49,6 +51,7 @@ class VolumeChecker:
         if name not in self.may_leave and self.committed[volume]:
             raise InvariantViolation(f"{name}.{task.slot} leaves its volume {volume}, and nobody allowed it")
         self.announced.add((task.node_id, volume))
+        self.between_nodes.add(volume)
         self.departures += 1
 
     def on_start(self, container: "RunningContainer") -> None:
@@ -60,12 +63,13 @@ class VolumeChecker:
             return  # it was told to stop, and its agent does not know yet. No client reaches it
         copy = container.node, volume
         if lost := self.committed[volume] - self.rows[copy]:
-            if copy not in self.announced:
+            if copy not in self.announced and volume not in self.between_nodes:
                 raise InvariantViolation(
                     f"task {container.task.id} starts on {container.node} without {len(lost)} rows of {volume}"
                 )
             self.announced.discard(copy)
             self._expect_return(container, volume)
+        self.between_nodes.discard(volume)
         self.rows[copy].add(container.task.id)
         self.committed[volume] = set(self.rows[copy])
 
