@@ -136,9 +136,12 @@ class Liveness:
         self._earliest_ms = min(self._earliest_ms, self.now_ms + after_ms)
 
     def late(self) -> set[str]:
-        """Find the nodes that are up, but are silent for half of the time that they may, or were a moment ago."""
+        """Find the nodes that are up, but are silent for half of the time that they may, or were a moment ago.
+
+        So are those that this leader has never heard.
+        """
         lately = {id for id, ms in self.was_late_ms.items() if ms + self.grace_ms > self.now_ms}
-        return {id for id in self.deadline_ms if id in lately or self._is_late(id)}
+        return {id for id in self.deadline_ms if id in lately or id not in self.heard_ms or self._is_late(id)}
 
     def _is_late(self, node_id: str) -> bool:
         return node_id in self.heard_ms and self.now_ms - self.heard_ms[node_id] >= self.grace_ms // 2

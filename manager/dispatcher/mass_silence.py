@@ -57,7 +57,7 @@ class MassSilence:
             self.inherited.clear()
         can_store = bool(down) and cluster_level(self.view.all(Cluster)) >= SILENT_TASKS.level
         kept = [id for id in down if can_store and not self._was_given_up(id)]
-        if not (kept and self._went_down(kept, up, liveness.late(), now_ms)):
+        if not (kept and self._went_down(kept, up, self._late(liveness), now_ms)):
             kept = []
         lost = [*sorted({*down} - {*kept}), *self._release(up, now_ms)]
         return [
@@ -67,6 +67,9 @@ class MassSilence:
             ),
             *(WriteNode(id, NodeState.DOWN, NO_HEARTBEAT, reason=NodeReason.NO_HEARTBEAT) for id in lost),
         ]
+
+    def _late(self, liveness: Liveness) -> set[str]:
+        return {id for id in liveness.late() if not self._was_given_up(id)}
 
     def _was_given_up(self, node_id: str) -> bool:
         node = self.view.get(Node, node_id)

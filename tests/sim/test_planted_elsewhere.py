@@ -6,7 +6,7 @@ More bugs of the Raft core are in `test_planted_bugs.py`.
 import pytest
 
 from manager.allocator.addresses import AddressPools
-from manager.dispatcher.liveness import Liveness, NodeExpected
+from manager.dispatcher.liveness import Liveness, NodeHeard
 from manager.dispatcher.mass_silence import MassSilence
 from manager.raft.log import RaftLog
 from manager.raft.membership import Memberships
@@ -47,13 +47,13 @@ def forget_assigned_addresses(patch: pytest.MonkeyPatch) -> None:
 
 
 def mark_nodes_down_early(patch: pytest.MonkeyPatch) -> None:
-    """A new leader marks a node as down before it has had time to reconnect."""
+    """A new leader marks the last missing node as down before it has had time to reconnect."""
     step = Liveness.step
 
     def patched(self: Liveness, event: object) -> object:
         effects = step(self, event)  # type: ignore[arg-type]
-        if event == NodeExpected("w0"):
-            self.deadline_ms[event.node_id] = self.now_ms + 30
+        if isinstance(event, NodeHeard) and len(self.expected) == 1:
+            self._set_deadline(*self.expected, 30)
         return effects
 
     patch.setattr(Liveness, "step", patched)

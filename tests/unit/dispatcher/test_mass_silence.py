@@ -158,11 +158,34 @@ def test_nothing_is_held_while_older_managers_could_not_read_it() -> None:
     assert len(cluster.evicted_s) == 3
 
 
-def test_the_managers_without_which_a_cluster_was_recovered_are_not_waited_for() -> None:
+def recovered_without_w0_and_w1() -> Workers:
     cluster = Workers(3)
     lost = (replace(cluster.tables.get(Node, name), role=NodeRole.MANAGER) for name in ("w0", "w1"))
     change(cluster.tables, *(sole_manager(node, "m") for node in lost))
     cluster.cut(["w0", "w1"])
     cluster.new_leader()
+    return cluster
+
+
+def test_the_managers_without_which_a_cluster_was_recovered_are_not_waited_for() -> None:
+    cluster = recovered_without_w0_and_w1()
     cluster.run(20)
     assert list(cluster.evicted_s) == ["w0", "w1"]
+
+
+def test_workers_that_a_new_leader_has_never_heard_count_as_silent() -> None:
+    cluster = Workers(3)
+    cluster.cut(["w0", "w1"])
+    cluster.new_leader()
+    cluster.run(2)
+    cluster.cut(["w2"])
+    cluster.run(40)
+    assert (cluster.evicted_s, cluster.down()) == ({}, cluster.names)
+
+
+def test_former_managers_do_not_hold_back_the_eviction_of_a_worker() -> None:
+    cluster = recovered_without_w0_and_w1()
+    cluster.run(2)
+    cluster.cut(["w2"])
+    cluster.run(4)
+    assert list(cluster.evicted_s) == ["w2"]
