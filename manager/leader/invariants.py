@@ -214,14 +214,17 @@ def _slots(view: View) -> Iterator[str]:
             kind = ServiceModeKind.REPLICATED if revision is None else revision.spec.mode.kind
             by_slot[task.service_id, slot_key(kind, task)].append(task)
     for (service_id, (slot, node_id)), tasks in by_slot.items():
-        revisions = [view.get(Revision, task.revision_id) for task in tasks]
-        start_first = any(
-            UpdateOrder.START_FIRST in (r.spec.update.order, r.spec.rollback.order) or r.spec.canary
-            for r in revisions
-            if r
-        )
-        if len(tasks) > 1 and not start_first:
+        if len(tasks) > 1 and not _may_overlap(view, tasks):
             yield f"{len(tasks)} tasks are meant to run in slot {slot or node_id} of service {service_id}"
+
+
+def _may_overlap(view: View, tasks: list[Task]) -> bool:
+    """Newer revisions than theirs count, too: a change of the order applies to tasks that are prepared already."""
+    own = [each for task in tasks if (each := view.get(Revision, task.revision_id))]
+    newest = max((each.number for each in own), default=0)
+    newer = [each for each in view.find(Revision, BY_SERVICE, tasks[0].service_id) if each.number > newest]
+    specs = [each.spec for each in (*own, *newer)]
+    return any(UpdateOrder.START_FIRST in (s.update.order, s.rollback.order) or s.canary for s in specs)
 
 
 def _jobs(view: View) -> Iterator[str]:

@@ -286,3 +286,13 @@ def test_a_refused_plan_holds_up_no_rollout(monkeypatch: pytest.MonkeyPatch) -> 
         cluster.run(0.1)
         assert cluster.now_ms - began_ms < limits.restart_delay_ns // 1_000_000, "it waits as after a failure"
     assert cluster.refusals == 3
+
+
+def test_start_first_applies_to_a_prepared_task_and_the_audit_accepts_that() -> None:
+    cluster, service_id = started(1)
+    update(cluster, service_id, "web:2")
+    cluster.plan()
+    cluster.update(service_id, lambda spec: replace(spec, update=UpdateConfig(order=UpdateOrder.START_FIRST)))
+    cluster.plan()
+    assert [task.desired_state for task in cluster.live(service_id)] == [TaskState.RUNNING] * 2
+    cluster.check(at_rest=False)
