@@ -25,6 +25,7 @@ from cryptography.hazmat.primitives.serialization import (
 from agent.proxy.io.haproxy_process import HaproxyProcess
 from agent.proxy.io.runtime_api import RuntimeApi
 from agent.proxy.node_proxy import NodeProxy
+from covey.errors import Unavailable
 from covey.io import netns
 from covey.model.assignments import ProxyCertificates
 from covey.model.specs import HttpRoute, RouteSettings
@@ -128,7 +129,14 @@ class ProxyBed:
 
         async def apply() -> None:
             self.proxy.set_table(NETWORK, table)
-            await self.proxy.wait_table(NETWORK)
+            while (
+                True
+            ):  # until the timeout of `wait`: on an emulated host, HAProxy may need many seconds to start
+                try:
+                    return await self.proxy.wait_table(NETWORK)
+                except Unavailable as error:
+                    if "still being changed" not in str(error):
+                        raise
 
         self.wait(apply)
 
