@@ -17,15 +17,15 @@ CLOCK_WAS_WRONG_NS = 86_400 * 10**9  # a last run this far in the future was tim
 
 
 def following(state: ScheduleState, schedule: Schedule, now_ns: int, *, stopped: bool) -> ScheduleState:
-    """Compute the next due time again if the schedule has changed. There is none while it is suspended or `stopped`."""
+    """Compute the next due time again if the schedule or the clock has changed. None while suspended or `stopped`."""
     if state.last_ns > now_ns + CLOCK_WAS_WRONG_NS:
         state = replace(state, last_ns=0, times="")
     times = "" if schedule.suspended or stopped else f"{schedule.cron} {schedule.zone}"
     if not times:
         return replace(state, times="", next_ns=0, error="")
-    if times != state.times or state.error:
-        return _with_next(replace(state, times=times), schedule, max(now_ns, state.last_ns))
-    return state
+    anew = _with_next(replace(state, times=times), schedule, max(now_ns, state.last_ns))
+    clock_was_ahead = 0 < anew.next_ns < state.next_ns
+    return anew if times != state.times or state.error or clock_was_ahead else state
 
 
 def due_ns(state: ScheduleState, now_ns: int) -> int:

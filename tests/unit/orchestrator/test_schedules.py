@@ -10,8 +10,9 @@ from covey import limits
 from covey.cli.show.job_convergence import assess_schedule
 from covey.client.views import Progress, ServiceDetail
 from covey.model.jobs import has_timed_out
-from covey.model.objects import JobRun, Revision
+from covey.model.objects import JobRun, Revision, ScheduleState
 from covey.model.reasons import RunReason
+from covey.model.schedules import following
 from covey.model.service_counts import count_tasks
 from covey.model.specs import (
     ContainerSpec,
@@ -19,6 +20,7 @@ from covey.model.specs import (
     Placement,
     ResourceRequirements,
     Resources,
+    Schedule,
     ServiceMode,
     ServiceSpec,
     TaskSpec,
@@ -186,6 +188,15 @@ def test_one_run_makes_up_for_a_night_of_missed_ones() -> None:
     assert cluster.go(40) == ["complete"]
     cluster.go(20)
     assert cluster.due() == ["01 00:01", "01 09:01"]
+
+
+@pytest.mark.parametrize("wrong", ["2040-01-01 00:00", "2030-01-01 01:00"])
+def test_a_schedule_that_began_by_a_clock_ahead_follows_the_corrected_one(wrong: str) -> None:
+    schedule, state = Schedule(cron=EACH_MINUTE), ScheduleState()
+    for now in (wrong, "2030-01-01 00:00"):
+        now_ns = int(datetime.fromisoformat(f"{now}:10+00:00").timestamp()) * 10**9
+        state = following(state, schedule, now_ns, stopped=False)
+    assert state.next_ns == now_ns + 50 * 10**9
 
 
 def test_a_clock_that_was_years_ahead_does_not_end_the_schedule() -> None:
