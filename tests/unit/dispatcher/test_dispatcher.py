@@ -44,6 +44,7 @@ from manager.timeline import AssignmentTimes
 from tests.fakes.fake_log import FakeLog
 from tests.fakes.faulty_log import FaultyLog
 from tests.support.cluster_objects import two_nodes_one_service
+from tests.support.waiting import until
 
 DESCRIPTION = NodeDescription(hostname="host1", data_address="192.0.2.1")
 
@@ -338,9 +339,7 @@ def test_a_leader_whose_loop_lags_marks_no_node_down(monkeypatch: pytest.MonkeyP
         for _ in range(10):
             dispatcher.post(HeartbeatReceived("of another node"))
             clock_ms[0] += 900
-            for _ in range(5):
-                await asyncio.sleep(0)
-        assert dispatcher.core.now_ms == 9_000
+            await until(lambda: dispatcher.core.now_ms == clock_ms[0])
         assert dispatcher.session_id_of("n1") is not None
         await session.aclose()  # type: ignore[attr-defined]
 
