@@ -13,7 +13,7 @@ from covey.statemachine.backoff import Backoff
 
 _ALIGNED_S_MAX = 5.0  # a longer period is shortened by at most this much
 _EARLY_S = 1e-6  # a timer may end this much before its time
-_TURNS_PER_S, _TURNS_MAX = 5_000, 500  # that work owes the event loop; an empty one takes about 10 µs
+_TURNS_PER_S, _TURNS_MAX = 5_000, 500  # that work owes the event loop
 
 
 async def within(timeout_s: float | None, step: Awaitable[object]) -> bool:

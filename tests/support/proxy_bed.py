@@ -129,9 +129,8 @@ class ProxyBed:
 
         async def apply() -> None:
             self.proxy.set_table(NETWORK, table)
-            while (
-                True
-            ):  # until the timeout of `wait`: on an emulated host, HAProxy may need many seconds to start
+            # Until the timeout of `wait`: on an emulated host, HAProxy may need many seconds to start.
+            while True:
                 try:
                     return await self.proxy.wait_table(NETWORK)
                 except Unavailable as error:

@@ -41,6 +41,7 @@ def test_many_calls_end_for_each_piece_of_work() -> None:
 
 
 def work() -> float:
+    """Block the event loop, as a computation would. Returns when that began."""
     begun_s = time.monotonic()
     time.sleep(PIECE_S)
     return begun_s
