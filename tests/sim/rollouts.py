@@ -63,7 +63,7 @@ class RolloutChecker:
     planned_at: dict[str, int] = field(default_factory=dict)
     # By service or node: the log index at which its last rollout, drain or outage ended.
     ended_at: dict[str, int] = field(default_factory=dict)
-    # Tasks that were created while a task on a drained node was in their slot.
+    # Tasks that were planned while a task on a drained or unreachable node was in their slot.
     replacements: set[str] = field(default_factory=set)
 
     def planned(self, transaction: Transaction, index: int) -> None:
@@ -73,7 +73,7 @@ class RolloutChecker:
                 self.planned_at[task.id] = index
 
     def _planned_before_end(self, id: str, task: Task) -> bool:
-        """Whether a task's stop was planned before the rollout, drain or outage of service or node `id` ended."""
+        """Whether a task's change was planned before the rollout, drain or outage of service or node `id` ended."""
         return task.id in self.planned_at and self.ended_at.get(id, 0) > self.planned_at[task.id]
 
     def committed(self, commit: Commit, tables: Tables) -> None:
@@ -88,7 +88,8 @@ class RolloutChecker:
                 self._check_job(was, after, tables)
                 self._check_dependencies(was, after, tables)
                 if was is None and any(
-                    self._is_leaving(other, tables) for other in self._others_in_slot(after, tables)
+                    self._is_leaving(other, tables) or self._planned_before_end(other.node_id, after)
+                    for other in self._others_in_slot(after, tables)
                 ):
                     self.replacements.add(after.id)
                 if was is not None and was.desired_state.wants_up and not after.desired_state.wants_up:

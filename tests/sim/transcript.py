@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from covey.model.canaries import canary_text
+from covey.model.conditions import is_unreachable
 from covey.model.objects import Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.schedules import schedule_text
 from covey.model.specs import ServiceSpec
@@ -97,7 +98,8 @@ def _outline(spec: ServiceSpec) -> str:
 
 
 def _describe_node(node: Node) -> str:
-    return f"{node.status.state.name} {node.spec.availability.name} {node.spec.labels or ''}"
+    state = node.status.state.name + " unreachable" * is_unreachable(node)
+    return f"{state} {node.spec.availability.name} {node.spec.labels or ''}"
 
 
 def _describe_task(world: "World", before: Object | None, after: Object | None) -> str:
