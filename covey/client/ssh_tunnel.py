@@ -19,12 +19,13 @@ from tempfile import TemporaryDirectory
 
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
-from covey.io.waiting import cancel_and_wait
+from covey.io.waiting import cancel_and_wait, within
 
 from .host import DEFAULT_HOST
 from .remote_address import RemoteAddress
 
 _TUNNEL_READ_BYTES = 64 * 1024
+_SSH_END_TIMEOUT_S = 5.0  # a ProxyCommand can outlive ssh, and keep its pipes open
 
 READY = b"covey: connected\n"
 """What `dial-stdio` writes first. Login scripts may have written something before."""
@@ -129,10 +130,17 @@ async def _tunnel(address: RemoteAddress, process: str, *, sudo: bool) -> AsyncI
                 server.close()
     finally:
         ssh.stdin.close()
-        if ssh.returncode is None:
-            with suppress(ProcessLookupError):
-                os.kill(ssh.pid, signal.SIGTERM)  # `terminate` would take the exit code away from asyncio
-        await asyncio.gather(cancel_and_wait(*joined), ssh.wait(), listening, return_exceptions=True)
+        await end_ssh(ssh, signal.SIGTERM, listening, *joined)
+
+
+async def end_ssh(ssh: Process, number: signal.Signals, *readers: asyncio.Task[None]) -> None:
+    """End ssh and its readers, and discard the rest of its output: asyncio closes a pipe only at its end."""
+    if ssh.returncode is None:
+        with suppress(ProcessLookupError):
+            os.kill(ssh.pid, number)  # `send_signal` would take the exit code away from asyncio
+    await cancel_and_wait(*readers)
+    rest = (pipe.read() for pipe in (ssh.stdout, ssh.stderr) if pipe)
+    await within(_SSH_END_TIMEOUT_S, asyncio.gather(*rest, ssh.wait()))
 
 
 async def _wait_ready(

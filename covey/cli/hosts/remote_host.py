@@ -1,12 +1,10 @@
 """A host with a login: what it is and has, whether a package fits it, and the installation."""
 
 import asyncio
-import os
 import shlex
 import signal
 from asyncio.subprocess import DEVNULL, PIPE
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass, fields
 from typing import BinaryIO, NamedTuple, Self
 
@@ -14,7 +12,7 @@ from covey import limits
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.client.remote_address import RemoteAddress
-from covey.client.ssh_tunnel import SUDO_REMEDY, ssh_to
+from covey.client.ssh_tunnel import SUDO_REMEDY, end_ssh, ssh_to
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 
 from .package_file import PackageFile
@@ -214,9 +212,7 @@ async def _run(
             f"{login} has not finished in {timeout_s:g} s; look at it, and run this command again"
         ) from None
     finally:
-        if ssh.returncode is None:
-            with suppress(ProcessLookupError):
-                os.kill(ssh.pid, signal.SIGKILL)  # `kill` would take the exit code away from asyncio
+        await end_ssh(ssh, signal.SIGKILL)
     code, said = await ssh.wait(), errors[-_ERROR_BYTES_MAX:].decode(errors="replace").strip()
     if code == _SSH_FAILED or code < 0:
         raise Unavailable(f"{login}: {said or 'the connection was lost'}")
