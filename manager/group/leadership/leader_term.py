@@ -52,8 +52,8 @@ async def _one_term(store: Store, serve: Serve, status: LeaderStatus) -> None:
         for task in (serving, losing):
             task.cancel()
         await asyncio.wait((serving, losing))
-    if not serving.cancelled() and (error := serving.exception()) is not None:
-        _ignore_loss(error)
+        if not serving.cancelled() and (error := serving.exception()) is not None:
+            _ignore_loss(error)  # also when the manager stops: it has just handed leadership over
     if not losing.cancelled():
         losing.result()
 

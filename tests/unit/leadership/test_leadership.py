@@ -1,6 +1,7 @@
 """What only a leader does: when it begins, when it ends, and which failures are none."""
 
 import asyncio
+import gc
 from collections.abc import Awaitable, Callable
 
 import pytest
@@ -152,3 +153,30 @@ def test_a_part_that_finds_nobody_though_this_manager_leads_ends_it(monkeypatch:
             await running
 
     run_steps(steps)
+
+
+@pytest.mark.parametrize(("failure", "raised"), [(NotLeader, asyncio.CancelledError), (Bug, Bug)])
+def test_a_leader_that_is_stopped_tells_a_refused_write_from_a_failure(failure, raised, caplog) -> None:
+    """Its parts end in an error, not as cancelled, if one of them fails just after leadership was handed over."""
+
+    async def run() -> None:
+        began = asyncio.Event()
+
+        async def serve(_status: LeaderStatus) -> None:
+            began.set()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                raise failure("the last write")
+
+        store = await Store.start(FakeLog(FakeLogDisk(), leads=True))
+        running = asyncio.create_task(while_leading(store, serve))
+        await began.wait()
+        running.cancel()
+        with pytest.raises(raised):
+            await running
+        await store.close()
+
+    asyncio.run(run())
+    gc.collect()
+    assert "never retrieved" not in caplog.text
