@@ -43,8 +43,8 @@ class Settings(msgspec.Struct):
 class Failure(msgspec.Struct):
     """A failed request. `number` counts the connection's requests, `task` answered the one before.
 
-    The connection was opened at `opened_s`, by the clock. `stale_address`: connecting to a task's own address failed,
-    and DNS no longer gives that address.
+    The connection was opened at `opened_s`, by the clock. `stale_address`: nothing ever came from a task's own address,
+    and DNS no longer gives it. Connecting may still succeed, between the end of the drain and the stop signal.
     """
 
     phase: str
@@ -220,7 +220,8 @@ class Load:
         self.tasks.setdefault(phase.name, set()).add(connection.task)
         if what:
             phase.failed += 1
-            stale = connection.doing == "connect" and await is_stale(host, address)
+            is_new = connection.number <= 1 and connection.doing in ("connect", "send", "wait")
+            stale = is_new and await is_stale(host, address)
             self.note(connection, phase, what, stale)
         return not what
 
