@@ -116,21 +116,21 @@ class Forwarding:
         async def run(request: Any, caller: Caller) -> Any:
             deadline, check_rate = WaitDeadline(time.monotonic()), limit_rate
             while True:
-                channel = await self._leader.find_channel(caller, deadline)
-                try:
-                    if channel is None:
-                        return await handler(request, caller)
-                    if check_rate is not None:
-                        check_rate(caller)
-                        check_rate = None
-                    await self._check(request)
-                    return await self._leader.wait_for_answer(
-                        channel.call(method, request, limits.rpc_timeout_s)
-                    )
-                except (NotLeader, Unreachable) as error:
-                    await _wait_for_next_leader(deadline, caller, error)
-                except Interrupted as error:
-                    raise _outcome_unknown(error) from error
+                async with self._leader.channel(caller, deadline) as channel:
+                    try:
+                        if channel is None:
+                            return await handler(request, caller)
+                        if check_rate is not None:
+                            check_rate(caller)
+                            check_rate = None
+                        await self._check(request)
+                        return await self._leader.wait_for_answer(
+                            channel.call(method, request, limits.rpc_timeout_s)
+                        )
+                    except (NotLeader, Unreachable) as error:
+                        await _wait_for_next_leader(deadline, caller, error)
+                    except Interrupted as error:
+                        raise _outcome_unknown(error) from error
 
         return run
 
@@ -141,21 +141,21 @@ class Forwarding:
         async def run(request: Any, caller: Caller) -> AsyncIterator[Any]:
             deadline, begun, check_rate = WaitDeadline(time.monotonic()), False, limit_rate
             while True:
-                channel = await self._leader.find_channel(caller, deadline)
-                if channel is not None and check_rate is not None:
-                    check_rate(caller)
-                    check_rate = None
-                source = handler(request, caller) if channel is None else channel.stream(method, request)
-                try:
-                    async with aclosing(source) as responses:
-                        async for response in responses:
-                            begun = True
-                            yield response
-                    return
-                except (NotLeader, Unreachable) as error:
-                    if begun:
-                        raise
-                    await _wait_for_next_leader(deadline, caller, error)
+                async with self._leader.channel(caller, deadline) as channel:
+                    if channel is not None and check_rate is not None:
+                        check_rate(caller)
+                        check_rate = None
+                    source = handler(request, caller) if channel is None else channel.stream(method, request)
+                    try:
+                        async with aclosing(source) as responses:
+                            async for response in responses:
+                                begun = True
+                                yield response
+                        return
+                    except (NotLeader, Unreachable) as error:
+                        if begun:
+                            raise
+                        await _wait_for_next_leader(deadline, caller, error)
 
         return run
 
@@ -165,15 +165,15 @@ class Forwarding:
 
         async def run(requests: AsyncIterable[Any], caller: Caller) -> Any:
             # The stream cannot be read twice, so the call is passed on only once.
-            channel = await self._leader.find_channel(caller, WaitDeadline(time.monotonic()))
-            if channel is None:
-                return await handler(requests, caller)
-            if limit_rate is not None:
-                limit_rate(caller)
-            try:
-                return await channel.send(method, requests)
-            except Interrupted as error:
-                raise _outcome_unknown(error) from error
+            async with self._leader.channel(caller, WaitDeadline(time.monotonic())) as channel:
+                if channel is None:
+                    return await handler(requests, caller)
+                if limit_rate is not None:
+                    limit_rate(caller)
+                try:
+                    return await channel.send(method, requests)
+                except Interrupted as error:
+                    raise _outcome_unknown(error) from error
 
         return run
 

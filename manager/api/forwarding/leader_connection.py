@@ -4,7 +4,9 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections import Counter
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from typing import TypeVar
 
 from covey.errors import Interrupted, NotLeader
@@ -33,7 +35,8 @@ class LeaderConnection:
     nothing was heard from the leader. If the leader has lost power, nobody can tell whether it carried out a call, so
     none is sent to a leader that has been silent for too long.
 
-    Must be closed: it keeps a channel to each manager that it passed calls on to.
+    Must be closed: it keeps the channel of the latest call. One to an earlier leader, or with an earlier certificate,
+    lasts only as long as its calls.
     """
 
     def __init__(
@@ -49,14 +52,29 @@ class LeaderConnection:
         self._silent_ms = silent_ms
         self._identity = identity
         self._open_channel = open_channel
-        self._channels: dict[str, tuple[bytes, Channel]] = {}
-        self._outdated: list[Channel] = []
+        self._latest: Channel | None = None
+        self._certificate_pem = b""  # of that channel
+        self._calls = Counter[Channel]()  # in progress, for each open channel
 
-    async def find_channel(self, caller: Caller, deadline: WaitDeadline) -> Channel | None:
-        """Wait for a leader. Returns a channel to it, or None if it is this manager.
+    @asynccontextmanager
+    async def channel(self, caller: Caller, deadline: WaitDeadline) -> AsyncGenerator[Channel | None, None]:
+        """Wait for a leader. Yields a channel to it, or None if it is this manager.
 
         Raises `Unavailable` when the deadline has passed, and `NotLeader` for a call that was already passed on.
         """
+        address = await self._find_address(caller, deadline)
+        if address is None:
+            yield None
+            return
+        channel = self._channel_to(address)
+        self._calls[channel] += 1
+        try:
+            yield channel.with_metadata(Metadata(on_behalf_of(caller)))
+        finally:
+            self._calls[channel] -= 1
+            await self._close_unused()
+
+    async def _find_address(self, caller: Caller, deadline: WaitDeadline) -> str | None:
         while True:
             status = self._store.leader_status
             if status.leads and self._is_serving():
@@ -67,7 +85,7 @@ class LeaderConnection:
                 )
             silent = self._silent_ms() > FORWARD_SILENCE_MS
             if status.address and not status.leads and not silent:
-                return self._channel(status.address).with_metadata(Metadata(on_behalf_of(caller)))
+                return status.address
             if status.problem:
                 deadline.reason = (
                     f"no manager leads at the moment, so nothing can be changed: {status.problem}"
@@ -101,18 +119,21 @@ class LeaderConnection:
         while not status.leader or status.term == old.term:
             status = await self._store.leader_status_after(status)
 
-    def _channel(self, address: str) -> Channel:
-        identity = self._identity()  # it may have been renewed
-        known = self._channels.get(address)
-        if known is not None and known[0] == identity.certificate_pem:
-            return known[1]
-        if known is not None:
-            self._outdated.append(known[1])  # calls may still be running on it
-        channel = self._open_channel(address, identity)
-        self._channels[address] = identity.certificate_pem, channel
+    def _channel_to(self, address: str) -> Channel:
+        identity, channel = self._identity(), self._latest  # the certificate may have been renewed
+        if channel is None or (channel.address, self._certificate_pem) != (address, identity.certificate_pem):
+            channel = self._open_channel(address, identity)
+            self._latest, self._certificate_pem = channel, identity.certificate_pem
         return channel
+
+    async def _close_unused(self) -> None:
+        for channel in [
+            each for each, calls in self._calls.items() if not calls and each is not self._latest
+        ]:
+            del self._calls[channel]
+            await channel.close()
 
     async def close(self) -> None:
         """Close the channels."""
-        for channel in (*self._outdated, *(channel for _, channel in self._channels.values())):
+        for channel in list(self._calls):
             await channel.close()
