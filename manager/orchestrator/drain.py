@@ -105,7 +105,8 @@ def _hand_over(ctx: ServiceContext, slot: Slot, leaving: list[Task]) -> None:
     if not all(is_replacement(ctx, other, task) for task in leaving for other in replacements):
         return  # a rollout has made them: it decides when the old one stops
     replacement = max(replacements, key=lambda task: task.status.state)
-    if awaited_data(replacement):
+    awaited = awaited_data(replacement)
+    if awaited and any(task.node_id == awaited.node_id for task in leaving):
         ctx.set_desired(slot, leaving, TaskState.SHUTDOWN)
         return
     if not is_ready(ctx, replacement):
