@@ -79,6 +79,7 @@ class Manager:
             self.tables = snapshot.decode(found.mark.index, found.chunks)
         self.applied = stored.snapshot.index
         self.writing: Ready | None = None
+        self.has_staged = False  # a snapshot that the core has yet to see; `RaftLoop` refuses another then
         self.applied_early: Ready | None = None  # applied before it was written, as the disk is full
         self.waiting: dict[int, Outcome] = {}
         self.reads: dict[int, Callable[[int | None], None]] = {}
@@ -133,6 +134,8 @@ class Manager:
                 wait, lambda: self.receive(message) if incarnation == self.incarnation else None
             )
         elif self.core is not None:
+            if isinstance(message, InstallSnapshot):
+                self.has_staged = False
             self.core.step(message)
             self._check_invariants()
             self.work()
@@ -243,7 +246,8 @@ class Manager:
                 and target.core is not None
                 and self.world.network.is_up(self.name, target.name)
             )
-            if ok and target is not None and target.writing is None:
+            if ok and target is not None and target.writing is None and not target.has_staged:
+                target.has_staged = True
                 target.disk.stage_snapshot(install.mark, found.chunks)
                 target.receive(install)
             elif ok:
