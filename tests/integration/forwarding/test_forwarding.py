@@ -29,6 +29,7 @@ from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.forwarding.leader_connection import FORWARD_PAUSE_MS, FORWARD_SILENCE_MS
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
+from tests.support.descriptors import open_files
 from tests.support.pki import Authority
 from tests.support.waiting import wait_until_async
 
@@ -93,6 +94,7 @@ class Manager:
         self, request: logs_pb2.ReadLogsRequest, caller: Caller
     ) -> AsyncIterator[logs_pb2.ReadLogsResponse]:
         self.served.append(caller)
+        await self.hold.wait()
         yield logs_pb2.ReadLogsResponse(warnings=["one"])
         if self.failure is not None:
             raise self.failure
@@ -214,6 +216,35 @@ def test_streams_are_forwarded_as_they_come() -> None:
             await anext(stream)
 
     between(scenario)
+
+
+@pytest.mark.parametrize("renewed", ["certificate", "leader"])
+def test_an_outdated_connection_lasts_only_as_long_as_its_calls(renewed: str) -> None:
+    async def scenario(here: Managers) -> None:
+        leader, follower, other = here.managers
+        leader.believes = True
+        caller = here.dial(follower, other.identity)
+
+        async def read() -> list[str]:
+            stream = caller.stream(LogsService.read_logs, logs_pb2.ReadLogsRequest())
+            return [answer.warnings[0] async for answer in stream]
+
+        leader.hold.clear()
+        held = asyncio.create_task(read())
+        await wait_until_async("the call at the leader", lambda: leader.served)
+        sockets = open_files()["socket"]
+        release, leader.hold = leader.hold, other.hold
+        if renewed == "leader":
+            here.lead(other)
+        else:
+            follower.identity = AUTHORITY.node(NodeRole.MANAGER)
+        assert await read() == ["one", "two"]
+        assert not held.done()
+        release.set()
+        assert await held == ["one", "two"]
+        await wait_until_async("the old connection to close", lambda: open_files()["socket"] <= sockets)
+
+    between(scenario, 3)
 
 
 def test_a_call_waits_for_a_leader() -> None:

@@ -251,6 +251,8 @@ def test_a_snapshot_that_is_outdated_when_it_arrives_is_followed_by_another() ->
             slow._loop._arriving is None
         ):  # it arrives for 2,000 turns of the loop, which one pause can miss
             await asyncio.sleep(0)
+        with pytest.raises(errors.Unavailable, match="another snapshot"):  # it would replace the staged one
+            await slow._loop.stage(None, None)
         await grow(chunks=1)  # the log no longer reaches back to the first one
         await wait_until_async("a member to catch up", lambda: slow.applied == leader.applied)
         assert group.network.snapshots_sent == 2

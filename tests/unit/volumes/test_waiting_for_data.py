@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.model.missing_data import left_data, left_text
-from covey.model.objects import Endpoint, MissingData, VolumeMove
+from covey.model.objects import Endpoint, MissingData, NodeCondition, VolumeMove
 from covey.model.specs import ClusterSpec, DataWait
 from covey.model.states import Availability, DataState, EndpointState, NodeState, TaskState, UpdateState
 from manager.control.clusters import update_cluster
@@ -126,6 +126,16 @@ def test_a_drain_completes_although_its_task_waits() -> None:
     cluster.run(1)
     assert all(task.status.state.terminal for task in cluster.tasks(id) if task.node_id)
     assert len(cluster.waiting(id)) == 1
+
+
+def test_a_drained_task_runs_on_while_its_replacement_waits_for_another_node() -> None:
+    cluster = DataCluster(EARLIER_RELEASE)
+    id = cluster.deploy_on_c()
+    cluster.set_node("c", availability=Availability.DRAIN)
+    cluster.plan()
+    cluster.describe("a", conditions=(NodeCondition("disk-full", "cause", "remedy", effect="exclude"),))
+    cluster.plan()
+    assert [task.desired_state for task in cluster.tasks(id) if task.node_id == "c"] == [TaskState.RUNNING]
 
 
 @pytest.mark.parametrize("level", ["service", "cluster"])
