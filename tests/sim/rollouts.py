@@ -276,7 +276,7 @@ class RolloutChecker:
     ) -> bool:
         """Whether a task leaves a drained node before the deadline, with no replacement ready.
 
-        Only a rollout may do that, and a slot that waits for its data.
+        Only a rollout may do that, and a slot that waits for its data on that node.
         """
         endless = is_unreachable(node) and node.spec.availability is Availability.ACTIVE
         deadline_ms = math.inf if endless else node.spec.drain_deadline_ns / 1e6
@@ -284,7 +284,8 @@ class RolloutChecker:
         enough = TaskState.RUNNING if config.order is UpdateOrder.START_FIRST else TaskState.READY
         if waited_ms >= deadline_ms or any(other.status.state >= enough for other in others):
             return False
-        if any(other.id in self.world.history.unplaced and other.missing_data for other in others):
+        awaited = (other.missing_data for other in others if other.id in self.world.history.unplaced)
+        if any(data and data.node_id == node.id for data in awaited):
             return False
         if not service.update_status.state.in_progress:
             raise InvariantViolation(
