@@ -63,6 +63,9 @@ class RolloutChecker:
     planned_at: dict[str, int] = field(default_factory=dict)
     # By service or node: the log index at which its last rollout, drain or outage ended.
     ended_at: dict[str, int] = field(default_factory=dict)
+    # By service: the log index at which it was last stopped, and the indexes of its last stop that has ended.
+    stopped_at: dict[str, int] = field(default_factory=dict)
+    was_stopped: dict[str, range] = field(default_factory=dict)
     # Tasks that were planned while a task on a drained or unreachable node was in their slot.
     replacements: set[str] = field(default_factory=set)
 
@@ -75,6 +78,10 @@ class RolloutChecker:
     def _planned_before_end(self, id: str, task: Task) -> bool:
         """Whether a task's change was planned before the rollout, drain or outage of service or node `id` ended."""
         return task.id in self.planned_at and self.ended_at.get(id, 0) > self.planned_at[task.id]
+
+    def _planned_while_stopped(self, task: Task) -> bool:
+        """Whether a task's change carries out a stop of its service, which the user has started again since."""
+        return self.planned_at.get(task.id, -1) in self.was_stopped.get(task.service_id, ())
 
     def committed(self, commit: Commit, tables: Tables) -> None:
         """Check a commit that the tables have applied."""
@@ -94,18 +101,25 @@ class RolloutChecker:
                     self.replacements.add(after.id)
                 if was is not None and was.desired_state.wants_up and not after.desired_state.wants_up:
                     self._check_endpoints(was, tables)
-                    if is_healthy(was):
+                    if is_healthy(was) and not self._planned_while_stopped(was):
                         stopped[after.service_id].append(was)
             elif isinstance(before, Service):
-                if before.update_status.state.in_progress:
-                    self.ended_at[before.id] = tables.index
-                if after is None:
-                    self.down.pop(before.id, None)
+                self._on_service_change(before, after, tables.index)
         for id in {t.service_id for c in commit.changes for t in (c.before, c.after) if isinstance(t, Task)}:
             service = tables.get(Service, id)
             if service is not None:
                 self._clear_recovered_slots(service, tables)
                 self._check_stops(service, stopped.get(id, []), tables)
+
+    def _on_service_change(self, before: Service, after: Service | None, index: int) -> None:
+        if before.update_status.state.in_progress:
+            self.ended_at[before.id] = index
+        if after is None:
+            self.down.pop(before.id, None)
+        elif after.stopped:
+            self.stopped_at.setdefault(after.id, index)
+        elif after.id in self.stopped_at:
+            self.was_stopped[after.id] = range(self.stopped_at.pop(after.id), index)
 
     def _on_node_change(self, before: Node, after: Node, index: int) -> None:
         is_up = after.spec.availability is Availability.ACTIVE and after.status.state is NodeState.READY
