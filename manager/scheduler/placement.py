@@ -9,8 +9,9 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from covey.model.objects import Node
+from covey.model.objects import Node, Revision, Service
 from covey.model.placement_rules import describe_rules
+from manager.store.view import View
 
 from .filters import FILTERS, UNLIMITED, Filter, ResourceFilter
 from .node_set import START, Cursor, NodeInfo, NodeSet
@@ -46,10 +47,14 @@ class NodeChoice(NamedTuple):
 
 
 class Staying(NamedTuple):
-    """For a task that runs already: its `own` node wins ties, and it may only go to the nodes that are `allowed`."""
+    """For a task that runs already: its `own` node wins ties, and it may only go to the nodes that are `allowed`.
+
+    `followers` tasks on its own node do not count against that node.
+    """
 
     own: int
     allowed: NDArray[np.bool_]
+    followers: int
 
     def order(self, feasible: IntArray, labels: list[IntArray]) -> tuple[IntArray, list[IntArray]]:
         """Return the allowed nodes and the ranks of labels, with those of the own node first."""
@@ -126,10 +131,11 @@ class Placer:
             if (known := self._nodes.nodes.get(node_id)) is not None:  # else it was removed
                 of_service[known.index] -= number
                 total[known.index] -= number
-        bins = Bins(of_service, total, capacities)
         labels = [self._label_ranks(each.spread) for each in group.placement.preferences]
         if staying is not None:
             feasible, labels = staying.order(feasible, labels)
+            total[staying.own] -= staying.followers
+        bins = Bins(of_service, total, capacities)
         chosen: list[NodeInfo] = []
         for tier in self._tiers(feasible, applying_to(group), staying):
             picks = spread_by_label(bins.select(tier), [each[tier] for each in labels], amount - len(chosen))
@@ -207,15 +213,36 @@ def describe_choice(group: TaskGroup, feasible: int, nodes: int) -> str:
 # --- a better node for a running task, for rebalancing ---
 
 
+def count_followers(view: View, info: NodeInfo, service_id: str) -> int:
+    """Count the tasks of other services on a node that go where tasks are: those with `pack` or `near`.
+
+    If a task left for an emptier node because of them, they could follow it, and it would leave again.
+    """
+    count = 0
+    for id, tasks in info.tasks_by_service.items():
+        service = view.get(Service, id) if id != service_id else None
+        revision = view.get(Revision, service.revision_id) if service is not None else None
+        rules = revision.spec.task.placement.rules if revision is not None else None
+        if rules is not None and (rules.pack or rules.near):
+            count += tasks
+    return count
+
+
 def find_better_node(
-    placer: Placer, nodes: NodeSet, group: TaskGroup, own: NodeInfo, avoided: Collection[str]
+    placer: Placer,
+    nodes: NodeSet,
+    group: TaskGroup,
+    own: NodeInfo,
+    avoided: Collection[str],
+    *,
+    followers: int,
 ) -> Node | None:
     """Place a running task again; `nodes` must leave it out. None if it gets its `own` node, which wins ties."""
     allowed = np.ones(len(nodes.infos), np.bool_)
     allowed[[nodes.nodes[id].index for id in avoided if id in nodes.nodes]] = False
     allowed[own.index] = True
     while True:  # once more for each label at most
-        chosen = placer.place(group, 1, staying=Staying(own.index, allowed)).nodes
+        chosen = placer.place(group, 1, staying=Staying(own.index, allowed, followers)).nodes
         if not chosen or chosen[0] is own:
             return None
         label = _label_not_improved(nodes, group, own.node, chosen[0].node)

@@ -209,6 +209,35 @@ def test_packed_tasks_gather_but_do_not_move_to_an_equal_node() -> None:
     assert rebalance(cluster).latest == ("web.1: n0 -> n3",)
 
 
+@pytest.mark.parametrize("rules", [PlacementRules(pack=True), PlacementRules(near=("cache",))])
+def test_no_task_moves_away_from_tasks_that_would_follow_it(rules: PlacementRules) -> None:
+    followers = spec(replicas=3, placement=Placement(rules=rules), resources=reserving(1))
+    cluster = crowded(spec("cache", 1, resources=reserving(4)), followers)
+    assert rebalance(cluster).latest == ()
+
+
+def test_no_task_moves_to_a_node_that_is_full_of_packed_tasks() -> None:
+    cluster = crowded(spec("a", 1), spec("b", 1))
+    packed = Placement(constraints=("node.id==n1",), rules=PlacementRules(pack=True))
+    cluster.create(spec(placement=packed, resources=reserving(1)))
+    cluster.run(1)
+    assert rebalance(cluster).latest == ()
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_a_second_run_moves_nothing_with_mixed_placement_rules(seed: int) -> None:
+    rng, specs = Random(seed), [spec("s0", 2)]
+    for number in range(1, rng.randint(2, 5)):
+        other = (rng.choice(specs).name,)
+        rules = None, PlacementRules(pack=True), PlacementRules(near=other), PlacementRules(away=other)
+        resources = ResourceRequirements(reservations=Resources(nano_cpus=rng.randint(1, 4) * 10**8))
+        placement = Placement(rules=rng.choice(rules))
+        specs.append(spec(f"s{number}", rng.randint(1, 4), placement=placement, resources=resources))
+    cluster = crowded(*specs, nodes=rng.randint(2, 5))
+    rebalance(cluster)
+    assert rebalance(cluster).latest == ()
+
+
 def test_no_task_moves_to_one_that_avoids_it() -> None:
     cluster = crowded(spec())
     cluster.create(spec("shy", 1, placement=Placement(rules=PlacementRules(away=("web",)))))
