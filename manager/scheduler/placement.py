@@ -9,9 +9,9 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from covey.model.objects import Node, Revision, Service
+from covey.model.objects import Node, Service
 from covey.model.placement_rules import describe_rules
-from manager.store.view import View
+from manager.store.revisions import current_revision
 
 from .filters import FILTERS, UNLIMITED, Filter, ResourceFilter
 from .node_set import START, Cursor, NodeInfo, NodeSet
@@ -213,34 +213,29 @@ def describe_choice(group: TaskGroup, feasible: int, nodes: int) -> str:
 # --- a better node for a running task, for rebalancing ---
 
 
-def count_followers(view: View, info: NodeInfo, service_id: str) -> int:
+def _count_followers(group: TaskGroup, info: NodeInfo) -> int:
     """Count the tasks of other services on a node that go where tasks are: those with `pack` or `near`.
 
     If a task left for an emptier node because of them, they could follow it, and it would leave again.
     """
     count = 0
     for id, tasks in info.tasks_by_service.items():
-        service = view.get(Service, id) if id != service_id else None
-        revision = view.get(Revision, service.revision_id) if service is not None else None
-        rules = revision.spec.task.placement.rules if revision is not None else None
+        if id == group.service.id or (service := group.view.get(Service, id)) is None:
+            continue
+        rules = current_revision(group.view, service).spec.task.placement.rules
         if rules is not None and (rules.pack or rules.near):
             count += tasks
     return count
 
 
 def find_better_node(
-    placer: Placer,
-    nodes: NodeSet,
-    group: TaskGroup,
-    own: NodeInfo,
-    avoided: Collection[str],
-    *,
-    followers: int,
+    placer: Placer, nodes: NodeSet, group: TaskGroup, own: NodeInfo, avoided: Collection[str]
 ) -> Node | None:
     """Place a running task again; `nodes` must leave it out. None if it gets its `own` node, which wins ties."""
     allowed = np.ones(len(nodes.infos), np.bool_)
     allowed[[nodes.nodes[id].index for id in avoided if id in nodes.nodes]] = False
     allowed[own.index] = True
+    followers = _count_followers(group, own)
     while True:  # once more for each label at most
         chosen = placer.place(group, 1, staying=Staying(own.index, allowed, followers)).nodes
         if not chosen or chosen[0] is own:

@@ -15,7 +15,7 @@ from .data_placement import DataPlacer
 from .demand import Demand, Reservation, demand_of, occupies_node
 from .node_set import NodeSet
 from .pending_reason import explain, explain_bound
-from .placement import Placer, count_followers, describe_choice, find_better_node, reject
+from .placement import Placer, describe_choice, find_better_node, reject
 from .plan_writer import PlanWriter
 from .task_group import GroupKey, TaskGroup, read_group
 from .volume_partners import VolumePartners
@@ -226,9 +226,8 @@ class Scheduler:
         if group is None or own is None:
             return None
         group.failing_nodes = self._failures.failing_nodes(service.revision_id, now_ms)
-        followers = count_followers(view, own, service.id)
         with self._nodes.without(task.id):
-            return find_better_node(self._placer, self._nodes, group, own, avoided, followers=followers)
+            return find_better_node(self._placer, self._nodes, group, own, avoided)
 
     def _has_claims(self, draft: Draft, key: GroupKey) -> bool:
         """Tell whether a group's service has data somewhere. It goes first: others could take the room that it needs."""
