@@ -246,7 +246,9 @@ class OneOffs:
                     yield await anext(moments)
                     while True:
                         poll.restart()
-                        yield await asyncio.wait_for(anext(moments), WATCH_ANEW_S)
+                        async with asyncio.timeout(WATCH_ANEW_S):
+                            moment = await anext(moments)
+                        yield moment
             except (NotFound, StopAsyncIteration):
                 return
             except TimeoutError:

@@ -104,9 +104,13 @@ class SourceHost:
         except OSError as error:
             raise self._unreadable(f"cannot run {argv[0]}: {error.strerror}") from error
         try:
-            while piece := await asyncio.wait_for(process.read(), _SILENCE_TIMEOUT_S):
+            while True:
+                async with asyncio.timeout(_SILENCE_TIMEOUT_S):
+                    if not (piece := await process.read()):
+                        code = await process.wait()
+                        break
                 yield piece
-            if (code := await asyncio.wait_for(process.wait(), _SILENCE_TIMEOUT_S)) not in (0, tolerated):
+            if code not in (0, tolerated):
                 raise self._unreadable(process.errors() or f"{command[0]} ended with exit code {code}")
         except TimeoutError:
             raise self._unreadable(f"no answer for {_SILENCE_TIMEOUT_S:g} s") from None
