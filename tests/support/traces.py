@@ -32,16 +32,16 @@ class Process:
 def containers(place: ClusterPaths, node: str) -> dict[str, Process]:
     """The first process of every container that lives on the node, by its task's id.
 
-    An ended container's pid may be another program's by now, so only processes of the node's tasks count.
+    An ended container's pid may be another's by now, even on this node, so only the task's own cgroup counts.
     """
     found = {}
-    alive = cgroups.processes(f"{place.cgroup(node)}/{members.tasks_group}")
+    group = f"{place.cgroup(node)}/{members.tasks_group}"
     for written in sorted(place.state(node).glob("containers/*/pid")):
         try:
             process = _process(int(written.read_text()))
         except (FileNotFoundError, ValueError):
             continue  # just being made, or removed
-        if process is not None and process.pid in alive:
+        if process is not None and process.pid in cgroups.processes(f"{group}/{written.parent.name}"):
             found[written.parent.name] = process
     return found
 
