@@ -159,6 +159,8 @@ def _restart(dev: SeveralManagers, node: str) -> None:
     dev.until(f"the end of {node}'s coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
     nodes.boot(dev.paths, node)
     nodes.wait_for_answer(dev.paths, node)
+    if node in dev.config.manager_nodes:  # after a quick restart, the others have not missed it yet
+        dev.until(f"{node}'s manager to know a leader", lambda: queries.leader(dev.paths, node))
     dev.until("all managers to answer", lambda: _answering(dev) == set(dev.config.manager_nodes))
     dev.until("all nodes to be ready", lambda: queries.ready(dev.paths) >= set(dev.config.nodes))
 

@@ -44,6 +44,7 @@ def test_routes_wait_for_all_managers_and_reach_tasks_on_older_nodes(tmp_path: P
         dev.until(
             "the new level", lambda: dev.call(lambda cluster: cluster.cluster()).feature_level >= ROUTES.level
         )
+        dev.until_agents_answer()  # until then, a node has the description that an old leader has stored
         dev.create("web", *routed)
         assert "node=w1" in dev.exec("m2", "curl", "-sS", "http://web.localhost/")
         assert "routes do not answer on w1: " in dev.covey("service", "why", "web")
