@@ -18,13 +18,13 @@ from importlib import import_module
 from pathlib import Path
 
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
-from agent.free_memory import keep_trimming
 from agent.network.io.client_address_probe import cannot_keep_client_address
 from agent.network.io.sysctl import has_ipv6
 from agent.tunnels.io.underlay import mtu_of
 from agent.tunnels.io.wireguard_probe import find_wireguard
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io import host_key, logs
+from covey.io.free_memory import keep_trimming
 from covey.io.own_process import in_own_process
 from covey.io.syscalls import forbid_core_dumps
 from covey.model.node_config import NodeConfig

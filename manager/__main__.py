@@ -12,6 +12,7 @@ from pathlib import Path
 import covey.wire  # noqa: F401  before grpc is imported by anything: it sets what TLS versions grpc takes
 from covey.errors import CoveyError
 from covey.io import host_key, logs
+from covey.io.free_memory import keep_trimming
 from covey.io.syscalls import forbid_core_dumps
 from covey.model import node_config
 from manager.gc_tuning import freeze_survivors
@@ -33,6 +34,7 @@ def main() -> int:
         forbid_core_dumps()
         host_key.inherit()
         freeze_survivors()
+        keep_trimming()
         sys.setswitchinterval(THREAD_SWITCH_S)
         asyncio.run(_main(config))
     except* CoveyError as group:
