@@ -207,6 +207,10 @@ def test_no_fault_starts_a_command_twice(dev: DevCluster, tmp_path: Path, fault:
         else:
             Fabric(dev.paths).cut(task.node) if fault == "cut" else nodes.power_loss(dev.paths, task.node)
             dev.until("the node to be down", is_down)
+            dev.until(  # it outlasts a node that is down for less than a second
+                "the audit line for the end of the call",
+                lambda: dev.paths.log("m1").read_text().count(f"AttachStreams task_id={task.id}") > 1,
+            )
         dev.power_on()
         (tmp_path / "end").touch()
         error = process.communicate(timeout=TIMEOUT_S)[1]
