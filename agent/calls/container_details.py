@@ -75,9 +75,9 @@ class ContainerDescriber:
         return details
 
     def _revision(self, record: TaskRecord, origin: LogOrigin | None = None) -> Revision:
-        """Return what the container was made from, or an empty revision if the managers have removed that."""
+        """Return what the container was made from, or an empty revision if that is no longer known."""
         assigned, task = self.tasks.assignments, record.task
-        revision = assigned.revisions.get(task.revision_id, Revision(id=task.revision_id))
+        revision = self.tasks.revision_of(record) or Revision(id=task.revision_id)
         with suppress(Unavailable, InvalidArgument):  # then it is shown with its templates
             revision = assigned.expanded_revision(task)
         container = replace(revision.spec.task.container, registry_auth=None)

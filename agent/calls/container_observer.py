@@ -71,7 +71,7 @@ class ContainerObserver:
 
     def _learn(self, record: TaskRecord) -> None:
         task = record.task
-        revision = self.tasks.assignments.revisions.get(task.revision_id)
+        revision = self.tasks.revision_of(record)
         attributes, shown_id = {"name": task.id}, task.id
         if revision is not None:
             shown_id = container_id(revision.spec, task)

@@ -93,7 +93,7 @@ class ExecOperations:
     async def attach_streams(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Connect a call to the streams of a one-off task's container."""
         task_id, wanted, tasks = self._task_id(call), call.request.attach_streams, self._node.tasks
-        revision = tasks.assignments.revisions.get(tasks.records[task_id].task.revision_id)
+        revision = tasks.revision_of(tasks.records[task_id])
         if revision is None or revision.spec.one_off is None:  # a slow caller would hold up a service
             raise FailedPrecondition(f"task {task_id} is no one-off task; use `covey attach` or `covey exec`")
         container = revision.spec.task.container
@@ -127,10 +127,7 @@ def known_task_id(node: NodeParts, call: ReceivedCall) -> str:
 
 def command_in(node: NodeParts, task_id: str, wanted: Exec) -> Command:
     """Describe a command for a task. It has the groups that the service gives to every user of the container."""
-    size, revision = (
-        wanted.terminal,
-        node.tasks.assignments.revisions.get(node.tasks.records[task_id].task.revision_id),
-    )
+    size, revision = wanted.terminal, node.tasks.revision_of(node.tasks.records[task_id])
     return Command(
         args=tuple(wanted.argv),
         env=tuple(wanted.env),

@@ -74,7 +74,7 @@ def all_operations(node: NodeParts) -> Operations:
 
     def service_of(task_id: str) -> str:
         record = node.tasks.records.get(task_id)
-        revision = node.tasks.assignments.revisions.get(record.task.revision_id) if record else None
+        revision = node.tasks.revision_of(record) if record else None
         return revision.spec.name if revision else ""
 
     return {

@@ -58,7 +58,7 @@ class UsageOperations:
             record = tasks.records.get(id)
             if record is None or record.container is not ContainerPhase.RUNNING:
                 continue
-            revision = tasks.assignments.revisions.get(record.task.revision_id)
+            revision = tasks.revision_of(record)
             if revision is None:
                 continue
             limited = revision.spec.task.resources.limits

@@ -57,5 +57,5 @@ def _future_volumes(tasks: NodeTasks, record: TaskRecord) -> Sequence[str]:
 
 def _name(tasks: NodeTasks, task_id: str) -> str:
     record = tasks.records.get(task_id)
-    revision = record and tasks.assignments.revisions.get(record.task.revision_id)
+    revision = record and tasks.revision_of(record)
     return task_name(revision.spec, record.task) if record and revision else task_id

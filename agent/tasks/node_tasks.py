@@ -17,7 +17,7 @@ from agent.network.networks import Sandbox
 from covey import limits
 from covey.errors import Refused, Unavailable
 from covey.model.assignments import Assignments, TaskReport
-from covey.model.objects import Network, Task, TaskStatus, Timeline
+from covey.model.objects import Network, Revision, Task, TaskStatus, Timeline
 from covey.model.states import HealthState, TaskState
 from covey.model.timeline import Stage
 from covey.statemachine import StateMachine, Tick
@@ -118,6 +118,10 @@ class NodeTasks:
         """Whether the task's container writes nothing more: it has ended, or the task is not on this node."""
         record = self.records.get(task_id)
         return record is None or record.status.state.terminal
+
+    def revision_of(self, record: TaskRecord) -> Revision | None:
+        """What the task's container was made from. If the managers remove that, it is kept in memory only."""
+        return self.assignments.revisions.get(record.task.revision_id, record.last_revision)
 
     def step(self, event: Event | Tick) -> Sequence[Effect]:
         """Handle one event; returns the effects to perform, in order."""
@@ -224,6 +228,8 @@ class NodeTasks:
             self._effects.append(LimitPorts(record.task.id, allow_from))
 
     def _apply_assignments(self, message: Assignments) -> None:
+        for record in self.records.values():
+            record.last_revision = self.revision_of(record)
         networks_before = set(self.assignments.networks)
         changed_rows = self.assignments.apply(message)
         self._effects += changed_rows

@@ -9,7 +9,7 @@ from agent.health.check import Check
 from agent.images.images import LocalImage
 from agent.runtime.runtime import Exit
 from covey import limits
-from covey.model.objects import Task, TaskStatus, Timeline
+from covey.model.objects import Revision, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason
 from covey.model.states import HealthState, TaskState
 from covey.model.timeline import Stage
@@ -55,6 +55,7 @@ class TaskRecord:
     task: Task
     goal: Goal
     status: TaskStatus
+    last_revision: Revision | None = None  # see `NodeTasks.revision_of`
 
     # The container
     container: ContainerPhase = ContainerPhase.ABSENT

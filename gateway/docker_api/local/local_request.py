@@ -90,7 +90,8 @@ class LocalRequest:
                 if found := [each for each in containers if wanted in (each.id, name_of(each))]:
                     return found[0]
         containers = await self.containers()
-        found = [each for each in containers if wanted in (id_of(each), name_of(each))]
+        # The newest: the container of a removed one-off task may still be stopping when its name is used again.
+        found = [each for each in containers if wanted in (id_of(each), name_of(each))][-1:]
         found = found or [
             each for each in containers if id_of(each).startswith(wanted) or each.id.startswith(wanted)
         ]

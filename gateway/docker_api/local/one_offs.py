@@ -207,8 +207,6 @@ async def stop_restarts(request: LocalRequest, container: ContainerDetails, grac
 
 async def remove(request: LocalRequest, id: str, name: str, *, force: bool) -> None:
     """Remove a one-off task, and wait until this node has no container of it."""
-    # Once the agent has forgotten a task, its container goes by the id of that task.
-    ids = {id, *(each.id for each in await list_containers(request.host) if id_of(each) == id)}
     async with request.manager(_on_manager("rm", name)) as cluster:
         try:
             await OneOffs(cluster).remove(id, force=force)
@@ -216,7 +214,7 @@ async def remove(request: LocalRequest, id: str, name: str, *, force: bool) -> N
             raise WrongState(str(error)) from error
 
     async def is_gone() -> bool:
-        return ids.isdisjoint(map(id_of, await list_containers(request.host)))
+        return id not in map(id_of, await list_containers(request.host))
 
     if not await poll_until(is_gone, _REMOVAL_CHECK_S, limits.task_action_timeout_s):
         raise Unavailable(

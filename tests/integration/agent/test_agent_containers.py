@@ -93,6 +93,20 @@ def test_a_stop_by_hand_ends_the_task_for_its_managers(tmp_path: Path) -> None:
     play(tmp_path, story)
 
 
+def test_a_container_keeps_its_service_while_it_stops_after_the_removal_of_that(tmp_path: Path) -> None:
+    async def story(node: Node, manager: FakeManager) -> None:
+        async with node.agent() as agent:
+            await started(node, manager, stop_signal="HUP", stop_grace_ns=3600 * 10**9)
+            (before,) = await listed(node)
+            manager.say(full(revisions=(), index=2), full(revisions=(), index=3))
+            await until(lambda: node.host.containers["t1"].signals == [1])
+            assert not agent.tasks.assignments.revisions
+            (after,) = await listed(node)
+            assert after.revision == before.revision
+
+    play(tmp_path, story)
+
+
 async def past(agent: Agent) -> AsyncIterator["object"]:
     async with aclosing(agent._events.watch(1)) as events:
         async for each in events:

@@ -11,7 +11,6 @@ import pytest
 from agent.calls.exec_operations import ExecOperations, select
 from agent.calls.received_call import ReceivedCall
 from agent.runtime.runtime import Container
-from agent.tasks.assignment_cache import AssignmentCache
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.objects import Task
 from covey.v1.exec_pb2 import Attach, Exec
@@ -28,7 +27,7 @@ class Node:
         commands = {"say": Behaviour(exit_code=3, log="words"), "wait": Behaviour(on_signal={15: 9})}
         self.runtime = FakeRuntime(FakeHost(commands), logs)
         records = {"a": SimpleNamespace(task=Task("a", revision_id="r"))}
-        tasks = SimpleNamespace(records=records, assignments=AssignmentCache())
+        tasks = SimpleNamespace(records=records, revision_of=lambda _: None)
         parts: Any = SimpleNamespace(runtime=self.runtime, tasks=tasks)
         self.operations = ExecOperations(parts).operations()
 
