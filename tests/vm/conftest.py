@@ -32,10 +32,14 @@ END
 systemctl daemon-reload && systemctl enable -q --now lan
 mkdir -p /var/log/journal && journalctl --flush  # the log outlives a reboot
 """
-IMAGES = """
-sed -i '/^auth:/,$d' /etc/docker/registry/config.yml  # Debian's wants a password
+# It is not enabled: after a reboot, services must come back from the images that the host has.
+REGISTRY = """
 systemctl start docker-registry
 until curl -sf localhost:5000/v2/ >/dev/null; do sleep 1; done
+"""
+IMAGES = f"""
+sed -i '/^auth:/,$d' /etc/docker/registry/config.yml  # Debian's wants a password
+{REGISTRY}
 .venv/bin/python -c '
 from pathlib import Path
 from devcluster.images import samples

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support import released
-from tests.vm.conftest import APT, Vm
+from tests.vm.conftest import APT, REGISTRY, Vm
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(4 * 3600)]
 FIRST, SECOND = "198.51.100.1", "198.51.100.2"
@@ -41,6 +41,7 @@ def second(first_host: Vm) -> Iterator[Vm]:
     released.require(released.LATEST)
     first_host.run("! test -e /usr/bin/covey || covey leave --force")
     first_host.run(BLANK)
+    first_host.run(REGISTRY)  # the host has no images now, and an earlier test may have rebooted it
     key = first_host.run(
         "ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519 && tee -a ~/.ssh/authorized_keys <~/.ssh/id_ed25519.pub"
     )
