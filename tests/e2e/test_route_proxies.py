@@ -9,7 +9,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -56,12 +56,13 @@ def until_served(dev: DevCluster, clients: list[RouteClient], url: str) -> None:
 
 def haproxies(dev: DevCluster) -> dict[str, int]:
     """The process of each node that has one."""
-    return {
-        node: pid
-        for node in dev.config.nodes
-        for pid in members.processes_of_member(dev.paths, node)
-        if Path(f"/proc/{pid}/comm").read_text() == "haproxy\n"
-    }
+    found = {}
+    for node in dev.config.nodes:
+        for pid in members.processes_of_member(dev.paths, node):
+            with suppress(FileNotFoundError, ProcessLookupError):  # it has ended, as health checks do
+                if Path(f"/proc/{pid}/comm").read_text() == "haproxy\n":
+                    found[node] = pid
+    return found
 
 
 def until_more(dev: DevCluster, posts: Posts, number: int = 100) -> None:
