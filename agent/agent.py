@@ -203,7 +203,10 @@ class Agent:
                 told = self.session.description.resources
                 self._spawn(report_resources(told, read, self._inbox.put_nowait), "resources")
             self._spawn(self._report_tunnel_keys(), "keys of tunnels")
-            self._spawn(report_volumes(self._parts.runtime.volumes, self._inbox.put_nowait), "volumes")
+            volumes = self._parts.runtime.volumes
+            self._spawn(
+                report_volumes(volumes, self._inbox.put_nowait, lambda: self.session.epoch), "volumes"
+            )
             self._spawn(UsageSampler(self.tasks, self._inbox.put_nowait).run(), "samples")
             self._spawn(self._health_ports.run(), "health ports")
             self._spawn(self._follow_resolv_conf(), "resolv.conf")
@@ -355,6 +358,7 @@ class Agent:
                 | session_events.SendToManager()
                 | session_events.CloseStream()
                 | session_events.SaveSession()
+                | session_events.RelistVolumes()
                 | session_events.KeepVolumes()
                 | session_events.UpdateLogSubscription()
             ):
@@ -464,6 +468,7 @@ class Agent:
         | session_events.SendToManager
         | session_events.CloseStream
         | session_events.SaveSession
+        | session_events.RelistVolumes
         | session_events.KeepVolumes
         | session_events.UpdateLogSubscription,
     ) -> None:
@@ -480,6 +485,8 @@ class Agent:
                 self._logs.session_ended()
             case session_events.SaveSession(last_seen, managers):
                 self._parts.database.put("session", "", SavedSession(last_seen, managers))
+            case session_events.RelistVolumes():
+                self._parts.runtime.volumes.changed.set()
             case session_events.KeepVolumes(message):
                 if (kept := self._kept_volumes.after(message)) != self._kept_volumes:
                     self._kept_volumes = kept

@@ -45,7 +45,7 @@ class NodeVolumes(Protocol):
     """
 
     changed: asyncio.Event
-    """Set when a volume was created, first used, restored or removed. Whoever reports them clears it."""
+    """Set when a volume was created, first used, restored or removed, or to ask for a report. The reporter clears it."""
 
     async def report(self) -> VolumeReport:
         """All volumes, as the managers are told of them. No file server is asked."""

@@ -119,9 +119,10 @@ class KeysChanged(Struct, frozen=True):
 
 
 class VolumesListed(Struct, frozen=True):
-    """The node's volumes are these now."""
+    """The node's volumes are these. `epoch` was that of the session when the listing began; None: the present one."""
 
     report: VolumeReport
+    epoch: int | None = None
 
 
 class UsageSampled(Struct, frozen=True):
@@ -213,6 +214,10 @@ class DropTable(Struct, frozen=True):
     network_id: str
 
 
+class RelistVolumes(Struct, frozen=True):
+    """List the node's volumes again. The answer is `VolumesListed`."""
+
+
 class KeepVolumes(Struct, frozen=True):
     """Keep these volumes from prunes, also after a restart."""
 
@@ -278,6 +283,7 @@ Effect = (
     | ApplyAssignments
     | ApplyTable
     | DropTable
+    | RelistVolumes
     | KeepVolumes
     | ServeCertificates
     | SaveSession

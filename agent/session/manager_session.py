@@ -41,6 +41,7 @@ from .events import (
     NoteClone,
     NotifyWithdrawn,
     OpenStream,
+    RelistVolumes,
     RemarksChanged,
     ResourcesChanged,
     RouteFaultsChanged,
@@ -133,7 +134,8 @@ class ManagerSession:
     spread_ms: int = 0
     outbox: StatusOutbox = field(default_factory=StatusOutbox)
     manager_timeout_at_ms: int | None = None  # when to give the manager up unless it sends something
-    volumes: VolumeReport | None = None  # None until they have been listed
+    epoch: int = field(default=1, init=False)  # of the last session that was started
+    volumes: VolumeReport | None = None  # None until they have been listed in that epoch
     samples: tuple[UsageSample, ...] = ()  # for the next heartbeat
     takes_volumes: bool = False  # said by the manager of this session
     certificates: ProxyCertificates = field(default_factory=ProxyCertificates)  # only ever in memory
@@ -194,9 +196,8 @@ class ManagerSession:
                 return ()
             case TableInForce(network_id, version):
                 return self._table_in_force(network_id, version)
-            case VolumesListed(volumes):
-                changed, self.volumes = volumes != self.volumes, volumes
-                return self._send_volumes() if changed else ()
+            case VolumesListed(volumes, epoch):
+                return self._volumes_listed(volumes, epoch)
             case UsageSampled(samples):
                 self.samples = samples
                 return ()
@@ -428,7 +429,7 @@ class ManagerSession:
         return (
             *self._update_managers(message.managers),
             *description,
-            *self._send_volumes(),
+            *self._first_volumes(message.version.epoch),
             *self._send_due(),
         )
 
@@ -514,6 +515,19 @@ class ManagerSession:
         slot_ms = min(HEARTBEAT_SLOT_MS, self.period_ms // 4) if self.spread_ms else 1
         off_ms = (self.clock.now_ns // 1_000_000 + self.period_ms + slot_ms // 2) % slot_ms - slot_ms // 2
         return self.now_ms + self.period_ms - off_ms
+
+    def _first_volumes(self, epoch: int) -> Sequence[Effect]:
+        """A restored cluster decides by the first report which copies are newest, so an earlier listing will not do."""
+        if epoch == self.epoch:
+            return self._send_volumes()
+        self.epoch, self.volumes = epoch, None
+        return (RelistVolumes(),)
+
+    def _volumes_listed(self, volumes: VolumeReport, epoch: int | None) -> Sequence[Effect]:
+        if epoch not in (None, self.epoch) or volumes == self.volumes:
+            return ()
+        self.volumes = volumes
+        return self._send_volumes()
 
     def _send_volumes(self) -> Sequence[Effect]:
         if self.phase is not SessionPhase.OPEN or not self.takes_volumes or self.volumes is None:

@@ -20,14 +20,19 @@ LISTING_PAUSE_FACTOR = 3  # of the time that a listing took: so thousands of vol
 log = logging.getLogger(__name__)
 
 
-async def report_volumes(volumes: NodeVolumes, post: Callable[[VolumesListed], None]) -> None:
+async def report_volumes(
+    volumes: NodeVolumes,
+    post: Callable[[VolumesListed], None],
+    read_epoch: Callable[[], int | None] = lambda: None,
+) -> None:
     """Run until cancelled. While the volumes cannot be listed, the managers go on with what they know."""
     errors = RepeatFilter()
     while True:
         volumes.changed.clear()
         begun_s, period_s = time.monotonic(), limits.volume_scan_period_s
+        epoch = read_epoch()
         try:
-            post(VolumesListed(await volumes.report()))
+            post(VolumesListed(await volumes.report(), epoch))
         except Unavailable as error:
             period_s = limits.task_retry_delay_ms / 1000
             if errors.is_new(str(error)):

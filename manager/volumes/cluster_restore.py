@@ -5,7 +5,7 @@
    Nor does one start with a new volume: it may have had data since the backup.
 2. The first report of a node marks what is `unconfirmed`: data that no slot claims, if the backup does not know it or
    has the volume's slots elsewhere; and a claimed copy that is gone. Nodes do not know when a copy was last written to,
-   so a copy that the backup knows as old is unconfirmed, too.
+   so a copy that the backup knows as old is unconfirmed, too. For that report, agents list their volumes anew.
 3. No task starts on any of the rivals (`covey.model.volume_doubts`) until `settle`. Tasks that still run go on.
 """
 

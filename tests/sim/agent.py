@@ -171,9 +171,8 @@ class Agent:
         report = VolumeReport(tuple(ReportedVolume(name, used=is_used) for name, is_used in used.items()))
         deliver, now_ms = self._callback(), self.world.clock.now_ms
         self._listed_ms = max(self._listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))
-        self.world.clock.after(
-            self._listed_ms - now_ms, lambda: deliver(session_events.VolumesListed(report))
-        )
+        listed = session_events.VolumesListed(report, self.session.epoch)
+        self.world.clock.after(self._listed_ms - now_ms, lambda: deliver(listed))
 
     def _restore(self, tables: dict[str, NetworkTable]) -> None:
         kinds = {name: [v for (k, _), v in sorted(self.disk.items()) if k == name] for name in KINDS}
@@ -249,6 +248,8 @@ class Agent:
                 self.applied_tables.pop(network_id, None)
             case session_events.NotifyWithdrawn(task_ids):
                 self.withdrawn.update(task_ids)
+            case session_events.RelistVolumes():
+                self.list_volumes()
             case session_events.ServeCertificates():
                 pass  # the session has them, and no proxy is simulated
             case session_events.ApplyMembership():

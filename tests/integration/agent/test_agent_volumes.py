@@ -5,6 +5,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 import covey.wire  # noqa: F401  before grpc
 from agent.runtime.node_volumes import VolumeRecord
@@ -13,6 +14,7 @@ from covey import docker_json, limits
 from covey.client.volumes import NodeVolume, volume_from
 from covey.errors import Unavailable
 from covey.model.assignments import KeptVolumes, NamedVolumes, ReportedVolume, VolumeReport, VolumeSources
+from covey.model.objects import ClusterVersion
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.v1.images_pb2 import ReadDiskUsage
@@ -44,6 +46,22 @@ def test_volumes_are_reported_but_not_while_they_cannot_be_listed(
             await manager.until(lambda: manager.volumes == VolumeReport((data, ReportedVolume("new"))))
 
     monkeypatch.setattr(limits, "task_retry_delay_ms", 10)
+    monkeypatch.setattr(limits, "volume_scan_period_s", 3600.0)
+    play(tmp_path, story)
+
+
+def test_the_first_report_to_a_restored_cluster_has_the_data_that_is_there_now(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def story(node: Node, manager: FakeManager) -> None:
+        async with node.agent():
+            await manager.until(lambda: manager.volumes == VolumeReport())
+            node.host.volumes["data"] = FakeVolume(VolumeRecord("data", used=True))
+            manager.started, manager.volumes = replace(manager.started, version=ClusterVersion(2, 1)), None
+            manager.end_sessions()
+            await manager.until(lambda: manager.volumes is not None)
+            assert manager.volumes == VolumeReport((ReportedVolume("data", used=True),))
+
     monkeypatch.setattr(limits, "volume_scan_period_s", 3600.0)
     play(tmp_path, story)
 

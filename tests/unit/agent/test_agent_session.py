@@ -12,6 +12,7 @@ from agent.session.events import (
     Effect,
     MessageReceived,
     OpenStream,
+    RelistVolumes,
     RemarksChanged,
     SaveSession,
     SendToManager,
@@ -365,3 +366,21 @@ def test_volumes_go_to_each_manager_that_takes_them_and_again_when_they_change()
     assert reports_at_start(takes=False) == [], "a manager of an earlier release would end the session"
     assert not session.step(VolumesListed(two))
     assert reports_at_start(takes=True) == [two]
+
+
+@pytest.mark.parametrize("used", [False, True])
+def test_a_restored_cluster_gets_no_listing_that_began_before_it_was_met(used: bool) -> None:
+    def meet() -> list[Effect]:
+        session.step(StreamClosed(session.number, "gone"))
+        session.step(Tick(session.dial_at_ms))
+        session.step(StreamOpened(session.number))
+        return hear(session, replace(STARTED, version=ClusterVersion(7, 1), takes_volumes=True))
+
+    session = new()
+    old, fresh = (VolumeReport((ReportedVolume("data", used=each),)) for each in (False, used))
+    session.step(VolumesListed(old, epoch=1))
+    assert meet() == [RelistVolumes()]
+    assert not session.step(VolumesListed(old, epoch=1))
+    assert meet() == []
+    assert sent(list(session.step(VolumesListed(fresh, epoch=7)))) == [fresh]
+    assert sent(meet()) == [fresh]
