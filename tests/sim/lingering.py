@@ -2,15 +2,16 @@
 
 * A healthy task that lingers gets no stop signal.
 * It lingers for its whole time, unless at some moment it or all other tasks of its service did not serve, or the
-  service was removed.
+  service was removed. Previews do not serve: they get none of the service's traffic.
 """
 
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from agent.tasks.lifecycle import Goal
+from covey.model.canaries import preview_name
 from covey.model.lingering import linger_of
-from covey.model.objects import Node, Service, Task
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import HealthState, NodeState, TaskState
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
@@ -62,7 +63,14 @@ def _must_linger(task: Task, tables: Tables) -> bool:
     if task.status.state is not TaskState.RUNNING or task.status.health is HealthState.UNHEALTHY:
         return False
     others = tables.find(Task, BY_SERVICE, service.id)
-    return any(is_healthy(other) and _is_up(other, tables) for other in others)
+    return any(
+        is_healthy(other) and _is_up(other, tables) and not _is_preview(other, tables) for other in others
+    )
+
+
+def _is_preview(task: Task, tables: Tables) -> bool:
+    revision = tables.get(Revision, task.revision_id)
+    return revision is not None and bool(preview_name(revision.spec, task))
 
 
 def _is_up(task: Task, tables: Tables) -> bool:
