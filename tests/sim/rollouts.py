@@ -25,6 +25,8 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from covey.model.conditions import excluding, is_unreachable
 from covey.model.constraint import parse_all
 from covey.model.objects import Endpoint, Node, Revision, Service, Task
@@ -102,7 +104,8 @@ class RolloutChecker:
                 if was is not None and was.desired_state.wants_up and not after.desired_state.wants_up:
                     self._check_endpoints(was, tables)
                     if is_healthy(was) and not self._planned_while_stopped(was):
-                        stopped[after.service_id].append(was)
+                        # A canary that this commit also promotes is in another slot now, as its replacement is.
+                        stopped[after.service_id].append(replace(was, canary=after.canary, slot=after.slot))
             elif isinstance(before, Service):
                 self._on_service_change(before, after, tables.index)
         for id in {t.service_id for c in commit.changes for t in (c.before, c.after) if isinstance(t, Task)}:
