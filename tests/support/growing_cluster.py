@@ -8,6 +8,7 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
+from functools import partial
 from itertools import count
 from random import Random
 from typing import Any
@@ -45,7 +46,9 @@ from manager.control.control_server import ControlServer
 from manager.group.roles.role_manager import run_roles
 from manager.leader.leader import PLANNER_DEBOUNCE_MS, Leader
 from manager.leader.planning_loop import lead
+from manager.leader.planning_stats import PlanningStats
 from manager.store.store import Store
+from manager.store.transaction import Commit
 from node.new_cluster import create_cluster
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 
@@ -91,6 +94,16 @@ def ready(node: Node, n: int) -> Node:
     return replace(node, description=description, status=NodeStatus(NodeState.READY, address=address))
 
 
+class _Observed(PlanningStats):
+    """Also knows the last commit that the leader was told."""
+
+    index = 0
+
+    def observe(self, commit: Commit) -> None:
+        super().observe(commit)
+        self.index = commit.index
+
+
 class GrowingCluster:
     """Make it with `growing_cluster`."""
 
@@ -99,6 +112,7 @@ class GrowingCluster:
         self._rng = Random(1)
         self._numbers = count(1)
         self._leader: Leader | None = None
+        self._observed = _Observed()
         self._parts: list[asyncio.Task[None]] = []
         # By its clock a second passes with each request, so its rate limit refuses nobody.
         self.authority = AuthorityServer(store, tuple, clock_s=count().__next__)
@@ -108,7 +122,8 @@ class GrowingCluster:
     async def elect(self) -> None:
         """Begin a term: the leader's parts start without knowing anything."""
         await self.step_down()
-        planning = lead(self.store, self._rng, lambda leader: setattr(self, "_leader", leader))
+        self._observed.index = self.store.index
+        planning = lead(self.store, self._rng, partial(setattr, self, "_leader"), stats=self._observed)
         self._parts = [asyncio.create_task(planning), asyncio.create_task(run_roles(self.store, None))]
         await self.settle()
 
@@ -126,12 +141,17 @@ class GrowingCluster:
             while not any(part.done() for part in self._parts):
                 await asyncio.sleep(2 * PLANNER_DEBOUNCE_MS / 1000)
                 async with self.store.pause_applies():  # waits for a pass in another thread
-                    wake_ms = now_ms() if self._leader is None else self._leader.wake_at_ms
-                is_quiet = wake_ms is None or wake_ms > now_ms() + 2 * PLANNER_DEBOUNCE_MS
+                    is_quiet = self._is_quiet()
                 if is_quiet and quiet_at == self.store.index:
                     return
                 quiet_at = self.store.index if is_quiet else -1
         await self.step_down()  # raises what ended a part
+
+    def _is_quiet(self) -> bool:
+        leader = self._leader
+        if leader is None or leader._in_flight is not None or self._observed.index < self.store.index:
+            return False
+        return leader.wake_at_ms is None or leader.wake_at_ms > now_ms() + 2 * PLANNER_DEBOUNCE_MS
 
     async def write(self, objects: Iterable[Object]) -> None:
         listed = list(objects)

@@ -1,7 +1,7 @@
 """What happens to one node or one service costs the leader no more in a large cluster than in a small one."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 
 import pytest
 from msgspec.structs import replace
@@ -11,9 +11,12 @@ from covey.model.objects import AuditSummary, Node, NodeCondition, Object, Task
 from covey.model.specs import Placement, ServiceMode, ServiceSpec, SpreadPreference, TaskSpec
 from covey.model.states import NodeState, TaskState
 from covey.wire.method import Caller, Role
+from manager.leader.leader import PLANNER_DEBOUNCE_MS
 from manager.store.view import BY_NODE, BY_STATE
+from tests.fakes.fake_log import FakeLog
 from tests.support.counted_lines import counted_lines
 from tests.support.growing_cluster import (
+    REPLICAS,
     SERVICES_PER_NETWORK,
     GrowingCluster,
     global_spec,
@@ -114,6 +117,25 @@ def lines() -> dict[int, dict[str, int]]:
 @pytest.mark.parametrize("step", [each.__name__ for each in STEPS])
 def test_the_work_does_not_grow_with_the_cluster(lines: dict[int, dict[str, int]], step: str) -> None:
     assert lines[LARGE][step] < 1.25 * lines[SMALL][step] + 200
+
+
+def test_a_step_lasts_until_its_plan_is_committed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Or a busy machine would leave the end of a step uncounted."""
+    append = FakeLog.append
+
+    async def append_late(log: FakeLog, batch: Sequence[bytes]) -> None:
+        await asyncio.sleep(20 * PLANNER_DEBOUNCE_MS / 1000)
+        await append(log, batch)
+
+    async def story() -> None:
+        async with growing_cluster() as cluster:
+            await cluster.add_nodes(3)
+            await cluster.create_network("w0")
+            monkeypatch.setattr(FakeLog, "append", append_late)
+            await create_published_service(cluster)
+            assert cluster.store.count(Task) == REPLICAS
+
+    asyncio.run(story())
 
 
 def count_retry(nodes: int) -> int:
