@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from tests.sim.operations.operator import Operator
 
 _STEP_MS = 300
+_WAIT_MS = 60_000  # then a move is called off, as its command does after a time
 
 
 def move_volume(operator: "Operator", draft: Draft) -> Typed | None:
@@ -34,15 +35,19 @@ def move_volume(operator: "Operator", draft: Draft) -> Typed | None:
         if target.running:
             target.host.volumes.add(volume)
             target.list_volumes()
-            operator.type_after(_STEP_MS, partial(_continue_move, move=move))
+            until_ms = world.clock.now_ms + _WAIT_MS
+            operator.type_after(_STEP_MS, partial(_continue_move, move=move, until_ms=until_ms))
 
     return Typed("volume move", f"{volume} to {target.name}", then=create_target)
 
 
-def _continue_move(operator: "Operator", draft: Draft, move: PlannedMove) -> Typed:
+def _continue_move(operator: "Operator", draft: Draft, move: PlannedMove, until_ms: float) -> Typed:
     world, volume = operator.world, move.volumes[0]
     if moves.renew_move(draft, move):
-        again = partial(_continue_move, move=move)
+        if world.clock.now_ms > until_ms:
+            moves.end_move(draft, move, verified=False)
+            return Typed("volume move: give up")
+        again = partial(_continue_move, move=move, until_ms=until_ms)
         return Typed("volume move: wait", then=lambda: operator.type_after(2 * _STEP_MS, again))
     source, target = world.agent(move.from_node_id), world.agent(move.to_node_id)
     if verified := source.running and target.running:
