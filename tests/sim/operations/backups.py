@@ -15,7 +15,7 @@ from covey.backups.io import catalog
 from covey.backups.io.restic import ResticSnapshot
 from covey.backups.selection import ChosenBackup
 from covey.model.backups import Backup, SeriesEntry
-from covey.model.objects import BackupSource
+from covey.model.objects import BackupSource, VolumeLocation
 from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success, request_backups
 from manager.backups.restore_plan import note_written, plan_restore
 from manager.control import clusters
@@ -179,7 +179,13 @@ def recover(operator: "Operator", draft: Draft) -> Typed | None:
         return Typed("start --empty", service.name)
     name, snapshot = found
     chosen = ChosenBackup(SeriesEntry(name, snapshot.source), Backup(snapshot.id))
-    plan = plan_restore(draft, [chosen], "", "", force=False)
+    # A blank host keeps its id and its records here, so it may report that a task has run on a volume that it lacks.
+    # The managers believe that, and ask for --force.
+    believed = any(
+        each.name == volume and each.used and not (each.reported or each.unconfirmed)
+        for each in draft.all(VolumeLocation)
+    )
+    plan = plan_restore(draft, [chosen], "", "", force=believed)
     note_written(draft, plan, plan.volumes[0], is_whole=True)
 
     def write() -> None:
