@@ -1,7 +1,6 @@
 """The rows that the README compares with peers. The figures decide whether a row is among those that Covey wins."""
 
 import re
-import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
@@ -21,6 +20,7 @@ class Row:
     more_is_better: bool = False
 
 
+_AHEAD, _CLOSE, _BEHIND = "Covey is ahead", "Covey is level: the ranges overlap", "Covey is behind"
 _ONE, _THREE, _MANAGERS = "test_one_node.py", "test_three_nodes.py", "test_managers.py"
 _ROUTES, _BY_DOCKER = "test_route_speed.py", "`docker` on {}"
 ROWS = (
@@ -75,11 +75,16 @@ class Compared:
     peers: dict[str, Figure]
     more_is_better: bool
 
-    def is_ahead(self) -> bool:
-        """Return whether Covey's median is better than that of every peer."""
-        sign = -1 if self.more_is_better else 1
-        ours = sign * statistics.median(self.ours.values)
-        return all(ours < sign * statistics.median(each.values) for each in self.peers.values())
+    def side(self) -> str:
+        """Covey is ahead if it beats every peer, and behind if one beats it."""
+        if all(self._beats(self.ours, each) for each in self.peers.values()):
+            return _AHEAD
+        return _BEHIND if any(self._beats(each, self.ours) for each in self.peers.values()) else _CLOSE
+
+    def _beats(self, one: Figure, other: Figure) -> bool:
+        """Where the ranges overlap, the next run may have the medians the other way round."""
+        low, high = (other, one) if self.more_is_better else (one, other)
+        return max(low.values) < min(high.values)
 
 
 def compare(row: Row, benchmarks: Iterable[Benchmark]) -> Compared | None:
@@ -103,12 +108,9 @@ def compare(row: Row, benchmarks: Iterable[Benchmark]) -> Compared | None:
 
 
 def tables(benchmarks: Sequence[Benchmark]) -> list[str]:
-    """Return a table of the rows that Covey wins, and one of the others. A table without rows is left out."""
+    """Return a table for each side that has rows."""
     found = [each for row in ROWS if (each := compare(row, benchmarks))]
-    sides = {
-        "Covey is ahead": [each for each in found if each.is_ahead()],
-        "Covey is behind": [each for each in found if not each.is_ahead()],
-    }
+    sides = {side: [each for each in found if each.side() == side] for side in (_AHEAD, _CLOSE, _BEHIND)}
     return [_table(title, rows) for title, rows in sides.items() if rows]
 
 

@@ -10,6 +10,7 @@ from tests.bench import comparison, pages
 from tests.bench.figures import COVEY, DOCKER, NOMAD, SKIPPED, Benchmark, Run
 
 README = "# Covey\n\n## Figures\n\nold\n\n## Documentation\n"
+LEVEL = "level: the ranges overlap"
 START, WRITES = "create 100 tasks", "services created per second, one client"
 
 
@@ -55,8 +56,8 @@ def test_the_figures_of_nomad_stand_once_beside_the_others() -> None:
     assert "## Nomad\n\nWhat differs." in page
 
 
-@pytest.mark.parametrize(("nomad_s", "side"), [(50.0, "ahead"), (2.0, "behind"), (1.5, "behind")])
-def test_covey_is_ahead_only_if_it_beats_every_peer(nomad_s: float, side: str) -> None:
+@pytest.mark.parametrize(("nomad_s", "side"), [(50.0, "ahead"), (6.0, LEVEL), (1.5, LEVEL), (0.95, "behind")])
+def test_covey_is_ahead_only_if_it_beats_every_peer_every_time(nomad_s: float, side: str) -> None:
     row = f"| start 100 containers on one node | 2.0 s | 24.0 s | {nomad_s} s |"
     table = f"| Covey is {side} | Covey | Docker Swarm | Nomad |\n|---|---|---|---|\n{row}\n\n"
     assert table in pages.readme(with_nomad(nomad_s), README, "")
