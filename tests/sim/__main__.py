@@ -6,12 +6,12 @@ python -m tests.sim --many COUNT [FIRST] [PROFILE]        # many seeds, on all c
 
 import logging
 import os
+import signal
 import sys
 import time
 import traceback
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from contextlib import nullcontext
-from functools import partial
 
 from tests.sim.operations.world import OperatorWorld
 from tests.sim.transcript import transcript
@@ -61,12 +61,15 @@ def run_seeds(first: int, count: int, profile: str = "") -> list[str]:
     return [failure for seed in range(first, first + count) if (failure := run_seed(seed, profile))]
 
 
+def _prepare_worker() -> None:
+    logging.disable(logging.CRITICAL)
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # else Ctrl-C ends one batch, and the next begins
+
+
 def run_parallel(count: int, first: int, profile: str) -> int:
     """Run seeds on all cores, print progress, and return the number of failures."""
     began, done, failures = time.monotonic(), 0, list[str]()
-    with ProcessPoolExecutor(
-        len(os.sched_getaffinity(0)), initializer=partial(logging.disable, logging.CRITICAL)
-    ) as pool:
+    with ProcessPoolExecutor(len(os.sched_getaffinity(0)), initializer=_prepare_worker) as pool:
         runs = [
             pool.submit(run_seeds, start, min(_BATCH, first + count - start), profile)
             for start in range(first, first + count, _BATCH)
