@@ -13,12 +13,13 @@ from devcluster import cluster
 from devcluster.paths import CHECKOUT, OUTSIDE, address_of
 from tests.support.backups import PASSWORD
 from tests.support.dev_cluster import DevCluster
+from tests.support.real_programs import search_path
 
 _KEY, _SECRET, _PORT = "the-access-key", "the-secret-key-of-the-storage", 8333
 
 
 def find_weed() -> str:
-    found = shutil.which("weed", path=f"{CHECKOUT / 'build/clients/bin'}:{os.environ['PATH']}")
+    found = shutil.which("weed", path=f"{search_path()}:{CHECKOUT / 'build/clients/bin'}")
     return found or pytest.skip("this machine has no SeaweedFS")
 
 
