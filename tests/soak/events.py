@@ -107,3 +107,4 @@ EVENTS: dict[str, Callable[[Shop, int], None]] = {
     )
 }
 ELECTION = freeze_leader.__name__
+NODE_FAILURES = (cut_link.__name__, lose_power.__name__)  # these take away tasks that serve requests

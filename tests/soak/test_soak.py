@@ -15,8 +15,9 @@ import msgspec
 import pytest
 
 from devcluster.paths import CHECKOUT
-from tests.soak.events import ELECTION, EVENTS
+from tests.soak.events import ELECTION, EVENTS, NODE_FAILURES
 from tests.soak.growth import SAMPLES_MIN, Outcome, Sample, Verdict, judge, table
+from tests.soak.losses import Losses
 from tests.soak.readings import take_sample
 from tests.soak.rounds import FIRST_ROUNDS, Round, rounds
 from tests.soak.shop import FAULTY, FAULTY_MANAGER, Shop, open_shop
@@ -40,6 +41,7 @@ class Soak:
     def __init__(self, shop: Shop) -> None:
         self.shop = shop
         self.failures = list[str]()
+        self._losses = Losses(shop.posts.lost)
         self._began_s = time.monotonic()
 
     @property
@@ -54,6 +56,7 @@ class Soak:
                 with self.shop.quiet() as tasks:
                     self._step("check", self.shop.check)
                     sample, details = take_sample(self.shop, tasks, self.at_s)
+                self._judge_losses("the quiet moment")
                 samples.append(sample)
                 file.write(msgspec.json.encode({"sample": sample, "details": details}) + b"\n")
                 print(
@@ -76,10 +79,20 @@ class Soak:
                 step.result()
         if len(self.failures) > failures:
             self.shop.remove_other_services()
+        self._judge_losses("the work")
         for name in round.events:
             # A leader that steps down drops what it holds, and so would hide its leaks.
             if name != ELECTION or round.number <= FIRST_ROUNDS or self.at_s < LENGTH_S * 0.4:
                 self._step(name, self._event, name, round.number)
+                self._judge_losses(name)
+
+    def _judge_losses(self, during: str) -> None:
+        lost, is_excused = self._losses.take(self.at_s, node_failed=during in NODE_FAILURES)
+        if lost:
+            text = f"{self.at_s:6.0f} s  {len(lost)} requests were lost during {during}: {lost[:10]}"
+            print(text, flush=True)
+            if not is_excused:
+                self.failures.append(text)
 
     def _event(self, name: str, number: int) -> None:
         with watching(self.shop):
@@ -123,8 +136,8 @@ def test_nothing_grows_and_no_row_is_lost(shop: Shop) -> None:
     summary = (
         f"{table(verdicts)}\n\nThe leak of m2's agent is planted.\n"
         f"{len(shop.database.acknowledged())} rows, {shop.ca.pebble.issued} certificates by ACME, "
-        f"{len(shop.inbox.got('POST'))} notifications, {len(shop.posts.answered)} requests answered, "
-        f"and {len(shop.posts.lost)} lost.\n"
+        f"{len(shop.inbox.got('POST'))} notifications, "
+        f"{len(shop.posts.answered) + shop.posts.by_http2} requests answered, and {len(shop.posts.lost)} lost.\n"
     )
     print(f"\n{summary}")
     (RESULTS / "table.txt").write_text(summary)

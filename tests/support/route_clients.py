@@ -6,11 +6,10 @@ import random
 import socket
 import ssl
 import subprocess
-import tempfile
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -22,7 +21,7 @@ from cryptography import x509
 from covey.io import netns
 from devcluster import namespaces
 
-_TIMEOUT_S = 30.0
+TIMEOUT_S = 30.0
 
 
 class Reply(NamedTuple):
@@ -64,7 +63,7 @@ class RouteClient:
         family = socket.AF_INET6 if ":" in self.address else socket.AF_INET
         with ExitStack() as on_failure:
             opened = on_failure.enter_context(netns.socket_inside(self.namespace, family, socket.SOCK_STREAM))
-            opened.settimeout(_TIMEOUT_S)
+            opened.settimeout(TIMEOUT_S)
             opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             opened.connect((self.address, self.https_port if scheme == "https:" else self.http_port))
             if scheme == "https:":
@@ -120,7 +119,7 @@ def ask(
 
 @dataclass
 class Posts:
-    """The POSTs so far. `answered` has the task of each one by HTTP/1.1; `by_http2` is set at the end."""
+    """The POSTs so far. `answered` has the task of each one by HTTP/1.1; `by_http2` counts the others."""
 
     answered: list[str] = field(default_factory=list[str])
     lost: list[str] = field(default_factory=list[str])
@@ -176,16 +175,20 @@ def _posting_by_http2(client: RouteClient, url: str, pause_s: float, posts: Post
     """curl would send a request again on a new connection, so each but the first connection counts as a loss."""
     report = "%{stderr}%{http_code} %{http_version} %{num_connects}\n"
     options = ("--rate", f"{round(1 / pause_s)}/s", "--data", "x", "--write-out", report)
-    with tempfile.TemporaryFile("w+") as lines:
-        command = client.curl(f"{url}/[1-9999999]?ms=5", *options)
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=lines) as curl:
-            try:
-                yield
-            finally:
-                curl.kill()
-        lines.seek(0)
-        for number, line in enumerate(lines.read().split("\n")[:-1]):
-            if line == f"200 2 {0 if number else 1}":
-                posts.by_http2 += 1
-            else:
-                posts.lost.append(f"HTTP/2 {client.address}: {line}")
+    command = client.curl(f"{url}/[1-9999999]?ms=5", *options)
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as curl:
+        counting = threading.Thread(target=_count, args=(client, curl.stderr, posts))
+        counting.start()
+        try:
+            yield
+        finally:
+            curl.kill()
+            counting.join()
+
+
+def _count(client: RouteClient, lines: Iterable[str], posts: Posts) -> None:
+    for number, line in enumerate(lines):
+        if line == f"200 2 {0 if number else 1}\n":
+            posts.by_http2 += 1
+        elif line.endswith("\n"):  # else curl was killed while it wrote
+            posts.lost.append(f"{time.strftime('%X')} {client.address}, HTTP/2: {line.strip()}")
