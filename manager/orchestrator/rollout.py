@@ -316,7 +316,8 @@ def _complete_when_done(ctx: ServiceContext, rollout: RolloutTracker, slots: lis
 def keep_one(ctx: ServiceContext, slot: Slot, tasks: Sequence[Task]) -> None:
     """Stop all but the best of several tasks of a slot: one that serves is better than one that is being prepared.
 
-    If the best one is about to leave a drained node, its replacement stays too. So does that of a move.
+    If the best one is about to leave a drained node, its replacement stays too, unless that must leave as well. The
+    replacement of a move stays.
     """
     if len(tasks) < 2 or task_moves.is_handing_over(slot):
         return
@@ -328,11 +329,14 @@ def keep_one(ctx: ServiceContext, slot: Slot, tasks: Sequence[Task]) -> None:
             not drain.is_leaving(ctx, t),
             not ctx.is_stale(t),
             t.status.state,
+            t.node_id not in ctx.plan.unreachable_nodes,
         ),
     )
     kept = {best.id}
     if drain.is_leaving(ctx, best):
-        replacements = [t for t in by_age if t.id != best.id and drain.is_replacement(ctx, t, best)]
+        replacements = [
+            t for t in by_age if not drain.is_leaving(ctx, t) and drain.is_replacement(ctx, t, best)
+        ]
         if replacements:
             kept.add(max(replacements, key=lambda t: t.status.state).id)
     ctx.set_desired(slot, [t for t in tasks if t.id not in kept], TaskState.SHUTDOWN)

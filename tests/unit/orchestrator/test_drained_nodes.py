@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.model.objects import Node, Task
+from covey.model.objects import Node, NodeCondition, Task
 from covey.model.specs import (
     ContainerSpec,
     Placement,
@@ -370,3 +370,31 @@ def test_the_last_that_serves_waits_for_a_replacement_that_does(others: int) -> 
     assert fewest >= 1
     assert set(cluster.spread(service_id)) == {"n1"}
     assert len(cluster.running(service_id)) == 3 + others
+
+
+def make_unreachable(cluster: PlannerCluster, node: str) -> None:
+    cluster.describe(node, conditions=(NodeCondition("trouble", "it is broken", effect="unreachable"),))
+
+
+@pytest.mark.parametrize("updated", [False, True])
+@pytest.mark.parametrize(
+    ("first", "second", "kept"),
+    [(drain, drain, "n0"), (drain, make_unreachable, "n0"), (make_unreachable, drain, "n1")],
+)
+def test_a_slot_gets_no_third_task_if_the_replacement_must_leave_too(
+    first, second, kept: str, updated: bool
+) -> None:
+    cluster, web = started(1, UpdateOrder.START_FIRST)
+    hold(cluster, TaskState.STARTING)
+    first(cluster, "n0")
+    cluster.run(1)
+    cluster.node("n2")
+    cluster.report(*on(cluster, web, "n1"), TaskState.RUNNING)  # one pass sees this and what follows
+    second(cluster, "n1")
+    if updated:
+        cluster.update(web, lambda spec: spec, force=True)
+    cluster.plan()
+    assert cluster.spread(web) == {kept: 1, "n2": 1}
+    hold(cluster, TaskState.RUNNING)
+    cluster.run(2)
+    assert [task.node_id for task in cluster.running(web)] == ["n2"]
