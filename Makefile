@@ -25,7 +25,7 @@ demo: setup  ## a cluster of five nodes on this machine, with services on it (as
 	@$(BIN)/python -m devcluster.demo
 
 test: root setup  ## gates and the short tests, with real containers and clusters: about 20 minutes (as root)
-	@tests/gates.sh tests/collect_and_run.sh -p tests.support.sharing -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
+	@tests/gates.sh tests/collect_and_run.sh -p tests.support.runs.sharing -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
 
 .PHONY: root
 root:
@@ -80,11 +80,11 @@ docs: python  ## regenerate the reference pages, and add to the list of what is 
 	@$(BIN)/python -m tests.compat.surface
 
 screenshots: setup  ## the pictures in docs/images (as root); TO=folder takes all pages of the dashboard instead
-	@$(BIN)/python -m tests.support.screenshots $(TO)
+	@$(BIN)/python -m tests.support.monitoring.screenshots $(TO)
 
 clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 	@$$(test -x $(BIN)/python && echo $(BIN)/python || echo python3) -m devcluster.sweep
-	@! test -x $(BIN)/pytest || $(BIN)/python -m tests.support.leftovers
+	@! test -x $(BIN)/pytest || $(BIN)/python -m tests.support.runs.leftovers
 	@VM_HOST=second tests/vm/vm.sh down && tests/vm/vm.sh down
 	@rm -rf build dist .hypothesis .mypy_cache .ruff_cache .import_linter_cache .grimp_cache
 	@find . -path ./.venv -prune -o -name __pycache__ -type d -print0 | xargs -0 rm -rf

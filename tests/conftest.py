@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-from tests.support import leftovers, skips
+from tests.support.runs import leftovers, skips
 
 # The same examples in every run, and no deadline for one example, which a busy machine would miss.
 # `--hypothesis-profile default` tries new examples.

@@ -11,7 +11,7 @@ The implementations:
 
 Rules:
 
-* All implementations pass the same tests (`tests/support/runtime_contract.py`).
+* All implementations pass the same tests (`tests/support/agents/runtime_contract.py`).
 * An error of the user (a command that is not in the image, a bind source that is not on the host) raises a `Refused`.
   What the host cannot do for now (full disk, conmon missing) raises `Unavailable`.
 * `remove` can be repeated, and removes unfinished containers, too.

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
-from tests.support.dev_cluster import remove_cluster
+from tests.support.clusters.dev_cluster import remove_cluster
 
 
 @contextmanager

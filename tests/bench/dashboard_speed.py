@@ -14,9 +14,9 @@ from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
 from tests.bench.costs import process_cpu_s, pss_mb
 from tests.bench.figures import REPEATS, Benchmark
-from tests.support.dashboard import open_browser, run_dashboard
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.monitoring.dashboard import open_browser, run_dashboard
+from tests.support.runs.leftovers import prefix
 
 PER_COMMIT, PENDING = 100, 3
 PAGES = {"Overview": "", "Map": "map", "Nodes": "nodes", "Services": "services"}

@@ -20,7 +20,7 @@ from devcluster.paths import CHECKOUT, ClusterPaths, address_of, image_cache
 from tests.bench.figures import DOCKER
 from tests.bench.swarm import IMAGE, Swarm
 from tests.bench.timing import TIMEOUT_S
-from tests.support.unix_http import ask
+from tests.support.docker_api.unix_http import ask
 from tests.support.waiting import wait_until
 
 _PACKAGES = (

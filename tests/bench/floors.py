@@ -12,7 +12,7 @@ from covey.io import netns
 from devcluster import cgroups
 from tests.bench import costs
 from tests.bench.swarm import Cost
-from tests.support.container_bed import ContainerBed, container_bed
+from tests.support.agents.container_bed import ContainerBed, container_bed
 
 
 def runtime_alone(count: int) -> Cost:

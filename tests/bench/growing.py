@@ -21,7 +21,12 @@ from covey.wire.services import ControlService
 from manager.gc_tuning import freeze_survivors
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
-from tests.support.growing_cluster import SERVICES_PER_NETWORK, global_spec, growing_cluster, service_spec
+from tests.support.planners.growing_cluster import (
+    SERVICES_PER_NETWORK,
+    global_spec,
+    growing_cluster,
+    service_spec,
+)
 
 
 async def grow(nodes: int) -> dict[str, float]:

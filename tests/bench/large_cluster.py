@@ -47,7 +47,7 @@ from tests.bench.costs import process_cpu_s, pss_mb
 from tests.bench.figures import QUICK
 from tests.bench.placing import REPLICAS, SERVICES_PER_NETWORK
 from tests.bench.stand_ins import Counts, Order
-from tests.support import managers_on_etcd
+from tests.support.clusters import managers_on_etcd
 from tests.support.waiting import wait_until
 
 T = TypeVar("T")

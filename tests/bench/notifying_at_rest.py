@@ -16,7 +16,7 @@ from covey import limits
 from devcluster import cluster, namespaces
 from devcluster.paths import OUTSIDE, address_of
 from tests.bench.large_cluster import large_cluster
-from tests.support.receivers import receivers
+from tests.support.monitoring.receivers import receivers
 from tests.support.waiting import wait_until
 
 

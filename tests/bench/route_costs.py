@@ -10,9 +10,9 @@ from dataclasses import replace
 
 from devcluster import namespaces
 from tests.bench.costs import process_cpu_s
-from tests.support.proxy_bed import PORT, ProxyBed, route, table_of
-from tests.support.real_programs import search_path
-from tests.support.route_clients import RouteClient
+from tests.support.docker_api.real_programs import search_path
+from tests.support.routes.proxy_bed import PORT, ProxyBed, route, table_of
+from tests.support.routes.route_clients import RouteClient
 from tests.support.waiting import wait_until
 
 HOST, TASKS, AT_ONCE = "shop.test", (1, 2), 20

@@ -24,7 +24,7 @@ from devcluster.paths import ClusterPaths
 from tests.bench import costs
 from tests.bench.figures import COVEY, QUICK, Benchmark
 from tests.bench.timing import TIMEOUT_S, pause_s, poll_until
-from tests.support.unix_http import ask
+from tests.support.docker_api.unix_http import ask
 from tests.support.waiting import wait_until
 
 IMAGE = "demo/web:1"  # the smallest sample; its busybox has `sleep`

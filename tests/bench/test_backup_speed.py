@@ -15,8 +15,8 @@ from devcluster.cluster_config import DevClusterConfig
 from tests.bench.bench_cluster import dev_cluster
 from tests.bench.costs import command, pss_mb
 from tests.bench.figures import COVEY, QUICK, REPEATS, Benchmark
-from tests.support.backups import PASSWORD, plain_restic
-from tests.support.dev_cluster import DevCluster
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.data.backups import PASSWORD, plain_restic
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 

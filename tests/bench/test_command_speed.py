@@ -6,8 +6,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.bench.figures import QUICK, Benchmark
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.runs.leftovers import prefix
 
 RUNS = 1 if QUICK else 9
 COMMANDS = ("--version", "service ls", "node ls", "service ps web", "ps")

@@ -19,7 +19,7 @@ from tests.bench import docker_swarm
 from tests.bench.figures import Benchmark
 from tests.bench.swarm import Swarm, covey_swarm, wait_idle
 from tests.bench.timing import poll_until
-from tests.support.dev_cluster import boot_hosts, remove_cluster
+from tests.support.clusters.dev_cluster import boot_hosts, remove_cluster
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

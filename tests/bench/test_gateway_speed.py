@@ -12,9 +12,9 @@ from covey.model.states import TaskState
 from manager.store.draft import Draft
 from tests.bench.costs import process_cpu_s
 from tests.bench.figures import QUICK, Benchmark
-from tests.support.fake_cluster import NODES, FakeCluster
-from tests.support.gateway_process import ROOT, gateway
-from tests.support.leftovers import prefix
+from tests.support.commands.fake_cluster import NODES, FakeCluster
+from tests.support.docker_api.gateway_process import ROOT, gateway
+from tests.support.runs.leftovers import prefix
 
 SERVICES = 100 if QUICK else 1_000
 TASKS_EACH, PER_COMMIT = 10, 100

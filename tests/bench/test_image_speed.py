@@ -20,11 +20,11 @@ from devcluster.paths import OUTSIDE
 from tests.bench.bench_cluster import dev_cluster
 from tests.bench.costs import cgroup_cpu_s, process_cpu_s
 from tests.bench.figures import QUICK, REPEATS, Benchmark
-from tests.support.dev_cluster import DevCluster
-from tests.support.elsewhere import Elsewhere
-from tests.support.image_archives import Files, noise, oci, old_docker, runnable, written
-from tests.support.pki import HOUR_NS, Authority
-from tests.support.registry import Registry, registry
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.elsewhere import Elsewhere
+from tests.support.hosts.pki import HOUR_NS, Authority
+from tests.support.images.image_archives import Files, noise, oci, old_docker, runnable, written
+from tests.support.images.registry import Registry, registry
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 

@@ -15,9 +15,9 @@ from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode
 from tests.bench.figures import QUICK, Benchmark
 from tests.bench.network_paths import SENT_BYTES, NetworkPath, compare, round_trips, sink, throughput
-from tests.support.network_bed import OUTSIDE, PUBLISHED, VIP, Bed, run_in
-from tests.support.network_traffic import ask_tcp, seen_by
-from tests.support.tunnel_bed import TunnelBed
+from tests.support.networks.network_bed import OUTSIDE, PUBLISHED, VIP, Bed, run_in
+from tests.support.networks.network_traffic import ask_tcp, seen_by
+from tests.support.networks.tunnel_bed import TunnelBed
 
 pytestmark = pytest.mark.root
 

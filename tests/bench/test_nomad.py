@@ -13,7 +13,7 @@ from tests.bench import costs, test_managers, test_one_node, test_three_nodes
 from tests.bench.figures import NOMAD, Benchmark
 from tests.bench.nomad import CPU_MHZ, DISK_MB, MEMORY_MB, nomad_cluster
 from tests.bench.swarm import add_cost, cores_at_rest, wait_idle
-from tests.support.real_programs import search_path
+from tests.support.docker_api.real_programs import search_path
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 

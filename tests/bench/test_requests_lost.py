@@ -5,8 +5,8 @@ import pytest
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench.bench_cluster import dev_cluster
 from tests.bench.figures import COVEY, QUICK, Benchmark
-from tests.support.dev_cluster import DevCluster
-from tests.support.service_under_load import ServiceUnderLoad
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.traffic.service_under_load import ServiceUnderLoad
 
 pytestmark = pytest.mark.root
 

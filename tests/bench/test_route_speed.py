@@ -5,7 +5,7 @@ import pytest
 from tests.bench.costs import pss_mb
 from tests.bench.figures import QUICK, REPEATS, Benchmark
 from tests.bench.route_costs import AT_ONCE, request_cpu_us, running_proxies
-from tests.support.proxy_bed import proxy_bed
+from tests.support.routes.proxy_bed import proxy_bed
 
 pytestmark = pytest.mark.root
 

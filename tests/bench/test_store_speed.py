@@ -15,9 +15,9 @@ from covey.model.objects import Task, TaskStatus
 from covey.model.states import TaskState
 from manager.store.store import Store
 from tests.bench.figures import COVEY, QUICK, Benchmark
-from tests.support.etcd_server import Server, open_leading
-from tests.support.raft_ring import RaftRing
-from tests.support.store_alone import open_alone
+from tests.support.store.etcd_server import Server, open_leading
+from tests.support.store.raft_ring import RaftRing
+from tests.support.store.store_alone import open_alone
 
 pytestmark = pytest.mark.root
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.bench.figures import QUICK, Benchmark
 from tests.bench.large_tables import BACKENDS
-from tests.support.large_tables_bed import measured
+from tests.support.networks.large_tables_bed import measured
 
 pytestmark = pytest.mark.root
 

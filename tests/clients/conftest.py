@@ -1,12 +1,12 @@
 """Tests with the real programs of other projects. Only `make clients` runs them.
 
-A test asks for a program with `tests.support.real_programs.program`, and for a cluster with the fixture `dev`.
+A test asks for a program with `tests.support.docker_api.real_programs.program`, and for a cluster with the fixture `dev`.
 """
 
 import pytest
 
 from tests.e2e.conftest import dev, pytest_runtest_makereport, session_cluster
-from tests.support.real_programs import search_path
+from tests.support.docker_api.real_programs import search_path
 
 __all__ = ["dev", "pytest_runtest_makereport", "session_cluster"]
 

@@ -10,10 +10,10 @@ import pytest
 
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
-from tests.support.dev_cluster import DevCluster, boot_hosts, remove_cluster
-from tests.support.docker_command import docker
-from tests.support.real_programs import program
-from tests.support.unix_http import get
+from tests.support.clusters.dev_cluster import DevCluster, boot_hosts, remove_cluster
+from tests.support.docker_api.docker_command import docker
+from tests.support.docker_api.real_programs import program
+from tests.support.docker_api.unix_http import get
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 

@@ -20,8 +20,8 @@ from covey.errors import FailedPrecondition
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench.docker_swarm import docker_hosts, unpacked
 from tests.clients.dockerfiles import CASES, Case, Flags
-from tests.support.buildah import private_buildah
-from tests.support.real_programs import how_to_install, program
+from tests.support.docker_api.real_programs import how_to_install, program
+from tests.support.images.buildah import private_buildah
 from tests.support.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.root

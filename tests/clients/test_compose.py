@@ -10,11 +10,19 @@ import pytest
 
 from covey.cli.commands.compose.group import compose
 from covey.cli.compose_words import COMPOSE_FLAGS, COMPOSE_INSTEAD
-from tests.support.compose_cases import CASES, DOTENV, DOTENV_SHELL, REFUSED_DOTENV, Case, app, specs_of_text
-from tests.support.compose_projects import PROJECTS
-from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import environment_for, shown
-from tests.support.real_programs import program
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.docker_api.docker_command import environment_for, shown
+from tests.support.docker_api.real_programs import program
+from tests.support.stacks.compose_cases import (
+    CASES,
+    DOTENV,
+    DOTENV_SHELL,
+    REFUSED_DOTENV,
+    Case,
+    app,
+    specs_of_text,
+)
+from tests.support.stacks.compose_projects import PROJECTS
 from tests.unit.compose.test_compose_project_keys import project, specs, web
 
 USES_P = app("environment: {P: '${P:-}'}")

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from tests.support.dev_cluster import DevCluster
-from tests.support.docker_command import shown
-from tests.support.unix_http import ask, get
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.docker_api.docker_command import shown
+from tests.support.docker_api.unix_http import ask, get
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 

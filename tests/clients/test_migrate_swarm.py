@@ -19,9 +19,9 @@ from devcluster.images import oci_layout
 from devcluster.paths import address_of
 from tests.bench.docker_swarm import docker_swarm, unpacked
 from tests.bench.swarm import IMAGE, Swarm
-from tests.support import postgres_image
-from tests.support.dev_cluster import DevCluster
-from tests.support.migration import Migration, files_of, write_odd_files
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.data import postgres_image
+from tests.support.data.migration import Migration, files_of, write_odd_files
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]

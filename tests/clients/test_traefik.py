@@ -8,11 +8,11 @@ from contextlib import contextmanager
 import pytest
 
 from devcluster.paths import OUTSIDE, address_of
-from tests.support.dev_cluster import DevCluster
-from tests.support.load import Load
-from tests.support.load_generator import Settings
-from tests.support.real_programs import program
-from tests.support.service_under_load import ServiceUnderLoad, cpu_priority
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.docker_api.real_programs import program
+from tests.support.traffic.load import Load
+from tests.support.traffic.load_generator import Settings
+from tests.support.traffic.service_under_load import ServiceUnderLoad, cpu_priority
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 

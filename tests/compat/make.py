@@ -27,7 +27,7 @@ from tempfile import TemporaryDirectory
 
 from agent.runtime.oci.io import volume_files
 from devcluster.images import oci_layout
-from tests.support import odd_tree
+from tests.support.data import odd_tree
 
 from . import reading
 

@@ -22,7 +22,7 @@ from manager.api.backup import open_archive
 from manager.raft.entry import EntryKind
 from manager.raft.io.sqlite_disk import SqliteDisk
 from node import membership
-from tests.support.store_alone import open_alone
+from tests.support.store.store_alone import open_alone
 
 Values = dict[str, Any]
 

@@ -9,9 +9,10 @@ import pytest
 from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
-from tests.support import traces, warm_covey
-from tests.support.dashboard import Dashboard, open_browser, run_dashboard
-from tests.support.dev_cluster import DevCluster, remove_cluster
+from tests.support.clusters import traces
+from tests.support.clusters.dev_cluster import DevCluster, remove_cluster
+from tests.support.commands import warm_covey
+from tests.support.monitoring.dashboard import Dashboard, open_browser, run_dashboard
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page

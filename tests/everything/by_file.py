@@ -10,7 +10,7 @@ import pytest
 
 from tests.everything.results import Result, Results
 
-pytest_plugins = ["tests.support.failures_at_once"]
+pytest_plugins = ["tests.support.runs.failures_at_once"]
 
 VARIABLE = "COVEY_EVERYTHING"
 

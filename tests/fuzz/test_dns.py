@@ -15,7 +15,7 @@ from covey.model.states import EndpointMode, EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.fuzz.campaign import fuzz
 from tests.fuzz.target import Target
-from tests.support.dns_zone import build_zone
+from tests.support.networks.dns_zone import build_zone
 
 REPLY = b"REPLY"  # between a query and the reply of the upstream server
 UPSTREAMS = (Upstream("192.0.2.1"),)  # only a value: nothing is sent

@@ -26,7 +26,7 @@ from agent.session.messages import (
 from covey.model.assignments import TaskReport
 from covey.model.objects import ClusterVersion, NodeDescription, TaskStatus
 from covey.statemachine import Tick
-from tests.support.campaign import examples
+from tests.support.runs.campaign import examples
 
 STEPS = st.lists(
     st.one_of(

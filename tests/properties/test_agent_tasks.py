@@ -17,8 +17,8 @@ from covey import limits
 from covey.model.objects import Task
 from covey.model.specs import HealthCheck
 from covey.model.states import HealthState, TaskState
-from tests.support.campaign import examples
-from tests.support.task_host import FATAL, NOT_ATTEMPTED, TRANSIENT, TaskHost, full, revision, task
+from tests.support.agents.task_host import FATAL, NOT_ATTEMPTED, TRANSIENT, TaskHost, full, revision, task
+from tests.support.runs.campaign import examples
 
 CHECK = HealthCheck(test=("CMD", "ask"), interval_ns=1_000_000_000, start_period_ns=2_000_000_000, retries=2)
 REVISIONS = {

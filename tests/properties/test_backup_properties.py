@@ -15,8 +15,8 @@ from covey.model.objects import Cluster, Node, Object, Task
 from manager.api.backup import BackupHeader, open_archive, pack
 from manager.store import snapshot
 from manager.store.tables import Tables
-from tests.support.campaign import examples
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
+from tests.support.runs.campaign import examples
 
 HEADER = BackupHeader("c", 2, 9, 1, "0.1.0")
 NAMES = st.text("abc0", min_size=1, max_size=8)

@@ -18,8 +18,8 @@ from covey.model.specs import ServiceSpec
 from covey.v1.specs_pb2 import ServiceSpec as Message
 from covey.validation import validate
 from covey.wire.codec import from_message, to_message
-from tests.support.campaign import examples
-from tests.support.valid_service import VALID
+from tests.support.planners.valid_service import VALID
+from tests.support.runs.campaign import examples
 
 VALUES = st.sampled_from(
     "|0|1|2|-1|0.5|nan|1e9|100001|99999999999999999999|1s|5ms|-1s|1m30s|512m|4m|1k|a|web|a=b|=|a=|A=1|gpu=2|gpu=0|gpu=|"

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from covey.compose import Stack, load_stack, write_stack
 from covey.compose import stack as s
-from tests.support.campaign import examples
+from tests.support.runs.campaign import examples
 
 # Any text, including what YAML or Compose could misread. No control characters: YAML cannot represent all of them.
 TEXT = st.one_of(

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from covey.compose import StackError, convert
 from covey.errors import InvalidArgument
-from tests.support.campaign import examples
-from tests.support.stack_files import load, reader
+from tests.support.runs.campaign import examples
+from tests.support.stacks.stack_files import load, reader
 
 FULL = """
 name: shop

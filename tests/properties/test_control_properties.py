@@ -18,9 +18,9 @@ from covey.model.states import PublishMode, UpdateOrder
 from covey.validation import validate
 from manager.control.feasible import check_feasible
 from manager.store.tables import Tables
-from tests.support.campaign import examples
-from tests.support.cluster_objects import change
-from tests.support.valid_service import VALID
+from tests.support.planners.cluster_objects import change
+from tests.support.planners.valid_service import VALID
+from tests.support.runs.campaign import examples
 
 WORDS = st.sampled_from(
     "|a|web|/|/srv|..|{{|{{.Task.Slot}}|{{.Node.Labels.x}}|{{-|\0| |=|a=b|NONE|CMD|CMD-SHELL|nofile|"

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from manager.raft.io.sqlite_disk import SqliteDisk
-from tests.support.disk_script import CLUSTER, carry_out, look, script
+from tests.support.store.disk_script import CLUSTER, carry_out, look, script
 
 
 @settings(max_examples=15, deadline=None)

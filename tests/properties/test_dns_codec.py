@@ -13,7 +13,7 @@ from agent.dns.feed import Resolver, ResolverNetwork, Upstream
 from agent.dns.view import DnsView
 from covey.model.specs import PortConfig
 from covey.model.tables import NetworkTable, ServiceRow
-from tests.support.dns_zone import build_zone
+from tests.support.networks.dns_zone import build_zone
 
 LABELS = st.text("abcxyzABC019-_", min_size=1, max_size=20)
 NAMES = st.lists(LABELS, min_size=1, max_size=5).map(".".join)

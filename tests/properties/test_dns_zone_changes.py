@@ -12,8 +12,8 @@ from covey.model.objects import ClusterVersion, TunnelKey
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
-from tests.support.campaign import examples
-from tests.support.dns_zone import build_zone
+from tests.support.networks.dns_zone import build_zone
+from tests.support.runs.campaign import examples
 
 # Few of each, so that names and addresses collide.
 NAMES = st.sampled_from(["web", "db", "tasks.web", "h1", "a" * 64])

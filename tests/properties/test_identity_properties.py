@@ -20,7 +20,7 @@ from covey.identity import (
 )
 from covey.ids import ALPHABET, is_id
 from covey.model.states import NodeRole
-from tests.support.campaign import examples
+from tests.support.runs.campaign import examples
 
 CLUSTER = "0123456789abcdefghijklmno"
 NOW_NS = 1_700_000_000_000_000_000

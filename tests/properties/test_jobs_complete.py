@@ -15,8 +15,8 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
-from tests.support.campaign import examples
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.runs.campaign import examples
 
 NODES = ("n0", "n1", "n2")
 ID = "svc-job"

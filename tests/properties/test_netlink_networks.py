@@ -25,7 +25,7 @@ from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.properties.test_network_plan import NETWORKS, addresses, endpoint
-from tests.support.network_kernel import NODE_ID, VTEP, Host, check, networks
+from tests.support.networks.network_kernel import NODE_ID, VTEP, Host, check, networks
 
 INGRESS, A, B, C, LAN = 1, 2, 3, 4, 5
 HOST_PORT = PortConfig(target_port=80, published_port=9000, publish_mode=PublishMode.HOST)

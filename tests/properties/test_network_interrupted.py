@@ -16,7 +16,7 @@ from agent.network.ops import NetworkOperation
 from agent.network.plan import plan
 from agent.network.state import NODE, LinkKind, Namespaces, Netns
 from tests.properties.test_network_plan import EMPTY_NODE, Kernel, damage, settled, tamper, wanted_states
-from tests.support.campaign import examples
+from tests.support.runs.campaign import examples
 
 
 def attempt(kernel: Kernel, steps: list[NetworkOperation], failing: Collection[int], *, half: bool) -> None:

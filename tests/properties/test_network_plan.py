@@ -20,7 +20,7 @@ from covey.model.objects import Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
-from tests.support.campaign import examples
+from tests.support.runs.campaign import examples
 
 KERNEL_PORT = BridgePort(learning=True, flood=True, multicast_flood=True)
 EMPTY_NODE = {NODE: Netns()}

@@ -28,7 +28,7 @@ from manager.scheduler.placement import Placer, reject
 from manager.scheduler.task_group import TaskGroup, read_group
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support import plain_placement
+from tests.support.planners import plain_placement
 
 NUMBERS = itertools.count()
 IDS = tuple(f"n{number}" for number in range(7))

@@ -34,8 +34,8 @@ from covey.model.states import (
 )
 from manager.orchestrator.eviction import is_evictable
 from manager.store.view import BY_TASK
-from tests.support.campaign import examples
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.runs.campaign import examples
 
 SECOND_NS = 1_000_000_000
 NODES = ("n0", "n1", "n2", "n3")

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from covey import errors, limits
 from manager.raft.entry import NOBODY, Member, RaftMembership
-from tests.support.raft_network import MemberOfNetwork, RaftNetwork, member_log
+from tests.support.store.raft_network import MemberOfNetwork, RaftNetwork, member_log
 
 
 @contextmanager

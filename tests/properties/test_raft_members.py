@@ -17,8 +17,8 @@ from manager.raft.entry import EntryKind
 from manager.raft.interfaces import RaftDisk, SavedSnapshot
 from manager.raft.replica import Replica
 from tests.fakes.faulty_disk import FaultyDisk
-from tests.support.campaign import in_campaign
-from tests.support.raft_group import Group
+from tests.support.runs.campaign import in_campaign
+from tests.support.store.raft_group import Group
 from tests.support.waiting import wait_until_async
 
 SEED = int(os.environ.get("COVEY_TEST_SEED", "1"))

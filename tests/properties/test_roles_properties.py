@@ -17,8 +17,8 @@ from manager.group.roles.raft_group import group_state
 from manager.raft.entry import Member, RaftMembership
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup, FakePeer
-from tests.support.campaign import examples
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
+from tests.support.runs.campaign import examples
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 NODES = ("n1", "n2", "n3", "n4", "n5")

@@ -11,8 +11,8 @@ from covey.errors import Refused
 from covey.model.objects import Revision, Task
 from covey.model.specs import ContainerSpec, RestartPolicy, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig
 from covey.model.states import Availability, FailureAction, NodeState, TaskState, UpdateOrder, UpdateState
-from tests.support.campaign import examples
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.runs.campaign import examples
 
 SECOND_NS = 1_000_000_000
 NODES = ("n0", "n1", "n2")

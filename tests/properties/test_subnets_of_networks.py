@@ -10,7 +10,7 @@ from covey.model.objects import Cluster, Network, Node, NodeDescription
 from covey.model.specs import ClusterSpec, IpamConfig, NetworkSpec
 from manager.allocator.pool import pools_of
 from manager.allocator.subnets import InUse, allocate_network, node_addresses
-from tests.support.campaign import examples
+from tests.support.runs.campaign import examples
 
 GIVEN = (
     "",

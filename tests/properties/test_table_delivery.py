@@ -24,8 +24,8 @@ from manager.dispatcher import events as dispatcher_events
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
-from tests.support.campaign import examples
-from tests.support.cluster_objects import change, task, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, task, two_nodes_one_service
+from tests.support.runs.campaign import examples
 
 NETWORKS = ("net", "net2")
 

@@ -21,7 +21,7 @@ from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.properties.test_network_plan import EMPTY_NODE, Kernel, settled
-from tests.support.campaign import examples
+from tests.support.runs.campaign import examples
 
 NETWORKS = [
     Network(

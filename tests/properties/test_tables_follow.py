@@ -32,8 +32,8 @@ from manager.dispatcher.assignments import assignment_set
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
 from manager.store.transaction import Commit
-from tests.support.campaign import examples
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.runs.campaign import examples
 
 NODES = ("n1", "n2", "n3")
 NETWORKS = ("net-v4", "net-both", "net-v6", "net-keys")

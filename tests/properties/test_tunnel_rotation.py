@@ -18,7 +18,7 @@ from agent.tunnels.state import NO_TUNNELS, TunnelState
 from covey import limits
 from covey.model.objects import TunnelKey
 from covey.model.tables import PeerRow
-from tests.support.tunnel_model import state_after
+from tests.support.networks.tunnel_model import state_after
 
 
 @dataclass

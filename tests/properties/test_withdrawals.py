@@ -37,7 +37,7 @@ from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from tests.support.campaign import examples
+from tests.support.runs.campaign import examples
 
 NODES, NETWORKS = ("n0", "n1", "n2"), ("a", "b")
 

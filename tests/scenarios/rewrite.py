@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from tests.support.scenario import regenerated, scenarios
+from tests.support.planners.scenario import regenerated, scenarios
 
 
 def main(names: list[str]) -> None:

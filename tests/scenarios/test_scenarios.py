@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.scenario import regenerated, scenarios
+from tests.support.planners.scenario import regenerated, scenarios
 
 
 @pytest.mark.parametrize("path", scenarios(), ids=lambda path: path.stem)

@@ -1,6 +1,6 @@
-"""The commands of the docs are all run by `tests/e2e/test_docs*.py`."""
+"""The commands of the docs are all run by `tests/e2e/docs`."""
 
-from tests.support.pages import EXPECTED, ROOT, RUN, blocks
+from tests.support.commands.pages import EXPECTED, ROOT, RUN, blocks
 
 
 def commands(page: str) -> list[str]:

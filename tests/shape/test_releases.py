@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from covey.version import RELEASE
-from tests.support.released import LATEST
+from tests.support.releases.released import LATEST
 
 ROOT = Path(__file__).parents[2]
 CHANGELOG = (ROOT / "CHANGELOG.md").read_text()

@@ -59,7 +59,8 @@ def test_the_cases_are_those_of_the_first_screen() -> None:
 
 
 def test_make_test_runs_each_case() -> None:
-    wanted = {"tests/e2e/test_{}.py::test_{}".format(*case.split()) for case in CASES.values()}
+    files = {path.stem: path.relative_to(ROOT) for path in ROOT.glob("tests/e2e/*/test_*.py")}
+    wanted = {f"{files[f'test_{file}']}::test_{name}" for file, name in map(str.split, CASES.values())}
     listed = dry_run("--collect-only", *{each.partition("::")[0] for each in wanted}, campaign=False)
     run = {line.partition("[")[0] for line in listed.splitlines()}
     assert wanted - run == set(), "these are gone, or have the mark `campaign`"

@@ -19,8 +19,8 @@ from manager.leader.invariants import validate
 from manager.raft.entry import RaftEntry
 from manager.store.kinds import ObjectKind
 from manager.store.tables import Tables
-from tests.support.linearizability import NEVER, Operation
-from tests.support.linearizability import check as check_history
+from tests.support.faults.linearizability import NEVER, Operation
+from tests.support.faults.linearizability import check as check_history
 
 _encoder = msgspec.msgpack.Encoder()
 

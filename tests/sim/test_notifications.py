@@ -5,8 +5,8 @@ from random import Random
 import pytest
 
 from covey.model.states import NodeState
-from tests.support.campaign import in_campaign
-from tests.support.notified_cluster import HOOK, NotifiedCluster
+from tests.support.planners.notified_cluster import HOOK, NotifiedCluster
+from tests.support.runs.campaign import in_campaign
 
 HOURS = 3
 EARLY_PAIRS = 3  # until a problem that keeps coming back must be gone for an hour

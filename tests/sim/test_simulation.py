@@ -11,7 +11,7 @@ from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from tests.sim.__main__ import profile_of, run_seed, run_seeds
 from tests.sim.world import World
-from tests.support.campaign import in_campaign
+from tests.support.runs.campaign import in_campaign
 
 OnCommit = Callable[[Commit, Tables], None]
 

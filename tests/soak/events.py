@@ -9,9 +9,9 @@ from functools import partial
 from devcluster import nodes, queries
 from devcluster.fabric import Fabric
 from tests.soak.shop import FAULTY, FAULTY_MANAGER, HOST, WAIT_S, Shop
-from tests.support.acme_cluster import until_all_serve
-from tests.support.elsewhere import Elsewhere
-from tests.support.managers import MANAGERS
+from tests.support.clusters.elsewhere import Elsewhere
+from tests.support.clusters.managers import MANAGERS
+from tests.support.routes.acme_cluster import until_all_serve
 
 
 def rotate_root(shop: Shop, _number: int) -> None:

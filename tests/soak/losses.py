@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from tests.support.route_clients import TIMEOUT_S
+from tests.support.routes.route_clients import TIMEOUT_S
 
 
 class Losses:

@@ -17,9 +17,9 @@ from devcluster import cgroups, members, mounts, namespaces, queries
 from devcluster.paths import ClusterPaths
 from tests.soak.growth import MIB, Reading, Sample
 from tests.soak.shop import API_REPLICAS_MAX, LOG_BYTES, LOG_FILES, WAIT_S, Shop
-from tests.support.database import VOLUME
-from tests.support.descriptors import open_files
-from tests.support.injected_bug import metric
+from tests.support.data.database import VOLUME
+from tests.support.faults.injected_bug import metric
+from tests.support.processes.descriptors import open_files
 from tests.support.waiting import wait_until
 
 _MODULES = {

@@ -20,18 +20,19 @@ from covey.model.objects import Task
 from covey.model.states import TaskState
 from devcluster import members, namespaces, nodes, queries
 from devcluster.paths import CHECKOUT, OUTSIDE, address_of
-from tests.support import load_image, traces
-from tests.support.acme_cluster import Ca, fetch, until_all_serve, using_ca
-from tests.support.backups import PASSWORD
-from tests.support.buildah import private_buildah
-from tests.support.dashboard import Dashboard, open_browser, run_dashboard
-from tests.support.database import SERVICE as DATABASE
-from tests.support.database import Database
-from tests.support.managers import MANAGERS, SeveralManagers, several_managers
-from tests.support.pebble import running
-from tests.support.receivers import Receivers, receivers
-from tests.support.route_clients import Posts, RouteClient, posting
-from tests.support.service_under_load import cpu_priority
+from tests.support.clusters import traces
+from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
+from tests.support.data.backups import PASSWORD
+from tests.support.data.database import SERVICE as DATABASE
+from tests.support.data.database import Database
+from tests.support.images.buildah import private_buildah
+from tests.support.monitoring.dashboard import Dashboard, open_browser, run_dashboard
+from tests.support.monitoring.receivers import Receivers, receivers
+from tests.support.routes.acme_cluster import Ca, fetch, until_all_serve, using_ca
+from tests.support.routes.pebble import running
+from tests.support.routes.route_clients import Posts, RouteClient, posting
+from tests.support.traffic import load_image
+from tests.support.traffic.service_under_load import cpu_priority
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page

@@ -23,9 +23,9 @@ from tests.soak.rounds import FIRST_ROUNDS, Round, rounds
 from tests.soak.shop import FAULTY, FAULTY_MANAGER, Shop, open_shop
 from tests.soak.vanishing import watching
 from tests.soak.work import WORK, browse
-from tests.support import warm_covey
-from tests.support.campaign import SEED
-from tests.support.managers import MANAGERS
+from tests.support.clusters.managers import MANAGERS
+from tests.support.commands import warm_covey
+from tests.support.runs.campaign import SEED
 
 LENGTH_S = 60 * float(os.environ.get("COVEY_SOAK_MINUTES", "60"))
 RESULTS = CHECKOUT / "build" / "soak"

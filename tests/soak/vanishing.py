@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 
 from tests.soak.shop import DEAF_PORT, FAULTY, FAULTY_MANAGER, WAIT_S, Shop
-from tests.support.docker_command import environment_for
+from tests.support.docker_api.docker_command import environment_for
 
 _FLOOD_BYTES_MAX = 256 << 20
 _STALLED_S = 1.5

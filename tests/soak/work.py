@@ -15,10 +15,10 @@ from devcluster.images.oci_layout import BUSYBOX
 from devcluster.paths import address_of
 from tests.soak import vanishing
 from tests.soak.shop import API_HOST, API_REPLICAS_MAX, WAIT_S, Shop
-from tests.support import warm_covey
-from tests.support.acme_cluster import fetch
-from tests.support.database import SERVICE as DATABASE
-from tests.support.docker_command import shown
+from tests.support.commands import warm_covey
+from tests.support.data.database import SERVICE as DATABASE
+from tests.support.docker_api.docker_command import shown
+from tests.support.routes.acme_cluster import fetch
 
 _PAGES = ("services/shop_box/logs", "services/shop_web/usage", "nodes", "volumes", "images", "events", "")
 

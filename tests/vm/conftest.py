@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import released
+from tests.support.releases import released
 from tests.support.waiting import wait_until
 
 SCRIPT = Path(__file__).with_name("vm.sh")

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support import released
+from tests.support.releases import released
 from tests.vm.conftest import APT, REGISTRY, Vm
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(4 * 3600)]

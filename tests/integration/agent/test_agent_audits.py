@@ -15,8 +15,8 @@ from covey.v1 import dispatcher_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.codec import from_message
 from covey.wire.services import NodeAgentService
-from tests.support.agent_node import Node
-from tests.support.fake_manager import TIMEOUT_S
+from tests.support.agents.agent_node import Node
+from tests.support.agents.fake_manager import TIMEOUT_S
 from tests.support.waiting import until
 
 WRONG = Finding("FDB", "net-1", "02:42 is missing on vx0")

@@ -17,9 +17,9 @@ from covey.io import call_errors
 from covey.v1 import dispatcher_pb2
 from covey.wire.channel import Channel, connect_unix
 from covey.wire.services import NodeAgentService
-from tests.support.agent_node import Node, play, registered
-from tests.support.fake_manager import FakeManager
-from tests.support.injected_bug import TRACEBACK_END, bug
+from tests.support.agents.agent_node import Node, play, registered
+from tests.support.agents.fake_manager import FakeManager
+from tests.support.faults.injected_bug import TRACEBACK_END, bug
 from tests.support.waiting import wait_until_async
 
 

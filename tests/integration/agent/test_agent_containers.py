@@ -31,9 +31,9 @@ from covey.v1.containers_pb2 import (
 )
 from covey.v1.dispatcher_pb2 import LogOptions
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from tests.support.agent_node import Node, play, registered
-from tests.support.fake_manager import FakeManager
-from tests.support.task_host import full, revision, task
+from tests.support.agents.agent_node import Node, play, registered
+from tests.support.agents.fake_manager import FakeManager
+from tests.support.agents.task_host import full, revision, task
 from tests.support.waiting import until
 
 S = TaskState

@@ -16,9 +16,9 @@ from covey.model.states import HealthState, PublishMode, TaskState
 from covey.model.tables import NetworkTable
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import Behaviour
-from tests.support.agent_node import Node, play, registered
-from tests.support.fake_manager import FakeManager
-from tests.support.task_host import full, revision, task
+from tests.support.agents.agent_node import Node, play, registered
+from tests.support.agents.fake_manager import FakeManager
+from tests.support.agents.task_host import full, revision, task
 from tests.support.waiting import until
 
 S, H = TaskState, HealthState

@@ -30,9 +30,9 @@ from covey.wire.services import DispatcherService
 from manager.control.files.file_server import FileServer
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.agent_node import AUTHORITY, Node, play, registered
-from tests.support.fake_manager import FakeManager
-from tests.support.task_host import full, revision, task
+from tests.support.agents.agent_node import AUTHORITY, Node, play, registered
+from tests.support.agents.fake_manager import FakeManager
+from tests.support.agents.task_host import full, revision, task
 
 WITH_SECRET = revision(secrets=(FileReference("f1", "db", 1),))
 DB = WantedFile("secret db", "f1", 1)

@@ -26,9 +26,9 @@ from tests.fakes.fake_images import FakeImages
 from tests.fakes.fake_names import FakeNames
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import FakeRuntime
-from tests.support.agent_node import AUTHORITY, Node, play, registered
-from tests.support.fake_manager import TIMEOUT_S, FakeManager
-from tests.support.task_host import full, revision, task
+from tests.support.agents.agent_node import AUTHORITY, Node, play, registered
+from tests.support.agents.fake_manager import TIMEOUT_S, FakeManager
+from tests.support.agents.task_host import full, revision, task
 from tests.support.waiting import until, wait_until_async
 
 S = TaskState

@@ -21,8 +21,8 @@ from covey.v1.images_pb2 import ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
 from tests.fakes.fake_volumes import FakeVolume, FakeVolumes
-from tests.support.agent_node import Node, play, registered
-from tests.support.fake_manager import FakeManager
+from tests.support.agents.agent_node import Node, play, registered
+from tests.support.agents.fake_manager import FakeManager
 from tests.support.waiting import until
 
 from .test_agent_containers import call, started

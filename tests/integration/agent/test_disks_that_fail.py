@@ -14,8 +14,8 @@ from agent.tasks.io.database import Database, SavedSession
 from covey.errors import ResourceExhausted
 from covey.model.objects import ClusterVersion
 from manager.raft.io.sqlite_disk import SqliteDisk
-from tests.support import raft_files
-from tests.support.small_disk import empty, fill, mounted, run
+from tests.support.faults.small_disk import empty, fill, mounted, run
+from tests.support.store import raft_files
 
 pytestmark = pytest.mark.root
 

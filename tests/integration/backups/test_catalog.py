@@ -25,7 +25,7 @@ from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import BackupSource
 from covey.model.specs import Retention
-from tests.support.backups import PASSWORD, plain_restic
+from tests.support.data.backups import PASSWORD, plain_restic
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.anyio, pytest.mark.programs, pytest.mark.campaign, pytest.mark.timeout(600)]

@@ -20,7 +20,7 @@ from manager.control.files.changes import create_file
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
-from tests.support.backups import PASSWORD, plain_restic
+from tests.support.data.backups import PASSWORD, plain_restic
 
 pytestmark = [pytest.mark.anyio, pytest.mark.programs, pytest.mark.campaign, pytest.mark.timeout(600)]
 NEW = "the-next-password-of-the-owner"

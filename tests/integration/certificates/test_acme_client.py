@@ -31,10 +31,10 @@ from manager.certificates.calls import (
 from manager.certificates.io.acme_client import make_call, register
 from manager.certificates.io.ca_calls import call_ca
 from manager.certificates.io.keys import KEYS
-from tests.support.host_certificates import host_certificate
-from tests.support.pebble import run_pebble
-from tests.support.pki import own_root
-from tests.support.ports import free_port
+from tests.support.hosts.pki import own_root
+from tests.support.processes.ports import free_port
+from tests.support.routes.host_certificates import host_certificate
+from tests.support.routes.pebble import run_pebble
 from tests.support.waiting import wait_until
 
 HOST = "shop.test"

@@ -19,9 +19,9 @@ from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.services import ControlService
 from manager.store.draft import Draft
-from tests.support.cli_command import SHORT_MONITOR, covey, listed
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.cli_command import SHORT_MONITOR, covey, listed
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.runs.leftovers import prefix
 
 OFFICE = "192.0.2.0/24"
 CREATE = ("service", "create", "-d", "--name", "web", *SHORT_MONITOR)

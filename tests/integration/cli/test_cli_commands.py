@@ -11,9 +11,9 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.cli_command import SHORT_MONITOR, TIMEOUT_S, covey, listed, start
-from tests.support.fake_cluster import TOKEN, FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.cli_command import SHORT_MONITOR, TIMEOUT_S, covey, listed, start
+from tests.support.commands.fake_cluster import TOKEN, FakeCluster
+from tests.support.runs.leftovers import prefix
 
 
 @pytest.fixture(scope="module")

@@ -11,9 +11,9 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Node, VolumeClaim, VolumeLocation, location_id
 from covey.model.states import NodeState
 from manager.store.draft import Draft
-from tests.support.cli_command import SHORT_MONITOR, covey, listed
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.cli_command import SHORT_MONITOR, covey, listed
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until
 
 W1 = "w1".ljust(25, "0")

@@ -9,9 +9,9 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from covey import limits
-from tests.support.cli_command import SHORT_MONITOR, covey, listed
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.cli_command import SHORT_MONITOR, covey, listed
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.runs.leftovers import prefix
 
 BINARY = b"\xff\x00\r\n\xfe"
 

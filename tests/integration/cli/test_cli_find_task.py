@@ -12,9 +12,9 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.objects import Task
-from tests.support.cli_command import covey
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.cli_command import covey
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.runs.leftovers import prefix
 
 
 @pytest.fixture(scope="module")

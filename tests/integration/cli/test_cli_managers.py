@@ -15,9 +15,9 @@ import pytest
 from covey.model.objects import Node, NodeDescription, NodeStatus
 from covey.model.states import NodeState
 from covey.v1 import control_pb2 as pb
-from tests.support.cli_command import TIMEOUT_S, covey
-from tests.support.fake_cluster import FakeCluster, managers_line
-from tests.support.leftovers import prefix
+from tests.support.commands.cli_command import TIMEOUT_S, covey
+from tests.support.commands.fake_cluster import FakeCluster, managers_line
+from tests.support.runs.leftovers import prefix
 
 
 @pytest.fixture

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, VolumeLocation
 from manager.store.draft import Draft
-from tests.support.cli_command import covey
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
-from tests.support.warm_covey import DATA_WAIT_S
+from tests.support.commands.cli_command import covey
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.commands.warm_covey import DATA_WAIT_S
+from tests.support.runs.leftovers import prefix
 
 WAYS = (
     "volume data is on node w1 (drained)",

@@ -6,9 +6,9 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.cli_command import covey, listed
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.cli_command import covey, listed
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.runs.leftovers import prefix
 
 ALLOW, REVOKE = "--allow=host-network", "--revoke=host-network"
 ON_HOST = "{image: web, network_mode: host, ports: ['80']}"

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from tests.support.cli_command import covey, listed
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.cli_command import covey, listed
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.runs.leftovers import prefix
 
 STACK = """
 name: shop

@@ -7,7 +7,7 @@ import pytest
 
 from covey import limits
 from covey.cli.app import UNREACHABLE, run_command
-from tests.support.leftovers import prefix
+from tests.support.runs.leftovers import prefix
 
 
 def test_a_manager_that_does_not_respond(

@@ -12,8 +12,8 @@ import aiohttp
 
 from covey.cli.app import run_command
 from covey.feature_level import FEATURE_LEVEL
-from tests.support.dashboard import Dashboard, run_dashboard
-from tests.support.fake_cluster import FakeCluster
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.monitoring.dashboard import Dashboard, run_dashboard
 from tests.support.waiting import TIMEOUT_S, wait_until
 
 

@@ -12,8 +12,8 @@ from covey.docker_json import DockerServiceSpec
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.docker_json.parse.services import new_service
-from tests.support.docker_command import client_version
-from tests.support.recording_daemon import deploy
+from tests.support.docker_api.docker_command import client_version
+from tests.support.docker_api.recording_daemon import deploy
 
 pytestmark = pytest.mark.programs
 

@@ -38,8 +38,8 @@ from covey.model.states import Availability, NodeRole, TaskState
 from covey.v1 import control_pb2 as pb
 from covey.wire.channel import connect_unix
 from covey.wire.services import ControlService
-from tests.support.fake_cluster import TOKEN, FakeCluster
-from tests.support.leftovers import prefix
+from tests.support.commands.fake_cluster import TOKEN, FakeCluster
+from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until_async
 
 TIMEOUT_S = 60

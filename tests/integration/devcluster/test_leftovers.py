@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from devcluster import cgroups, mounts
-from tests.support import leftovers
+from tests.support.runs import leftovers
 
 pytestmark = pytest.mark.root
 
@@ -16,7 +16,7 @@ import os, signal, subprocess, tempfile
 from pathlib import Path
 from covey.io import netns
 from devcluster import cgroups
-from tests.support import leftovers
+from tests.support.runs import leftovers
 name = leftovers.prefix()
 folder = Path(tempfile.mkdtemp(prefix=f"{name}-"))
 netns.create(folder / "space")

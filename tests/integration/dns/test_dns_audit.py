@@ -23,7 +23,7 @@ from covey.io import netns
 from covey.model.objects import ClusterVersion
 from covey.model.states import EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
-from tests.support.leftovers import prefix
+from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

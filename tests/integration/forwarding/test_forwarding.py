@@ -29,8 +29,8 @@ from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.forwarding.leader_connection import FORWARD_PAUSE_MS, FORWARD_SILENCE_MS
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
-from tests.support.descriptors import open_files
-from tests.support.pki import Authority
+from tests.support.hosts.pki import Authority
+from tests.support.processes.descriptors import open_files
 from tests.support.waiting import wait_until_async
 
 AUTHORITY = Authority()

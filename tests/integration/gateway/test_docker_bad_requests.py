@@ -8,10 +8,10 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.fake_cluster import FakeCluster
-from tests.support.gateway_process import gateway
-from tests.support.leftovers import prefix
-from tests.support.unix_http import TIMEOUT_S
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.docker_api.gateway_process import gateway
+from tests.support.docker_api.unix_http import TIMEOUT_S
+from tests.support.runs.leftovers import prefix
 
 WEB = {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "nginx:1"}}}
 

@@ -28,9 +28,9 @@ from gateway.docker_api.registries import Registries
 from gateway.docker_api.server import DockerServer
 from gateway.kept_connection import KeptConnection
 from gateway.socket_file import listen
-from tests.support.fake_cluster import FakeCluster
-from tests.support.leftovers import prefix
-from tests.support.unix_http import ask, get
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.docker_api.unix_http import ask, get
+from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until
 
 OLD, NEW = "a" * 25, "b" * 25

@@ -17,10 +17,10 @@ from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase
 from covey.v1.exec_pb2 import ExecStarted, Exited
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.wire.server import serve_unix
-from tests.support.fake_cluster import FakeCluster
-from tests.support.gateway_process import gateway
-from tests.support.leftovers import prefix
-from tests.support.unix_http import TIMEOUT_S, UnixConnection, ask
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.docker_api.gateway_process import gateway
+from tests.support.docker_api.unix_http import TIMEOUT_S, UnixConnection, ask
+from tests.support.runs.leftovers import prefix
 
 TASK = "t" * 25
 FRAME = b"\1\0\0\0\0\0\0\5"

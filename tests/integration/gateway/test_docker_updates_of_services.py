@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Revision
 from manager.store.draft import Draft
-from tests.support.fake_cluster import FakeCluster
-from tests.support.gateway_process import gateway
-from tests.support.leftovers import prefix
-from tests.support.unix_http import ask, get
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.docker_api.gateway_process import gateway
+from tests.support.docker_api.unix_http import ask, get
+from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until
 
 OLD, NEW = "sha256:" + "1" * 64, "sha256:" + "2" * 64

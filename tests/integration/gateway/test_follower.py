@@ -14,8 +14,8 @@ from covey.wire.method import Caller, bind
 from covey.wire.services import NodeDaemonService
 from gateway import follower
 from gateway.kept_connection import KeptConnection
-from tests.support.fake_cluster import NODES, FakeCluster, daemon_bindings
-from tests.support.leftovers import prefix
+from tests.support.commands.fake_cluster import NODES, FakeCluster, daemon_bindings
+from tests.support.runs.leftovers import prefix
 
 
 class Follower(follower.Follower):

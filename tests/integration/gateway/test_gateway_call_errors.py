@@ -9,11 +9,11 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support import injected_bug
-from tests.support.fake_cluster import FakeCluster
-from tests.support.gateway_process import gateway
-from tests.support.leftovers import prefix
-from tests.support.unix_http import UnixConnection, ask
+from tests.support.commands.fake_cluster import FakeCluster
+from tests.support.docker_api.gateway_process import gateway
+from tests.support.docker_api.unix_http import UnixConnection, ask
+from tests.support.faults import injected_bug
+from tests.support.runs.leftovers import prefix
 
 FUNCTIONS = (
     "gateway.docker_api.membership:join_tokens",

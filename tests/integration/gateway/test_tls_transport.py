@@ -6,7 +6,7 @@ import ssl
 
 from gateway.tls_port import load_pair, new_context
 from gateway.tls_transport import TlsConnection
-from tests.support.pki import Authority
+from tests.support.hosts.pki import Authority
 
 SIZE = 3_000_000
 

@@ -10,7 +10,7 @@ from covey.wire.channel import connect_unix
 from covey.wire.method import Binding
 from covey.wire.server import serve_unix
 from covey.wire.services import NodeAgentService
-from tests.support.leftovers import prefix
+from tests.support.runs.leftovers import prefix
 
 CALLS, PIECE_S = 400, 0.02
 METHOD = NodeAgentService.audit

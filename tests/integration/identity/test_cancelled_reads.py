@@ -17,7 +17,7 @@ from covey.wire.method import Caller, bind
 from covey.wire.receiving import received
 from covey.wire.server import serve_unix
 from covey.wire.services import DispatcherService, NodeAgentService
-from tests.support.leftovers import prefix
+from tests.support.runs.leftovers import prefix
 
 import grpc  # isort: skip  # after covey.wire
 

@@ -34,7 +34,7 @@ from manager.store.draft import Draft
 from manager.store.store import Store
 from node import manager_client
 from node.new_cluster import NewCluster, cluster_spec, create_cluster
-from tests.support.store_alone import open_alone
+from tests.support.store.store_alone import open_alone
 from tests.support.waiting import until
 
 

@@ -37,7 +37,7 @@ from covey.wire.services import (
     NodeCaService,
 )
 from covey.wire.tls import new_configurations
-from tests.support.pki import Authority
+from tests.support.hosts.pki import Authority
 
 TIMEOUT_S = 30.0
 HERE = Authority()

@@ -18,8 +18,8 @@ from manager.ca import AuthorityServer, join_token
 from manager.ca.admission import get_cluster
 from node import manager_client
 from tests.integration.identity.test_joining import Authority, founded, with_authority
-from tests.support import pki
-from tests.support.pki import HOUR_NS
+from tests.support.hosts import pki
+from tests.support.hosts.pki import HOUR_NS
 
 
 def signed(authority: Authority, own: NodeIdentity, hours: int) -> NodeIdentity:

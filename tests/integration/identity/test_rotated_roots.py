@@ -32,7 +32,7 @@ from node import manager_client
 from node.manager_operations import has_roots
 from node.new_cluster import cluster_spec, create_cluster
 from tests.fakes.fake_log import FakeLog
-from tests.support.pki import own_root
+from tests.support.hosts.pki import own_root
 
 
 def _complete_step(draft: Draft, rng: Random) -> None:

@@ -15,7 +15,7 @@ from covey.wire.channel import Channel, connect_unix
 from covey.wire.method import Caller, bind
 from covey.wire.server import serve_unix
 from covey.wire.services import NodeAgentService
-from tests.support.leftovers import prefix
+from tests.support.runs.leftovers import prefix
 
 CALLS = 50  # the send fails in only some of them
 

@@ -23,7 +23,7 @@ from covey.wire.metadata import (
 from covey.wire.method import Caller, Role, bind
 from covey.wire.server import serve_control
 from covey.wire.services import NodeCaService
-from tests.support.pki import Authority
+from tests.support.hosts.pki import Authority
 
 CLUSTER = Authority()
 SERVER, MANAGER, WORKER = (

@@ -15,8 +15,8 @@ from agent.images.image_collector import CollectorSettings, ImageCollector
 from agent.images.store.skopeo_images import SkopeoImages
 from covey.errors import Unavailable
 from devcluster.images.oci_layout import Image, text
-from tests.support.registry import Registry, registry
-from tests.support.small_disk import fill
+from tests.support.faults.small_disk import fill
+from tests.support.images.registry import Registry, registry
 
 pytestmark = pytest.mark.root
 

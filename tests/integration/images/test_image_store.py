@@ -17,8 +17,8 @@ from covey.io.architecture import architecture
 from covey.model.reference import parse
 from covey.model.specs import Platform, RegistryAuth
 from devcluster.images.oci_layout import Image, directory, text
-from tests.support.images_contract import CASES, Case
-from tests.support.registry import Registry, registry
+from tests.support.images.images_contract import CASES, Case
+from tests.support.images.registry import Registry, registry
 
 pytestmark = pytest.mark.root
 

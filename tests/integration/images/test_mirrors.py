@@ -15,9 +15,9 @@ from covey.model.reference import parse
 from covey.model.registries import RegistrySettings
 from devcluster.images.oci_layout import Image, text
 from manager.api.registries.tag_digests import TagDigests
-from tests.support.pki import HOUR_NS, Authority
-from tests.support.ports import free_port
-from tests.support.registry import registry
+from tests.support.hosts.pki import HOUR_NS, Authority
+from tests.support.images.registry import registry
+from tests.support.processes.ports import free_port
 
 pytestmark = pytest.mark.root
 

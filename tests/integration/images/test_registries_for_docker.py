@@ -12,9 +12,9 @@ from covey.errors import PermissionDenied, Unauthenticated, Unavailable
 from covey.model.registries import DEFAULTS
 from devcluster.images.oci_layout import Image, text
 from gateway.docker_api.registries import GATEWAY_REGISTRY_REQUESTS, Registries
-from tests.support.ports import free_port
-from tests.support.registry import registry
-from tests.support.scripted_registry import INDEX, Answer, scripted_registry
+from tests.support.images.registry import registry
+from tests.support.images.scripted_registry import INDEX, Answer, scripted_registry
+from tests.support.processes.ports import free_port
 
 pytestmark = pytest.mark.root
 

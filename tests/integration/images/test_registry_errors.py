@@ -9,7 +9,7 @@ from covey.images.registry import check_login, resolve
 from covey.model.reference import parse
 from covey.model.registries import RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
-from tests.support.scripted_registry import INDEX, Answer, scripted_registry
+from tests.support.images.scripted_registry import INDEX, Answer, scripted_registry
 
 pytestmark = pytest.mark.root
 

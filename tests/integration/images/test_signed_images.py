@@ -10,8 +10,8 @@ from agent.images.store.skopeo_images import SkopeoImages
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.registries import DEFAULTS, RegistrySettings
 from devcluster.images.oci_layout import Image, text
-from tests.support.registry import registry
-from tests.support.signing import Signer, signer
+from tests.support.images.registry import registry
+from tests.support.images.signing import Signer, signer
 
 pytestmark = pytest.mark.root
 UNSIGNED = (

@@ -10,8 +10,8 @@ from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import OAUTH_USER, RegistryAuth
 from devcluster.images.oci_layout import Image
 from manager.api.registries.tag_digests import TagDigests
-from tests.support.registry import registry
-from tests.support.scripted_registry import Answer, ScriptedRegistry, scripted_registry
+from tests.support.images.registry import registry
+from tests.support.images.scripted_registry import Answer, ScriptedRegistry, scripted_registry
 
 pytestmark = pytest.mark.root
 LOGIN = RegistryAuth("covey", "secret")

@@ -22,10 +22,10 @@ from covey.errors import InvalidArgument
 from covey.model.log_drivers import collector_address
 from tests.fakes.fake_networks import FakeNetworks
 from tests.fakes.fake_runtime import FakeRuntime
-from tests.support.container_log import ContainerLog
-from tests.support.forwarded_log import TASK, forwarding, origin
-from tests.support.pki import Authority
-from tests.support.rsyslog import Rsyslog
+from tests.support.agents.container_log import ContainerLog
+from tests.support.agents.forwarded_log import TASK, forwarding, origin
+from tests.support.hosts.pki import Authority
+from tests.support.monitoring.rsyslog import Rsyslog
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.programs

@@ -27,7 +27,7 @@ from covey.model.objects import Cluster
 from covey.model.specs import ClusterSpec, ContainerSpec, ServiceSpec, TaskSpec
 from covey.model.states import Availability, NodeRole
 from node import new_cluster
-from tests.support import injected_bug
+from tests.support.faults import injected_bug
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -32,9 +32,9 @@ from manager.api.forwarding import Forwarding, LeaderConnection
 from manager.api.node_calls import NodeCallServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
-from tests.support.descriptors import open_files
-from tests.support.injected_bug import bug
-from tests.support.pki import Authority
+from tests.support.faults.injected_bug import bug
+from tests.support.hosts.pki import Authority
+from tests.support.processes.descriptors import open_files
 from tests.support.waiting import wait_until_async
 
 AUTHORITY = Authority()

@@ -10,7 +10,7 @@ import pytest
 from manager.notifications.io.delivery import deliver, find_faults
 from manager.notifications.messages import Message
 from manager.notifications.receivers import Receiver
-from tests.support.receivers import TOKEN, Receivers, receivers
+from tests.support.monitoring.receivers import TOKEN, Receivers, receivers
 
 MESSAGE = Message("Covey abc: Node w1 is down", "größer\n\nWhat to do: `covey node rm w1`", "failure")
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from covey.io import netns
-from tests.support.network_bed import Bed
+from tests.support.networks.network_bed import Bed
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ import pytest
 from covey import limits
 from covey.io import netns
 from covey.model.states import EndpointState
-from tests.support.network_bed import PUBLISHED, VIP, Bed, run_in
-from tests.support.network_traffic import ask_tcp, connect, greet, names_of
+from tests.support.networks.network_bed import PUBLISHED, VIP, Bed, run_in
+from tests.support.networks.network_traffic import ask_tcp, connect, greet, names_of
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -7,9 +7,9 @@ import pytest
 
 from covey import limits
 from covey.io import netns
-from tests.support import preloaded
-from tests.support.network_bed import PUBLISHED, Bed, run_in
-from tests.support.network_traffic import ask_tcp, connect
+from tests.support.networks.network_bed import PUBLISHED, Bed, run_in
+from tests.support.networks.network_traffic import ask_tcp, connect
+from tests.support.processes import preloaded
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
@@ -92,7 +92,9 @@ def host(scratch: Path) -> Iterator[Path]:
 
 def look(host: Path) -> list[str]:
     log = host.parent / "survey.log"
-    survey = preloaded.start(ROOT / "tests/support/host_survey.py", [str(host.parent / "run")], log, host)
+    survey = preloaded.start(
+        ROOT / "tests/support/agents/host_survey.py", [str(host.parent / "run")], log, host
+    )
     assert survey.stdout
     found = [line for line in survey.stdout.read().decode().splitlines() if line]
     assert preloaded.end(survey, 0) == 0, log.read_text()

@@ -9,8 +9,17 @@ from pathlib import Path
 import pytest
 
 from covey.io import netns
-from tests.support.network_bed import HOST_PORTS, INGRESS, OUTSIDE, PUBLISHED, VIP, VIP_IPV6, Bed, run_in
-from tests.support.network_traffic import Server, connect, greet
+from tests.support.networks.network_bed import (
+    HOST_PORTS,
+    INGRESS,
+    OUTSIDE,
+    PUBLISHED,
+    VIP,
+    VIP_IPV6,
+    Bed,
+    run_in,
+)
+from tests.support.networks.network_traffic import Server, connect, greet
 
 pytestmark = pytest.mark.root
 

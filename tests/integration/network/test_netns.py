@@ -11,7 +11,7 @@ import pytest
 
 from agent.network.io.netns_channels import NetnsChannels
 from covey.io import netns
-from tests.support.pinned_process import pin_process
+from tests.support.processes.pinned_process import pin_process
 
 pytestmark = pytest.mark.root
 
@@ -50,7 +50,7 @@ def test_who_may_not_enter_is_told_so(path: Path) -> None:
 import os, sys, threading
 from pathlib import Path
 from covey.io import netns
-from tests.support.pinned_process import pin_process
+from tests.support.processes.pinned_process import pin_process
 os.setuid(65534)
 for attempt in (lambda: netns._unshare_onto(Path("/nowhere")), lambda: netns.call_inside(Path(sys.argv[1]), os.getpid)):
     try:

@@ -23,7 +23,7 @@ from covey.model.objects import ClusterVersion, Endpoint, Network, Subnet
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import Affinity, EndpointMode, EndpointState, MeshMode, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
-from tests.support.network_bed import Bed, Host
+from tests.support.networks.network_bed import Bed, Host
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

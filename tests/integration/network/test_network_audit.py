@@ -8,10 +8,10 @@ import pytest
 
 from covey.io import netns
 from covey.model.states import EndpointState
-from tests.support.kernel_view import read_netns, routes
-from tests.support.network_bed import NET, PUBLISHED, VIP, Bed, Host, run_in
-from tests.support.network_traffic import ask_tcp
-from tests.support.pinned_process import pin_process
+from tests.support.networks.kernel_view import read_netns, routes
+from tests.support.networks.network_bed import NET, PUBLISHED, VIP, Bed, Host, run_in
+from tests.support.networks.network_traffic import ask_tcp
+from tests.support.processes.pinned_process import pin_process
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -11,9 +11,9 @@ from agent.network.networks import Attachment, Sandbox
 from covey import limits
 from covey.io import netns
 from covey.model.states import EndpointState
-from tests.support.kernel_view import links
-from tests.support.network_bed import INGRESS, NET, PUBLISHED, Bed, Host, run_in
-from tests.support.network_traffic import ask_tcp
+from tests.support.networks.kernel_view import links
+from tests.support.networks.network_bed import INGRESS, NET, PUBLISHED, Bed, Host, run_in
+from tests.support.networks.network_traffic import ask_tcp
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

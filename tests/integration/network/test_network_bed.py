@@ -10,9 +10,17 @@ import pytest
 from agent.network.networks import Attachment, Sandbox
 from covey.io import netns
 from covey.model.states import EndpointState
-from tests.support.kernel_view import addresses, links
-from tests.support.network_bed import INGRESS, NET, OUTSIDE, PUBLISHED, VIP, Bed, Host, run_in
-from tests.support.network_traffic import ask_tcp, ask_udp, asked, connect, greet, large_both_ways, names_of
+from tests.support.networks.kernel_view import addresses, links
+from tests.support.networks.network_bed import INGRESS, NET, OUTSIDE, PUBLISHED, VIP, Bed, Host, run_in
+from tests.support.networks.network_traffic import (
+    ask_tcp,
+    ask_udp,
+    asked,
+    connect,
+    greet,
+    large_both_ways,
+    names_of,
+)
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

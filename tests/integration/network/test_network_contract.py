@@ -12,7 +12,7 @@ from covey.io import netns
 from covey.model.objects import Endpoint, Network
 from covey.model.tables import NetworkTable
 from tests.fakes.fake_networks import FakeNetworks
-from tests.support.network_bed import INGRESS, NET, Bed
+from tests.support.networks.network_bed import INGRESS, NET, Bed
 
 pytestmark = pytest.mark.root
 

@@ -24,8 +24,8 @@ from agent.network.stale_flows import Flow
 from agent.network.state import Address, BridgePort, Link, LinkKind
 from covey.io import netns
 from covey.model.states import EndpointState
-from tests.support.network_bed import NET, PUBLISHED, VIP, Bed
-from tests.support.network_traffic import ask_tcp, ask_udp, connect, greet, names_of
+from tests.support.networks.network_bed import NET, PUBLISHED, VIP, Bed
+from tests.support.networks.network_traffic import ask_tcp, ask_udp, connect, greet, names_of
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -7,7 +7,7 @@ import pytest
 from covey.io import netns
 from devcluster import namespaces
 from devcluster.paths import ClusterPaths
-from tests.support.holders import Holders, addresses
+from tests.support.faults.holders import Holders, addresses
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

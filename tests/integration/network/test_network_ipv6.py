@@ -10,9 +10,9 @@ from agent.network.io.client_address_probe import cannot_keep_client_address
 from covey.io import netns
 from covey.model.specs import PortConfig
 from covey.model.states import Affinity, EndpointState, MeshMode, Protocol
-from tests.support.kernel_view import addresses, routes
-from tests.support.network_bed import OUTSIDE, OUTSIDE_IPV6, PUBLISHED, VIP, VIP_IPV6, Bed, run_in
-from tests.support.network_traffic import (
+from tests.support.networks.kernel_view import addresses, routes
+from tests.support.networks.network_bed import OUTSIDE, OUTSIDE_IPV6, PUBLISHED, VIP, VIP_IPV6, Bed, run_in
+from tests.support.networks.network_traffic import (
     ask_tcp,
     ask_udp,
     asked,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.large_tables_bed import measured
+from tests.support.networks.large_tables_bed import measured
 
 pytestmark = pytest.mark.root
 

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from agent.network.networks import Attachment, Sandbox
 from covey.model.objects import Network, Subnet
 from covey.model.specs import NetworkSpec
-from tests.support.kernel_view import addresses, links, routes
-from tests.support.network_bed import NET, OUTSIDE, Bed, Host, run_in
+from tests.support.networks.kernel_view import addresses, links, routes
+from tests.support.networks.network_bed import NET, OUTSIDE, Bed, Host, run_in
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -10,8 +10,16 @@ from agent.network.io.client_address_probe import cannot_keep_client_address
 from covey.io import netns
 from covey.model.specs import PortConfig
 from covey.model.states import Affinity, EndpointState, MeshMode, Protocol
-from tests.support.network_bed import INGRESS, OUTSIDE, PUBLISHED, VIP, Bed, run_in
-from tests.support.network_traffic import ask_tcp, ask_udp, connect, greet, large_both_ways, names_of, seen_by
+from tests.support.networks.network_bed import INGRESS, OUTSIDE, PUBLISHED, VIP, Bed, run_in
+from tests.support.networks.network_traffic import (
+    ask_tcp,
+    ask_udp,
+    connect,
+    greet,
+    large_both_ways,
+    names_of,
+    seen_by,
+)
 
 pytestmark = pytest.mark.root
 

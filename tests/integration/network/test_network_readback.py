@@ -32,8 +32,8 @@ from agent.network.state import (
     Vxlan,
 )
 from covey.io import netns
-from tests.support import kernel_view
-from tests.support.network_bed import run_in
+from tests.support.networks import kernel_view
+from tests.support.networks.network_bed import run_in
 
 pytestmark = pytest.mark.root
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from covey.io import netns
-from tests.support.network_bed import run_in
+from tests.support.networks.network_bed import run_in
 
 pytestmark = pytest.mark.root
 ROOT = Path(__file__).parents[3]

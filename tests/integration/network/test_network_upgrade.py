@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.network_bed import HOST_PORTS, PUBLISHED, ROOT, VIP, Bed, Host, run_in
-from tests.support.network_traffic import ask_tcp, connect, greet, names_of
-from tests.support.released import EACH_RELEASE, V0_2, Release
+from tests.support.networks.network_bed import HOST_PORTS, PUBLISHED, ROOT, VIP, Bed, Host, run_in
+from tests.support.networks.network_traffic import ask_tcp, connect, greet, names_of
+from tests.support.releases.released import EACH_RELEASE, V0_2, Release
 
 pytestmark = pytest.mark.root
 

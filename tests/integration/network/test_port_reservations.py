@@ -11,9 +11,9 @@ import pytest
 from agent.network.io.port_reservations import PortReservations
 from covey.io import netns
 from covey.model.states import EndpointState
-from tests.support.network_bed import OUTSIDE, PUBLISHED, Bed
-from tests.support.network_traffic import ask_tcp, connect, names_of
-from tests.support.ports import free_port
+from tests.support.networks.network_bed import OUTSIDE, PUBLISHED, Bed
+from tests.support.networks.network_traffic import ask_tcp, connect, names_of
+from tests.support.processes.ports import free_port
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

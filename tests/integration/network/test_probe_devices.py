@@ -9,7 +9,7 @@ import pytest
 
 from agent.paths.probe_devices import ProbeDevices
 from covey.io import netns
-from tests.support.network_bed import run_in
+from tests.support.networks.network_bed import run_in
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -13,8 +13,8 @@ from agent.tunnels.guard import guard_nft_table
 from agent.tunnels.state import Guard
 from covey.model.specs import PortConfig
 from covey.model.states import Affinity, EndpointState, MeshMode, Protocol
-from tests.support.network_bed import HOST_PORTS, PUBLISHED, Bed, run_in
-from tests.support.network_traffic import ask_tcp, ask_udp, names_of
+from tests.support.networks.network_bed import HOST_PORTS, PUBLISHED, Bed, run_in
+from tests.support.networks.network_traffic import ask_tcp, ask_udp, names_of
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -17,9 +17,26 @@ from msgspec.structs import replace
 from covey.io import netns
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, Protocol
-from tests.support.forged_frames import claim, mac_of, send_frame, udp
-from tests.support.network_bed import HOST_PORTS, OUTSIDE, OUTSIDE_IPV6, PORTS, PUBLISHED, Bed, Host, run_in
-from tests.support.network_traffic import ask_tcp, ask_udp, asked, connect, greet, large_both_ways, seen_by
+from tests.support.networks.forged_frames import claim, mac_of, send_frame, udp
+from tests.support.networks.network_bed import (
+    HOST_PORTS,
+    OUTSIDE,
+    OUTSIDE_IPV6,
+    PORTS,
+    PUBLISHED,
+    Bed,
+    Host,
+    run_in,
+)
+from tests.support.networks.network_traffic import (
+    ask_tcp,
+    ask_udp,
+    asked,
+    connect,
+    greet,
+    large_both_ways,
+    seen_by,
+)
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

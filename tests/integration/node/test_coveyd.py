@@ -13,7 +13,7 @@ from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.model import node_config
 from covey.v1 import node_pb2
 from covey.wire.services import NodeDaemonService
-from tests.support.coveyd_host import ADDRESS, Host
+from tests.support.hosts.coveyd_host import ADDRESS, Host
 
 pytestmark = pytest.mark.root
 ALL = {"agent", "dns", "manager"}

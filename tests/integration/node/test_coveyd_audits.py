@@ -12,7 +12,7 @@ from covey import limits
 from covey.cli.app import REFUSED, UNREACHABLE, USAGE, run_command
 from covey.v1 import node_pb2
 from covey.wire.services import NodeDaemonService
-from tests.support.coveyd_host import Host
+from tests.support.hosts.coveyd_host import Host
 
 pytestmark = pytest.mark.root
 NOT_EVERYBODY = 2

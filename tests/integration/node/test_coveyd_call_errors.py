@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from covey.errors import Bug
-from tests.support import injected_bug
-from tests.support.coveyd_host import Host
+from tests.support.faults import injected_bug
+from tests.support.hosts.coveyd_host import Host
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -11,8 +11,8 @@ from covey.model import bootstrap
 from covey.v1 import node_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.services import NodeDaemonService
-from tests.support.coveyd_host import ADDRESS, Host
-from tests.support.fake_managers import fake_managers
+from tests.support.hosts.coveyd_host import ADDRESS, Host
+from tests.support.hosts.fake_managers import fake_managers
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

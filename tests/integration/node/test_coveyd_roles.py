@@ -10,8 +10,8 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.model.states import NodeRole
 from covey.v1 import node_pb2, types_pb2
 from covey.wire.services import NodeDaemonService
-from tests.support.coveyd_host import Host
-from tests.support.fake_managers import FakeManagers, fake_managers
+from tests.support.hosts.coveyd_host import Host
+from tests.support.hosts.fake_managers import FakeManagers, fake_managers
 
 pytestmark = pytest.mark.root
 WORKER, MANAGER = {"agent", "dns"}, {"agent", "dns", "manager"}

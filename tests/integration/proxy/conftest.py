@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.proxy_bed import ProxyBed, proxy_bed
+from tests.support.routes.proxy_bed import ProxyBed, proxy_bed
 
 
 @pytest.fixture

@@ -12,8 +12,8 @@ from msgspec.structs import replace as changed
 from covey import limits
 from covey.model.states import EndpointState
 from devcluster import namespaces
-from tests.support import delaying_relay
-from tests.support.proxy_bed import ProxyBed, route, table_of
+from tests.support.faults import delaying_relay
+from tests.support.routes.proxy_bed import ProxyBed, route, table_of
 from tests.support.waiting import TIMEOUT_S, wait_until
 
 pytestmark = pytest.mark.root

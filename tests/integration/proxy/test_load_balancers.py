@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from covey.model.specs import ProxyProtocol, RouteSettings
-from tests.support.proxy_bed import ProxyBed, route, table_of
-from tests.support.route_clients import Reply
+from tests.support.routes.proxy_bed import ProxyBed, route, table_of
+from tests.support.routes.route_clients import Reply
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

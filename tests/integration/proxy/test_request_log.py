@@ -10,7 +10,7 @@ import pytest
 from covey import limits
 from covey.model.specs import RouteSettings
 from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteRequest
-from tests.support.proxy_bed import ProxyBed, route, table_of
+from tests.support.routes.proxy_bed import ProxyBed, route, table_of
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -14,8 +14,8 @@ from covey.model.route_logins import login_digests
 from covey.model.specs import RouteSettings
 from covey.model.tables import NetworkTable
 from devcluster import namespaces
-from tests.support.proxy_bed import USUAL, ProxyBed, route, table_of
-from tests.support.route_clients import RouteClient, ask, posting
+from tests.support.routes.proxy_bed import USUAL, ProxyBed, route, table_of
+from tests.support.routes.route_clients import RouteClient, ask, posting
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

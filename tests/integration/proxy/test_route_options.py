@@ -17,8 +17,8 @@ from covey.io import netns
 from covey.model.specs import HttpRoute, RouteSettings
 from covey.model.tables import NetworkTable
 from covey.parse.routes import routes
-from tests.support.proxy_bed import PORT, ProxyBed, table_of
-from tests.support.route_clients import echoes
+from tests.support.routes.proxy_bed import PORT, ProxyBed, table_of
+from tests.support.routes.route_clients import echoes
 
 pytestmark = pytest.mark.root
 

@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from tests.support.raft_ring import Failed, RaftRing
+from tests.support.store.raft_ring import Failed, RaftRing
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

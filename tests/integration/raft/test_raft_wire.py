@@ -18,10 +18,10 @@ from manager.raft.interfaces import Removed
 from manager.raft.ready import RaftRole
 from manager.store.snapshot import SNAPSHOT_CHUNK_BYTES
 from tests.fakes.fake_disk import FakeDisk, MemoryDisk
-from tests.support.freezing_proxy import FreezingProxy
-from tests.support.pki import Authority
-from tests.support.raft_group import applied
-from tests.support.raft_wire import Wired, joined, without
+from tests.support.faults.freezing_proxy import FreezingProxy
+from tests.support.hosts.pki import Authority
+from tests.support.store.raft_group import applied
+from tests.support.store.raft_wire import Wired, joined, without
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

@@ -12,8 +12,8 @@ from manager.raft.entry import Member, RaftEntry, RaftMembership, SnapshotMark
 from manager.raft.interfaces import SavedSnapshot, Transport
 from manager.raft.messages import AnyMessage, AppendEntries, InstallSnapshot, RaftHeartbeat
 from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
-from tests.support.pki import Authority
-from tests.support.raft_wire import Wired
+from tests.support.hosts.pki import Authority
+from tests.support.store.raft_wire import Wired
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

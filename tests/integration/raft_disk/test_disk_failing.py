@@ -17,12 +17,12 @@ import pytest
 from covey import errors
 from manager.raft.entry import HardState, RaftEntry, SnapshotMark
 from manager.raft.io.sqlite_disk import SqliteDisk
-from tests.support.disk_script import CLUSTER, carry_out, look, place_of, script
+from tests.support.store.disk_script import CLUSTER, carry_out, look, place_of, script
 
 pytestmark = pytest.mark.root
 
 ROOT = Path(__file__).parents[3]
-WRITER = [sys.executable, str(ROOT / "tests/support/disk_writer.py")]
+WRITER = [sys.executable, str(ROOT / "tests/support/store/disk_writer.py")]
 KILLS = 6
 
 

@@ -16,12 +16,12 @@ from covey import errors
 from manager.raft.entry import HardState, RaftEntry
 from manager.raft.io.recovery import force_single_member
 from manager.raft.io.sqlite_disk import SqliteDisk
-from tests.support.disk_script import CLUSTER, View, look, place_of, script
-from tests.support.power_loss import Disk, Event, parse, record
+from tests.support.store.disk_script import CLUSTER, View, look, place_of, script
+from tests.support.store.power_loss import Disk, Event, parse, record
 
 pytestmark = pytest.mark.root
 
-WRITER = Path(__file__).parents[2] / "support" / "disk_writer.py"
+WRITER = Path(__file__).parents[2] / "support/store/disk_writer.py"
 SEED = int(os.environ.get("COVEY_TEST_SEED", "1"))
 STATES = int(os.environ.get("COVEY_TEST_POWER_LOSSES", "150"))
 COUNT = 160

@@ -7,8 +7,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.support.container_bed import ContainerBed, container_bed
-from tests.support.leftovers import prefix
+from tests.support.agents.container_bed import ContainerBed, container_bed
+from tests.support.runs.leftovers import prefix
 
 _number = count()
 

@@ -10,8 +10,8 @@ import pytest
 
 from agent.runtime.oci.io.apparmor import NAME
 from agent.runtime.runtime import ExecResult, Exit
-from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import end_of, running
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.runtime_contract import end_of, running
 
 pytestmark = [
     pytest.mark.root,

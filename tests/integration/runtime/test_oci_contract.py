@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import CASES, Case
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.runtime_contract import CASES, Case
 
 pytestmark = pytest.mark.root
 

@@ -17,8 +17,8 @@ from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.specs import Resources
 from devcluster.images.oci_layout import directory, text
-from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import IGNORES_SIGNALS, LEAVES_DAEMONS, hanging, running
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.runtime_contract import IGNORES_SIGNALS, LEAVES_DAEMONS, hanging, running
 from tests.support.waiting import wait_until, wait_until_async
 
 pytestmark = pytest.mark.root

@@ -7,8 +7,8 @@ import pytest
 
 from agent.runtime.runtime import ExecResult, Exit
 from covey.errors import Unavailable
-from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import end_of, running
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.runtime_contract import end_of, running
 
 pytestmark = pytest.mark.root
 

@@ -13,7 +13,7 @@ from covey.io.rooted_paths import open_below
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import text
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

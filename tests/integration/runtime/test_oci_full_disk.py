@@ -6,8 +6,8 @@ import os
 import pytest
 
 from covey.errors import CoveyError
-from tests.support.container_bed import ContainerBed
-from tests.support.small_disk import fill, mount
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.faults.small_disk import fill, mount
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign]
 

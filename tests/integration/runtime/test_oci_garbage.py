@@ -22,7 +22,7 @@ from devcluster.images.oci_layout import LayerEntry
 from tests.fakes.fake_images import FakeImages
 from tests.fakes.fake_names import FakeNames
 from tests.fakes.fake_networks import FakeNetworks
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

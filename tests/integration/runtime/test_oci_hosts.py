@@ -12,7 +12,7 @@ from covey.io import process
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from tests.integration.runtime.test_oci_exec import ROOT, played, said
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 
 pytestmark = pytest.mark.root
 MS_PRIVATE, MS_SHARED = 1 << 18, 1 << 20

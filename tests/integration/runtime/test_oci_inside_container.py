@@ -19,7 +19,7 @@ from covey.model.log_limits import LogLimits
 from covey.model.specs import Mount, Resources, TmpfsOptions, Ulimit
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import directory, symlink, text
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

@@ -15,8 +15,8 @@ from covey import limits
 from covey.model.log_limits import LogLimits, log_limits
 from covey.model.specs import LogConfig, Mount
 from covey.model.states import MountKind
-from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import end_of, running
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.runtime_contract import end_of, running
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

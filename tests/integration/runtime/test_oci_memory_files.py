@@ -9,7 +9,7 @@ from agent.runtime.oci import memory_files
 from agent.runtime.runtime import ContainerFile
 from covey.errors import InvalidArgument
 from devcluster.images.oci_layout import directory
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 
 pytestmark = pytest.mark.root
 

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from agent.runtime.runtime import HOST_NETNS
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 
 pytestmark = pytest.mark.root
 

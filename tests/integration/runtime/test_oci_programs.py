@@ -8,8 +8,8 @@ from agent.runtime.oci.oci_program import OciProgram
 from agent.runtime.runtime import ExecResult
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io import process
-from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import running
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.runtime_contract import running
 
 pytestmark = pytest.mark.root
 

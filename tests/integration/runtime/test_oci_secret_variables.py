@@ -12,7 +12,7 @@ from agent.runtime.runtime import Command, SecretVariable
 from covey import limits
 from covey.errors import CoveyError, Unavailable
 from tests.integration.runtime.test_oci_exec import played, said
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root

@@ -16,8 +16,8 @@ from agent.runtime.oci import cgroups
 from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
 from agent.runtime.runtime import ContainerState, Exit
 from covey.errors import Unavailable
-from tests.support.container_bed import ContainerBed
-from tests.support.runtime_contract import HANDLES_TERM, end_of, running
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.agents.runtime_contract import HANDLES_TERM, end_of, running
 from tests.support.waiting import wait_until, wait_until_async
 
 pytestmark = pytest.mark.root

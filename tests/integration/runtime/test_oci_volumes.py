@@ -16,7 +16,7 @@ from covey.errors import InvalidArgument, Unavailable
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import directory, text
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 
 from .test_oci_inside_container import refused, said
 

@@ -20,7 +20,7 @@ from covey.model.states import MountKind
 from covey.model.volumes import ANONYMOUS_LABEL
 from devcluster.images.oci_layout import LayerEntry
 from tests.fakes.fake_runtime import FakeRuntime
-from tests.support.container_bed import ContainerBed
+from tests.support.agents.container_bed import ContainerBed
 
 from .test_stored_volumes import END, TMPFS, member, pieces
 

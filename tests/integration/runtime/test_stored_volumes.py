@@ -20,10 +20,10 @@ from covey import limits
 from covey.errors import AlreadyExists, Conflict, CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.model.specs import Mount
 from covey.model.states import MountKind
-from tests.support import odd_tree
-from tests.support.campaign import in_campaign
-from tests.support.container_bed import ContainerBed
-from tests.support.released import V0_2, V0_3, Release
+from tests.support.agents.container_bed import ContainerBed
+from tests.support.data import odd_tree
+from tests.support.releases.released import V0_2, V0_3, Release
+from tests.support.runs.campaign import in_campaign
 
 from .test_oci_inside_container import said
 

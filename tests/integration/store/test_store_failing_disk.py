@@ -14,13 +14,13 @@ import pytest
 
 from covey import errors
 from covey.model.objects import Endpoint, Task
-from tests.support.store_alone import open_alone
-from tests.support.store_writer import CLUSTER
+from tests.support.store.store_alone import open_alone
+from tests.support.store.store_writer import CLUSTER
 
 pytestmark = pytest.mark.root
 
 ROOT = Path(__file__).parents[3]
-WRITER = [sys.executable, str(ROOT / "tests/support/store_writer.py")]
+WRITER = [sys.executable, str(ROOT / "tests/support/store/store_writer.py")]
 KILLS = 6
 
 

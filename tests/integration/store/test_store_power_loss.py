@@ -13,13 +13,13 @@ import pytest
 
 from covey import errors
 from covey.model.objects import Endpoint, Task
-from tests.support.power_loss import Disk, Event, record
-from tests.support.store_alone import open_alone
-from tests.support.store_writer import CLUSTER
+from tests.support.store.power_loss import Disk, Event, record
+from tests.support.store.store_alone import open_alone
+from tests.support.store.store_writer import CLUSTER
 
 pytestmark = pytest.mark.root
 
-WRITER = Path(__file__).parents[2] / "support" / "store_writer.py"
+WRITER = Path(__file__).parents[2] / "support/store/store_writer.py"
 SEED = int(os.environ.get("COVEY_TEST_SEED", "1"))
 STATES = int(os.environ.get("COVEY_TEST_POWER_LOSSES", "150"))
 

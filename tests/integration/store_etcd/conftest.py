@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.etcd_server import Server, running
+from tests.support.store.etcd_server import Server, running
 
 
 @pytest.fixture(scope="module")

@@ -20,8 +20,8 @@ from manager.group.log_backend.etcd_backend import open_etcd_backend
 from manager.store.log.etcd.io.position_file import load_position
 from manager.store.log.etcd.io.shared_access import open_shared_access
 from manager.store.store import Store
-from tests.support.etcd_server import Server, open_leading, run
-from tests.support.leftovers import prefix
+from tests.support.runs.leftovers import prefix
+from tests.support.store.etcd_server import Server, open_leading, run
 from tests.support.waiting import until
 from tests.unit.store.test_store import create
 

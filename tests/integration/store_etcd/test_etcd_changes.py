@@ -18,7 +18,7 @@ from manager.store.log.etcd.io.shared_access import is_same_etcd, open_shared_ac
 from manager.store.log.etcd.layout import EtcdKeys, LogHead, ManagerAddress
 from manager.store.log.etcd.value_cipher import ValueCipher
 from manager.store.log.log import Snapshot
-from tests.support.etcd_server import (
+from tests.support.store.etcd_server import (
     KEY,
     Server,
     copy_of,

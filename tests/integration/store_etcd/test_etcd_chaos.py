@@ -17,7 +17,7 @@ from manager.store.log.etcd.io.etcd_client import EtcdClient
 from manager.store.log.etcd.layout import ETCD_VALUE_BYTES_MAX, EtcdKeys, LogHead, ManagerAddress
 from manager.store.log.etcd.value_cipher import ValueCipher
 from manager.store.log.log import CommittedRecord
-from tests.support.etcd_server import KEY, Server, open_leading
+from tests.support.store.etcd_server import KEY, Server, open_leading
 from tests.support.waiting import wait_until_async
 from tests.unit.store.test_log_contract import run
 

@@ -21,7 +21,7 @@ from manager.store.log.etcd.io.etcd_client import EtcdClient
 from manager.store.log.etcd.layout import BEGINS, EntryPart, EtcdKeys, LogHead
 from manager.store.log.etcd.value_cipher import ValueCipher
 from manager.store.log.log import CommittedRecord, Snapshot
-from tests.support.etcd_server import (
+from tests.support.store.etcd_server import (
     KEY,
     Server,
     Tls,

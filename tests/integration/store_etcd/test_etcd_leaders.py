@@ -14,7 +14,7 @@ from manager.store.log.etcd.io.etcd_client import EtcdClient, EtcdStream
 from manager.store.log.etcd.io.term_writer import TermWriter
 from manager.store.log.etcd.layout import EtcdKeys, LogHead, ManagerAddress
 from manager.store.log.etcd.value_cipher import ValueCipher
-from tests.support.etcd_server import (
+from tests.support.store.etcd_server import (
     KEY,
     Server,
     open_leading,

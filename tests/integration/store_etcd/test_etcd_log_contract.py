@@ -3,7 +3,7 @@
 import pytest
 
 from manager.store.log.log import Log
-from tests.support.etcd_server import Server, open_leading
+from tests.support.store.etcd_server import Server, open_leading
 from tests.unit.store import test_log_contract as contract
 
 pytestmark = pytest.mark.root

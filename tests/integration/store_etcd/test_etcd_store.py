@@ -12,7 +12,7 @@ from covey.model.objects import Task
 from manager.store.log.etcd import open_etcd
 from manager.store.log.log import LeaderStatus, Snapshot
 from manager.store.store import Store
-from tests.support.etcd_server import Server, keys_of, open_leading
+from tests.support.store.etcd_server import Server, keys_of, open_leading
 from tests.unit.store import test_store as store_tests
 
 pytestmark = pytest.mark.root

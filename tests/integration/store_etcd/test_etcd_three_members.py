@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import Unavailable
-from tests.support.etcd_server import open_leading, three, until_leads
+from tests.support.store.etcd_server import open_leading, three, until_leads
 from tests.unit.store.test_log_contract import run, take
 
 pytestmark = pytest.mark.root

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from covey.io import netns
-from tests.support.tunnel_bed import TunnelBed
+from tests.support.networks.tunnel_bed import TunnelBed
 
 
 @pytest.fixture

@@ -23,9 +23,9 @@ from covey import limits
 from covey.io import netns
 from covey.model.tunnels import tunnel_address
 from tests.integration.tunnels.test_tunnels_bed import leave, meets, served_by, wait_for_a_clean_audit
-from tests.support.leftovers import prefix
-from tests.support.network_bed import run_in
-from tests.support.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.networks.network_bed import run_in
+from tests.support.networks.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.runs.leftovers import prefix
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

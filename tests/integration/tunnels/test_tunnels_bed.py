@@ -11,10 +11,10 @@ import pytest
 from agent.tunnels.io.wireguard_go import TUNNEL_RECEIVE_BUFFER_BYTES, WireGuardGo
 from covey import limits
 from covey.io import netns
-from tests.support.kernel_view import links
-from tests.support.network_bed import run_in
-from tests.support.network_traffic import ask_tcp, ask_udp
-from tests.support.tunnel_bed import TunnelBed, TunnelHost
+from tests.support.networks.kernel_view import links
+from tests.support.networks.network_bed import run_in
+from tests.support.networks.network_traffic import ask_tcp, ask_udp
+from tests.support.networks.tunnel_bed import TunnelBed, TunnelHost
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

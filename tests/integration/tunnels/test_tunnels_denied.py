@@ -27,8 +27,8 @@ from covey.model.specs import NetworkSpec
 from covey.model.tables import NetworkTable, PeerRow
 from tests.fakes.fake_networks import FakeNetworks
 from tests.integration.tunnels.test_tunnels_bed import served_by
-from tests.support.leftovers import prefix
-from tests.support.network_bed import run_in
+from tests.support.networks.network_bed import run_in
+from tests.support.runs.leftovers import prefix
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.root

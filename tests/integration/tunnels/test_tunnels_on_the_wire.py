@@ -16,10 +16,10 @@ import pytest
 from covey import limits
 from covey.io import netns
 from covey.model.objects import Network
-from tests.support.kernel_view import link_local, links
-from tests.support.network_bed import Host, run_in
-from tests.support.network_traffic import ask_tcp
-from tests.support.tunnel_bed import PLAIN, SECRET, TunnelBed
+from tests.support.networks.kernel_view import link_local, links
+from tests.support.networks.network_bed import Host, run_in
+from tests.support.networks.network_traffic import ask_tcp
+from tests.support.networks.tunnel_bed import PLAIN, SECRET, TunnelBed
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from agent.tasks.events import AssignmentsReceived, AttachNetwork, LimitPorts, RestoreNetworks
 from covey.model.specs import PortConfig
 from covey.model.states import PublishMode, TaskState
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 OFFICE, HOME = ("192.0.2.0/24",), ("198.51.100.7/32",)
 

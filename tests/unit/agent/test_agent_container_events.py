@@ -6,7 +6,7 @@ from agent.health.health_checks import ProbeFinished
 from agent.runtime.runtime import ExecResult, Exit
 from agent.tasks.events import AssignmentsReceived, ContainerExited, Event
 from covey.v1.containers_pb2 import ContainerEvent
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 
 def told(host: TaskHost, *happened: Event) -> list[ContainerEvent]:

@@ -15,8 +15,8 @@ from covey.errors import Corrupt, FailedPrecondition, Unavailable
 from covey.model.objects import ClusterVersion, TaskStatus
 from covey.model.states import TaskState
 from covey.model.tables import NetworkTable
-from tests.support.campaign import in_campaign
-from tests.support.task_host import NETWORK, endpoint, revision, task
+from tests.support.agents.task_host import NETWORK, endpoint, revision, task
+from tests.support.runs.campaign import in_campaign
 from tests.support.waiting import wait_until_async
 
 

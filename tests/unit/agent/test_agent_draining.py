@@ -17,7 +17,7 @@ from covey import limits
 from covey.model.objects import Revision
 from covey.model.specs import EndpointSpec, PortConfig, ServiceSpec, TaskSpec
 from covey.model.states import PublishMode, TaskState
-from tests.support.task_host import FATAL, TRANSIENT, TaskHost, full, revision, task
+from tests.support.agents.task_host import FATAL, TRANSIENT, TaskHost, full, revision, task
 
 S = TaskState
 DRAINS = revision(drain_ns=5_000_000_000)

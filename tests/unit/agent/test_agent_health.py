@@ -17,7 +17,7 @@ from covey import limits
 from covey.model.objects import Revision
 from covey.model.specs import HealthCheck
 from covey.model.states import HealthState, TaskState
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 S, H = TaskState, HealthState
 CHECK = HealthCheck(

@@ -7,7 +7,7 @@ from covey import limits
 from covey.model.objects import Task
 from covey.model.specs import EndpointSpec, ServiceMode
 from covey.model.states import ServiceModeKind, TaskState
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 
 def running(kind: ServiceModeKind, desired: TaskState) -> TaskHost:

@@ -17,7 +17,7 @@ from agent.tasks.events import (
 from covey.model.assignments import AssignmentSet
 from covey.model.objects import Revision, Task
 from covey.model.specs import ContainerSpec, DnsConfig, NetworkAttachmentSpec, ServiceSpec, TaskSpec
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 NODE = NodeFacts(
     "n1", "host1", (Upstream("127.0.0.53"),), ("example.org",), ("timeout:1",), address="192.0.2.1"

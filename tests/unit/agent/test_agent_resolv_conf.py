@@ -3,7 +3,7 @@
 from agent.dns.feed import Upstream
 from agent.tasks.events import AssignmentsReceived, CreateContainer, ResolvConfRead, UpdateResolver
 from covey.model.specs import DnsConfig
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 VPN = "search corp.example\nnameserver 10.8.0.1\nnameserver 10.8.0.2\n"
 SERVERS = (Upstream("10.8.0.1"), Upstream("10.8.0.2"))

@@ -20,7 +20,7 @@ from covey.model.objects import Node
 from covey.model.specs import ContainerSpec, FileReference
 from covey.model.states import TaskState
 from covey.model.template import Facts
-from tests.support.task_host import FATAL, TaskHost, full, revision, task
+from tests.support.agents.task_host import FATAL, TaskHost, full, revision, task
 
 S = TaskState
 DB = FileReference("f1", "db", 2, uid=7, mode=0o400)

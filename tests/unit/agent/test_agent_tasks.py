@@ -23,7 +23,7 @@ from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.objects import ClusterVersion
 from covey.model.specs import RegistryAuth
 from covey.model.states import TaskState
-from tests.support.task_host import (
+from tests.support.agents.task_host import (
     FATAL,
     NETWORK,
     NOT_ATTEMPTED,

@@ -6,7 +6,7 @@ from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.objects import ClusterVersion, Node
 from covey.model.specs import Mount, NodeSpec
 from covey.model.states import MountKind, TaskState
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 TEMPLATES = revision(
     hostname="web-{{.Task.Slot}}",

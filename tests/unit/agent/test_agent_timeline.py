@@ -5,7 +5,7 @@ from agent.tasks.events import AssignmentsReceived, ContainerExited, WallClock
 from agent.tasks.node_tasks import TASK_PROGRESS_REPORT_MS
 from covey.model.objects import Timeline
 from covey.model.states import TaskState
-from tests.support.task_host import TaskHost, full, task
+from tests.support.agents.task_host import TaskHost, full, task
 
 BEGUN_NS = 1_000 * 1_000_000
 

@@ -9,7 +9,7 @@ from covey.model.assignments import AssignmentSet
 from covey.model.objects import Revision, Task
 from covey.model.specs import Mount, UpdateConfig
 from covey.model.states import MountKind, TaskState, UpdateOrder
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 S = TaskState
 DATA = Mount(MountKind.VOLUME, "data", "/data")

@@ -15,7 +15,7 @@ from covey.errors import CoveyError
 from covey.v1.archives_pb2 import ArchiveWritten, PathStatus, ReadArchive, ReadPathStatus, WriteArchive
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from tests.fakes.fake_runtime import FakeRuntime
-from tests.support import odd_tree
+from tests.support.data import odd_tree
 
 END = NodeCallRequest(end_of_input=EndOfInput())
 

@@ -7,7 +7,7 @@ from agent.device_watcher import DeviceWatcher
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Task
 from covey.model.specs import GenericResource, ResourceRequirements, Resources, ServiceSpec, TaskSpec
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 GPU = GenericResource("gpu", "example.com/gpu=0", 1)
 

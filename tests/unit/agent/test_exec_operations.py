@@ -16,7 +16,7 @@ from covey.model.objects import Task
 from covey.v1.exec_pb2 import Attach, Exec
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from tests.fakes.fake_runtime import Behaviour, FakeHost, FakeRuntime
-from tests.support.injected_bug import bug
+from tests.support.faults.injected_bug import bug
 from tests.support.waiting import wait_until_async
 
 

@@ -15,7 +15,7 @@ from covey.io import call_errors
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointState, MeshMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
-from tests.support.injected_bug import bug
+from tests.support.faults.injected_bug import bug
 from tests.support.waiting import until, wait_until_async
 
 LOCAL = PortConfig(target_port=80, published_port=8080, mesh=MeshMode.LOCAL, health_port=8081)

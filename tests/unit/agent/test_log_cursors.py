@@ -9,7 +9,7 @@ import pytest
 from agent.logs.lines import OutputLine
 from agent.logs.log_files import LogFiles
 from agent.session.messages import LogSelection
-from tests.support.container_log import ContainerLog
+from tests.support.agents.container_log import ContainerLog
 
 FOLLOW = LogSelection(follow=True)
 

@@ -10,8 +10,8 @@ import pytest
 from agent.logs.forwarding.backlog import Backlog
 from agent.logs.log_files import LogFiles
 from agent.session.messages import LogSelection
-from tests.support.container_log import ContainerLog
-from tests.support.descriptors import open_files
+from tests.support.agents.container_log import ContainerLog
+from tests.support.processes.descriptors import open_files
 
 
 @pytest.fixture

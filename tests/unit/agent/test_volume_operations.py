@@ -26,7 +26,7 @@ from covey.v1.volumes_pb2 import (
     Volume,
 )
 from tests.fakes.fake_runtime import FakeRuntime
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 
 DATA = Mount(MountKind.VOLUME, "data-{{.Task.Slot}}", "/data")
 OF_SLOT_1 = Mount(MountKind.VOLUME, "data-1", "/data")

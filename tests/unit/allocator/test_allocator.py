@@ -18,7 +18,7 @@ from manager.leader import leader
 from manager.scheduler.demand import demand_of
 from manager.store.transaction import Commit, Transaction
 from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def spec(*networks: str, name: str = "web", replicas: int = 1, published: bool = False) -> ServiceSpec:

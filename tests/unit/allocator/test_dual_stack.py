@@ -9,7 +9,7 @@ from covey.model.specs import NetworkAttachmentSpec, PortConfig, ServiceMode, Se
 from covey.model.states import TaskState
 from manager.dispatcher.network_table import network_table
 from manager.store.view import BY_NODE, BY_SERVICE
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def spec(*networks: str, replicas: int = 1, published: bool = False) -> ServiceSpec:

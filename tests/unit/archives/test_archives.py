@@ -16,7 +16,7 @@ import pytest
 from covey.archives.packing import Packing, batches
 from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import CoveyError
-from tests.support import odd_tree
+from tests.support.data import odd_tree
 
 ALL = UnpackRules(keep_owners=os.geteuid() == 0, privileged=True)
 

@@ -23,8 +23,8 @@ from covey.archives import tar_headers
 from covey.archives.digest import ArchiveDigest
 from covey.archives.packing import ARCHIVE_READ_BYTES
 from covey.errors import CoveyError, InvalidArgument
-from tests.support import odd_tree
-from tests.support.odd_tree import describe_volume
+from tests.support.data import odd_tree
+from tests.support.data.odd_tree import describe_volume
 
 STORED = Path(__file__).parents[2] / "compat" / "stored"
 COMPRESSORS = [gzip.compress, bz2.compress, lzma.compress]

@@ -45,7 +45,7 @@ from manager.store.store import Store
 from manager.store.tables import Tables
 from manager.store.transaction import Change
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
-from tests.support.cluster_objects import change, task, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, task, two_nodes_one_service
 from tests.support.waiting import wait_until_async
 
 ROOT = Caller(Role.LOCAL)

@@ -22,7 +22,7 @@ from covey.parse.autoscale import autoscale
 from covey.parse.canary import canary
 from manager.control.services import changes
 from manager.store.view import BY_SERVICE
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 CPU = 10**9
 

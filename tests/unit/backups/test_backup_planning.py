@@ -28,9 +28,9 @@ from manager.control.services import update_service
 from manager.control.volumes.empty_start import start_empty
 from manager.metrics.cluster_metrics import cluster_families
 from manager.store.view import BY_TASK
-from tests.support.data_cluster import mount, with_mounts
-from tests.support.moving_cluster import MovingCluster
-from tests.support.problems import problems_of
+from tests.support.planners.data_cluster import mount, with_mounts
+from tests.support.planners.moving_cluster import MovingCluster
+from tests.support.planners.problems import problems_of
 
 MINUTE_S = 60
 BIND = Mount(MountKind.BIND, source="/srv/db", target="/etc/db")

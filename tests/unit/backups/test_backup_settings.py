@@ -33,7 +33,7 @@ from manager.backups.destination import set_destination
 from manager.control.files.changes import create_file, remove_file, update_file
 from manager.control.files.references import with_files
 from manager.store.draft import Draft
-from tests.support.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
 
 BARE = ServiceSpec("db", task=TaskSpec(ContainerSpec(image="db:1")))
 DB = with_mounts(BARE, mount("data"))

@@ -17,8 +17,8 @@ from covey.wire.method import Caller, Role
 from manager.control.services.service_server import ServiceServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
-from tests.support.cluster_objects import change
-from tests.support.data_cluster import mount, with_mounts
+from tests.support.planners.cluster_objects import change
+from tests.support.planners.data_cluster import mount, with_mounts
 from tests.unit.stacks.test_anonymous_volumes import Project
 from tests.unit.stacks.test_deploy_stack import service
 

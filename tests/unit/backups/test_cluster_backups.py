@@ -20,7 +20,7 @@ from covey.parse.backup import backup_policy
 from manager.backups.destination import clear_destination
 from manager.backups.planner import BackupAttempt, BackupPlanner, request_cluster_backups
 from manager.control.clusters import update_cluster
-from tests.support.moving_cluster import MovingCluster
+from tests.support.planners.moving_cluster import MovingCluster
 
 
 class SavedCluster(MovingCluster):

@@ -23,7 +23,7 @@ from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.tables import Tables
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 NOW_NS = 1_700_000_000_123_456_789

@@ -14,7 +14,7 @@ from manager.ca.admission import admit, get_cluster, join_token, next_identity, 
 from manager.control.clusters import update_cluster
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 CLUSTER = Cluster(
     id="c" * 25,

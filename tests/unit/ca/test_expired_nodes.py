@@ -17,7 +17,7 @@ from manager.ca.own_certificate import OwnCertificate, sign_own
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from node.new_cluster import cluster_spec, create_cluster
-from tests.support.pki import HOUR_NS
+from tests.support.hosts.pki import HOUR_NS
 
 DAY_NS = 24 * HOUR_NS
 FOUNDED_NS = time.time_ns() - 100 * DAY_NS

@@ -32,7 +32,7 @@ from manager.control.visible import visible
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from node.new_cluster import cluster_spec, create_cluster
-from tests.support.pki import HOUR_NS, own_root
+from tests.support.hosts.pki import HOUR_NS, own_root
 
 NODES = ("m1", "w1", "w2")
 

@@ -29,8 +29,8 @@ from manager.control.services.changes import remove_service
 from manager.dispatcher.encoding import Encoder
 from manager.dispatcher.events import CommitApplied, Effect, Registered, SendUpdate
 from manager.dispatcher.sessions import Sessions
-from tests.support.certificate_cluster import CertificateCluster
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
+from tests.support.routes.certificate_cluster import CertificateCluster
 
 
 class Nodes:

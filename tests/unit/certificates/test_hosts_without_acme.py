@@ -8,7 +8,7 @@ from covey.model.states import CertificateIssuer
 from manager.certificates import problems
 from manager.certificates.authority import renew_now
 from manager.certificates.calls import CallFailed
-from tests.support.certificate_cluster import CertificateCluster
+from tests.support.routes.certificate_cluster import CertificateCluster
 
 
 @pytest.fixture

@@ -23,9 +23,9 @@ from manager.certificates.calls import (
 )
 from manager.certificates.status import certificate_advice
 from manager.metrics.cluster_metrics import cluster_families
-from tests.support.certificate_cluster import DIRECTORY, CertificateCluster
-from tests.support.cluster_objects import change
-from tests.support.host_certificates import example_root
+from tests.support.planners.cluster_objects import change
+from tests.support.routes.certificate_cluster import DIRECTORY, CertificateCluster
+from tests.support.routes.host_certificates import example_root
 
 HOST = "shop.example.com"
 HOUR_S, DAY_NS = 3_600, 86_400 * SECOND_NS

@@ -20,9 +20,9 @@ from manager.certificates.authority import find_authority, renew_now
 from manager.certificates.pem import read_keyed_certificate
 from manager.certificates.status import certificate_advice, statuses
 from manager.control.files.changes import check_file
-from tests.support.certificate_cluster import CertificateCluster
-from tests.support.cluster_objects import change
-from tests.support.host_certificates import example_root, host_certificate
+from tests.support.planners.cluster_objects import change
+from tests.support.routes.certificate_cluster import CertificateCluster
+from tests.support.routes.host_certificates import example_root, host_certificate
 
 HOST = "shop.example.com"
 SPEC = StoredFileSpec(name="tls", labels={CERTIFICATE_LABEL: "true"})

@@ -11,7 +11,7 @@ from covey.model.states import CertificateIssuer
 from manager.certificates.authority import renew_now
 from manager.certificates.calls import AdvanceOrder, CallFailed
 from manager.certificates.status import statuses
-from tests.support.certificate_cluster import CertificateCluster
+from tests.support.routes.certificate_cluster import CertificateCluster
 
 HOST, OTHER = "shop.example.com", "www.example.com"
 SWITCH = StoredFileSpec(name="tls", labels={CERTIFICATE_LABEL: UNTIL_ACME})

@@ -5,7 +5,7 @@ import pytest
 from covey.cli.commands.image.builder_process import Build
 from covey.cli.commands.stack.build_order import bases_in_dockerfile, build_order, service_contexts
 from covey.errors import InvalidArgument
-from tests.support.stack_files import load
+from tests.support.stacks.stack_files import load
 
 
 def test_bases_come_first_and_then_dependencies() -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from covey.cli.app import OK, run_command
 from covey.cli.docker_words import INSTEAD
-from tests.support.docker_command import DOCKER_COMMANDS
-from tests.support.hints import check_covey_commands
+from tests.support.commands.hints import check_covey_commands
+from tests.support.docker_api.docker_command import DOCKER_COMMANDS
 
 
 @pytest.mark.parametrize("typed", DOCKER_COMMANDS)

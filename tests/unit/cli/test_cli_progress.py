@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.terminal_session import in_terminal
+from tests.support.commands.terminal_session import in_terminal
 
 SCRIPT = """
 import sys

@@ -20,7 +20,7 @@ from covey.wire.control_service import ControlService
 from covey.wire.method import Caller, bind
 from covey.wire.server import serve_unix
 from covey.wire.services import all_methods
-from tests.support.leftovers import prefix
+from tests.support.runs.leftovers import prefix
 
 SILENCE = "silence"
 

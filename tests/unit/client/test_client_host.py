@@ -6,7 +6,7 @@ import pytest
 
 from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
-from tests.support.leftovers import prefix
+from tests.support.runs.leftovers import prefix
 
 
 def test_the_managers_socket_is_in_the_directory_of_coveyds() -> None:

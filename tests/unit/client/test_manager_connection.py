@@ -16,8 +16,8 @@ from covey.v1 import node_pb2
 from covey.wire.method import Caller, bind
 from covey.wire.server import serve_unix
 from covey.wire.services import NodeDaemonService
-from tests.support.fake_cluster import daemon_bindings
-from tests.support.leftovers import prefix
+from tests.support.commands.fake_cluster import daemon_bindings
+from tests.support.runs.leftovers import prefix
 
 
 async def wait(*running: bool) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from covey import limits
-from tests.support.stack_files import problems
+from tests.support.stacks.stack_files import problems
 
 WEB = "services: {web: {image: web}}"
 CHAIN = ["s0: {image: a}", *(f"s{n}: {{extends: s{n - 1}}}" for n in range(1, 600))]

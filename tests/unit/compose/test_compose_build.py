@@ -6,7 +6,7 @@ from covey.compose import StackError, convert, write_stack
 from covey.compose.read_build import built_image_name
 from covey.compose.stack import ComposeBuild
 from covey.model import reference
-from tests.support.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader
 
 
 def web(keys: str, rest: str = "") -> str:

@@ -41,7 +41,7 @@ from covey.model.states import (
 )
 from covey.v1 import specs_pb2
 from covey.wire.codec import from_message, to_message
-from tests.support.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader
 
 NAMESPACE = {"com.docker.stack.namespace": "shop"}
 STACK = """

@@ -14,7 +14,7 @@ from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
 from covey.option import DeclaredField, fields_of
 from manager.control.stacks.kept_settings import with_kept_settings
-from tests.support.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader
 
 EVERYTHING = """
 services:

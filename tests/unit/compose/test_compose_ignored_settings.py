@@ -4,7 +4,7 @@ import pytest
 
 from covey.compose import convert
 from covey.model.states import RestartCondition
-from tests.support.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader
 
 ANY, NONE, ON_FAILURE = RestartCondition.ANY, RestartCondition.NONE, RestartCondition.ON_FAILURE
 

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from covey.compose import convert
-from tests.support.compose_cases import CASES, app, specs_of, specs_of_text
-from tests.support.stack_files import load, reader
+from tests.support.stacks.compose_cases import CASES, app, specs_of, specs_of_text
+from tests.support.stacks.stack_files import load, reader
 
 
 @pytest.mark.parametrize("name", CASES)

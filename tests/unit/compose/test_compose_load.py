@@ -10,7 +10,7 @@ from covey.compose.stack import (
     ComposeServiceVolume,
     ComposeTmpfsOptions,
 )
-from tests.support.stack_files import FOLDER, load, problems
+from tests.support.stacks.stack_files import FOLDER, load, problems
 
 WEB = "services: {web: {image: nginx"
 

@@ -10,8 +10,8 @@ from covey.model.specs import ServiceSpec
 from covey.model.stacks import GRANTS
 from covey.option import fields_of
 from covey.validation.validate import check_service
-from tests.support.stack_files import load, reader
-from tests.support.valid_service import VALID
+from tests.support.planners.valid_service import VALID
+from tests.support.stacks.stack_files import load, reader
 from tests.unit.compose.test_compose_coverage import EVERYTHING, NOT_SET_BY_PEOPLE, kept
 from tests.unit.control.test_control_bad_input import BAD, put
 

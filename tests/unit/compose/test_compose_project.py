@@ -15,8 +15,8 @@ from covey.compose import (
 )
 from covey.errors import InvalidArgument
 from covey.model.states import RestartCondition
-from tests.support.compose_projects import PROJECTS, one
-from tests.support.stack_files import FOLDER, reader
+from tests.support.stacks.compose_projects import PROJECTS, one
+from tests.support.stacks.stack_files import FOLDER, reader
 
 
 def loaded(text: str, override: str = "services: {}", named: tuple[str, ...] = ()) -> LoadedStack:

@@ -11,7 +11,7 @@ from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model import template
 from covey.model.specs import Autoscale, NetworkAttachmentSpec, ServiceSpec
 from covey.model.stacks import StackSpecs
-from tests.support.stack_files import FOLDER, load, problems, reader
+from tests.support.stacks.stack_files import FOLDER, load, problems, reader
 
 
 def project(text: str, override: str = "", named: tuple[str, ...] = ()) -> LoadedStack:

@@ -4,7 +4,7 @@ import pytest
 
 from covey.compose import StackError, convert
 from covey.compose.write import write_stack
-from tests.support.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader
 
 
 def stack(keys: str) -> str:

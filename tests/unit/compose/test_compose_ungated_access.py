@@ -3,7 +3,7 @@
 import pytest
 
 from covey.compose import convert
-from tests.support.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader
 
 OBJECTS = """
 networks: {outside: {external: true, name: host}}

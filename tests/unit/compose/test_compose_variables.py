@@ -5,8 +5,8 @@ from covey.compose.dotenv import parse_dotenv
 from covey.compose.problems import Problems
 from covey.compose.variables import substitute
 from covey.errors import InvalidArgument
-from tests.support.compose_cases import DOTENV, DOTENV_SHELL, REFUSED_DOTENV
-from tests.support.stack_files import FOLDER, load, problems, reader
+from tests.support.stacks.compose_cases import DOTENV, DOTENV_SHELL, REFUSED_DOTENV
+from tests.support.stacks.stack_files import FOLDER, load, problems, reader
 
 SHELL = {"A": "a", "EMPTY": "", "B_2": "b"}
 

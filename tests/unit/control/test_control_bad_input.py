@@ -58,7 +58,7 @@ from covey.model.states import (
     UpdateOrder,
 )
 from covey.validation import validate
-from tests.support.valid_service import VALID, container, of_mode, ports, task
+from tests.support.planners.valid_service import VALID, container, of_mode, ports, task
 
 M = ServiceModeKind
 START_FIRST = UpdateConfig(order=UpdateOrder.START_FIRST)

@@ -35,7 +35,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_network, find_node, find_service
 from manager.store.tables import Tables
 from manager.store.view import BY_SERVICE
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 AUTH = RegistryAuth(username="u", password="p")
 SPEC = ServiceSpec(

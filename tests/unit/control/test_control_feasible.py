@@ -19,7 +19,7 @@ from covey.model.specs import (
 from covey.model.states import Availability, NodeState, PublishMode, ServiceModeKind, UpdateOrder
 from manager.control.feasible import check_feasible
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 NO_PORTS, STOP_FIRST = EndpointSpec(), UpdateConfig()
 START_FIRST = UpdateConfig(order=UpdateOrder.START_FIRST)

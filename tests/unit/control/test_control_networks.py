@@ -42,7 +42,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_network
 from manager.store.tables import Tables
 from manager.store.view import BY_SERVICE, BY_TASK
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def aux(**reserved: str) -> NetworkSpec:

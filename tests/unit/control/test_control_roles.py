@@ -13,7 +13,7 @@ from manager.raft.entry import Member
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 MEMBERS = tuple(Member(i, f"m{i}", f"192.0.2.{i}:2377") for i in (1, 2, 3))

@@ -22,8 +22,8 @@ from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.draft import Draft
 from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME
-from tests.support.planner_cluster import PlannerCluster
-from tests.support.problems import texts_of
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.planners.problems import texts_of
 
 
 def spec(name: str, routed: str, image: str = "web:1") -> ServiceSpec:

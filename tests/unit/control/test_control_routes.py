@@ -35,7 +35,7 @@ from manager.dispatcher.network_table import network_table
 from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def spec(name: str, routed: str = "", *ports: PortConfig, image: str = "web:1", **more: Any) -> ServiceSpec:

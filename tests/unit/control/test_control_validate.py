@@ -21,7 +21,7 @@ from covey.model.specs import (
 )
 from covey.model.states import EndpointMode, MountKind, Protocol, PublishMode
 from covey.validation import validate
-from tests.support.valid_service import VALID, container, ports, task
+from tests.support.planners.valid_service import VALID, container, ports, task
 
 UNSOUND = {
     "name: 'a b' is not a valid name; use up to 63 letters, digits, - and _, starting and ending with a": replace(

@@ -4,7 +4,7 @@ from covey.model.objects import Revision, Service
 from covey.model.specs import Dependency, ServiceSpec
 from manager.control.services.notes import dependency_warnings
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 
 def test_unknown_names_and_cycles() -> None:

@@ -10,7 +10,7 @@ from covey.model.specs import ContainerSpec, Placement, Platform, ServiceSpec, T
 from covey.model.states import NodeState, TaskState
 from manager.control.services.last_image import last_image
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change, task, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, task, two_nodes_one_service
 
 OLD, NEW = (f"sha256:{digit * 64}" for digit in "12")
 AMD64 = (Platform("linux", "amd64"),)

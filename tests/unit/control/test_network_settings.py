@@ -20,7 +20,7 @@ from manager.control.networks.settings import check_settings
 from manager.control.services import create_service
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 BASE = NetworkSpec(
     name="base", config_only=True, internal=True, ipam=(IpamConfig("10.7.0.0/24"),), options={"mtu": "1400"}

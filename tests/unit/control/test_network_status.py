@@ -11,7 +11,7 @@ from manager.control.networks.network_status import network_status
 from manager.dispatcher.applied_versions import AppliedVersions, applied_versions
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def _meta(cluster: PlannerCluster, node_id: str) -> Meta:

@@ -6,7 +6,7 @@ from covey.model.specs import EndpointSpec, PortConfig, ServiceSpec
 from covey.model.states import NodeState
 from manager.control.services.notes import port_warnings
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 DROPS = HostProblem(
     Severity.ERROR, "firewall", "iptables chain FORWARD drops packets; iptables -I DOCKER-USER ..."

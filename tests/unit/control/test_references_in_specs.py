@@ -23,7 +23,7 @@ from manager.control.services import create_service
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_network
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 
 def stored(create: Callable[[Draft], str]) -> tuple[Tables, str]:

@@ -33,7 +33,7 @@ from manager.control.services import (
 from manager.control.services.details import author_of
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 T = TypeVar("T")
 SPEC = ServiceSpec(name="api", task=TaskSpec(container=ContainerSpec(image="demo/api:1")))

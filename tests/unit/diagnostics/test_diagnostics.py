@@ -30,7 +30,7 @@ from covey.model.states import (
 from covey.v1.control_pb2 import ExplainServiceResponse
 from manager.control.diagnostics.explainer import explain
 from manager.store.draft import Draft
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 S, H = TaskState, HealthState
 

@@ -10,7 +10,7 @@ from manager.control.clusters import update_cluster
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.draft import Draft
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 COMMAND = "`covey cluster update --ingress closed`"
 

@@ -43,7 +43,7 @@ from manager.store.watch_queue import WATCH_QUEUE_COMMITS_MAX
 from manager.timeline import AssignmentTimes
 from tests.fakes.fake_log import FakeLog
 from tests.fakes.faulty_log import FaultyLog
-from tests.support.cluster_objects import two_nodes_one_service
+from tests.support.planners.cluster_objects import two_nodes_one_service
 from tests.support.waiting import until
 
 DESCRIPTION = NodeDescription(hostname="host1", data_address="192.0.2.1")

@@ -10,7 +10,7 @@ from manager.dispatcher.assignments import assignment_set
 from manager.dispatcher.events import CommitApplied, Registered, SendUpdate
 from manager.dispatcher.sessions import Sessions
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 SECOND_NS = 1_000_000_000
 

@@ -11,7 +11,7 @@ from manager.dispatcher.network_table import network_table
 from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from tests.support.cluster_objects import change, endpoint, task, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, endpoint, task, two_nodes_one_service
 
 JOINING = EndpointState.JOINING
 

@@ -6,7 +6,7 @@ from covey.model.objects import ClusterVersion, Endpoint, Network, Node, NodeNet
 from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.network_table import network_table
 from manager.store.transaction import Change, Commit
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 
 def test_endpoints_on_a_host_without_ipv6_only_have_ipv4() -> None:

@@ -49,8 +49,8 @@ from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.timeline import AssignmentTimes
-from tests.support.cluster_objects import change, endpoint, task, two_nodes_one_service
-from tests.support.later_release import redeclared
+from tests.support.planners.cluster_objects import change, endpoint, task, two_nodes_one_service
+from tests.support.releases.later_release import redeclared
 
 DESCRIPTION = NodeDescription(hostname="host1", data_address="192.0.2.1")
 

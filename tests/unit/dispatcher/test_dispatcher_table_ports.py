@@ -6,7 +6,7 @@ from covey.model.objects import ClusterVersion, Network, Service
 from covey.model.specs import NetworkSpec, PortConfig
 from covey.model.states import PublishMode
 from manager.dispatcher.network_table import network_table
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 NAMED = PortConfig(name="http", target_port=80, published_port=8080)
 PLAIN = PortConfig(target_port=81, published_port=8081)

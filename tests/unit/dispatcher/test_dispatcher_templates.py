@@ -13,7 +13,7 @@ from manager.dispatcher.events import CommitApplied, Registered, SendUpdate
 from manager.dispatcher.network_table import network_table
 from manager.dispatcher.sessions import Sessions
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 
 def named(tables: Tables, hostname: str) -> None:

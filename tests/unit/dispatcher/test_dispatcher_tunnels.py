@@ -21,7 +21,7 @@ from manager.dispatcher.dirty_set import DirtySet
 from manager.dispatcher.network_table import network_table
 from manager.store.tables import Tables
 from manager.store.transaction import Change, Commit
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 KEY = TunnelKey(3, "a2V5", 4794)
 

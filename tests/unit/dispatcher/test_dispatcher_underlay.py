@@ -8,7 +8,7 @@ from covey.model.states import NodeState
 from manager.dispatcher.events import EndSession, Registered, StartSession, WriteNode
 from manager.dispatcher.sessions import Sessions
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 
 def registered(tables: Tables, address: str) -> list[object]:

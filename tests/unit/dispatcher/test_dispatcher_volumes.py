@@ -31,8 +31,8 @@ from manager.dispatcher.events import CommitApplied, Effect, Registered, SendKep
 from manager.dispatcher.node_writes import LOCATIONS_PER_COMMIT_MAX, write_volumes
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
-from tests.support.cluster_objects import change
-from tests.support.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.cluster_objects import change
+from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
 from tests.support.waiting import until
 
 from .test_dispatcher import DispatcherHarness, register, until_kind, with_dispatcher

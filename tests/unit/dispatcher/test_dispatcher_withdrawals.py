@@ -25,7 +25,7 @@ from manager.dispatcher.events import (
 )
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
-from tests.support.cluster_objects import change, endpoint, task, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, endpoint, task, two_nodes_one_service
 
 DESCRIPTION = NodeDescription(hostname="host", data_address="192.0.2.1")
 

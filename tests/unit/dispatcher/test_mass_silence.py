@@ -17,8 +17,8 @@ from manager.group.bootstrap.content import sole_manager
 from manager.orchestrator.plan_context import loses_tasks
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
-from tests.support.problems import texts_of
+from tests.support.planners.cluster_objects import change
+from tests.support.planners.problems import texts_of
 
 STEP_MS = 100
 

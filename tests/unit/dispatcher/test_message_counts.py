@@ -13,7 +13,7 @@ from agent.session.manager_session import CONFIRM_DELAY_MS
 from covey import limits
 from covey.model.objects import Endpoint
 from covey.model.states import EndpointState
-from tests.support.many_sessions import STEP_MS, ManySessions
+from tests.support.planners.many_sessions import STEP_MS, ManySessions
 
 SMALL, LARGE = 60, 240
 AT_ONCE = 3  # joins, or tasks, in one step of the clock

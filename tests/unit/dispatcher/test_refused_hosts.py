@@ -15,8 +15,8 @@ from manager.dispatcher import events
 from manager.dispatcher.node_writes import write_clones, write_node
 from manager.dispatcher.sessions import Sessions
 from manager.store.draft import Draft
-from tests.support.cluster_objects import change, two_nodes_one_service
-from tests.support.problems import texts_of
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.problems import texts_of
 
 ORIGINAL, CLONE = NodeHost("192.0.2.1", "boot 1"), NodeHost("192.0.2.7", "boot 7")
 NEVER = ClusterVersion()

@@ -11,8 +11,8 @@ from covey.statemachine import Tick
 from manager.dispatcher import events
 from manager.dispatcher.sessions import Sessions
 from manager.dispatcher.versioned_table import CHANGED_ROWS_KEPT_MIN
-from tests.support.cluster_objects import change, endpoint, two_nodes_one_service
-from tests.support.many_sessions import STEP_MS, ManySessions
+from tests.support.planners.cluster_objects import change, endpoint, two_nodes_one_service
+from tests.support.planners.many_sessions import STEP_MS, ManySessions
 
 
 class OneAgent:

@@ -9,7 +9,7 @@ from agent.dns.view import DnsView
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
-from tests.support.dns_zone import build_zone
+from tests.support.networks.dns_zone import build_zone
 
 ROWS = tuple(
     EndpointRow(

@@ -13,7 +13,7 @@ from covey.model.objects import ClusterVersion
 from covey.model.specs import PortConfig
 from covey.model.states import EndpointMode, EndpointState, Protocol
 from covey.model.tables import EndpointRow, NetworkTable, NetworkTableDelta, ServiceRow
-from tests.support.dns_zone import build_zone
+from tests.support.networks.dns_zone import build_zone
 
 ACTIVE, JOINING, DRAINING = EndpointState.ACTIVE, EndpointState.JOINING, EndpointState.DRAINING
 

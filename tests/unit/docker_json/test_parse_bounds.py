@@ -14,7 +14,7 @@ from covey.model.seccomp import parse_profile
 from covey.model.specs import ContainerSpec, FileReference
 from covey.validation.containers import check_references
 from gateway.docker_api.filters import parse_filters
-from tests.support.counted_lines import counted_lines
+from tests.support.planners.counted_lines import counted_lines
 
 
 @pytest.mark.parametrize(

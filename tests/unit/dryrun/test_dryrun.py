@@ -31,7 +31,7 @@ from manager.control.dryrun.dry_runner import DryRunResult, WriteChange, dry_run
 from manager.orchestrator import revisions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 CREATE, STOP, KEEP, WAIT = PLAN_ACTION_CREATE, PLAN_ACTION_STOP, PLAN_ACTION_KEEP, PLAN_ACTION_WAIT
 WEB = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="web:1")))

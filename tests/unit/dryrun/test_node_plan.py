@@ -16,7 +16,7 @@ from covey.wording.plan import node_plan_lines, node_plan_warnings
 from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.nodes import update_node
 from manager.store.tables import Tables
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 TASK = TaskSpec(ContainerSpec(image="web:1"))
 WEB = ServiceSpec("web", task=TASK, mode=ServiceMode(replicas=6))

@@ -19,8 +19,8 @@ from manager.control.nodes import update_node
 from manager.orchestrator import revisions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.data_cluster import DataCluster, mount
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.data_cluster import DataCluster, mount
+from tests.support.planners.scenario import FRESH, spec_with
 
 OUTAGE = "db would have no running task"
 

@@ -20,7 +20,7 @@ from manager.control.services.changes import (
 from manager.leader.invariants import validate
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 DB = StoredFileSpec(name="db")
 RNG = Random(1)

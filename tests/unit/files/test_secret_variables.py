@@ -29,7 +29,7 @@ from manager.control.files.references import variable_warnings
 from manager.control.services.changes import create_service, roll_back_service, update_service
 from manager.control.services.older_clients import with_unknown_fields
 from manager.store.revisions import current_revision
-from tests.support.task_host import TaskHost, full, revision, task
+from tests.support.agents.task_host import TaskHost, full, revision, task
 from tests.unit.files.test_files import DB, RNG, World
 
 PASSWORD = FileReference("db", "db", env="DB_PASSWORD")

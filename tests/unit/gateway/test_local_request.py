@@ -12,8 +12,8 @@ from covey.wire import server as wire
 from covey.wire.method import Caller, bind
 from covey.wire.services import NodeDaemonService
 from gateway.docker_api.local.local_request import own_container, until_agent_listens
-from tests.support.fake_cluster import daemon_bindings
-from tests.support.leftovers import prefix
+from tests.support.commands.fake_cluster import daemon_bindings
+from tests.support.runs.leftovers import prefix
 
 
 def test_a_task_finds_only_itself_by_its_host_name() -> None:

@@ -7,7 +7,7 @@ import pytest
 from covey.errors import InvalidArgument
 from covey.gotemplate import GoTemplateFault, parse
 from covey.gotemplate.functions import FUNCTIONS
-from tests.support.counted_lines import counted_lines
+from tests.support.planners.counted_lines import counted_lines
 
 
 @pytest.mark.parametrize(

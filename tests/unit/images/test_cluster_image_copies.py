@@ -36,7 +36,7 @@ from manager.leader.invariants import validate
 from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.tables import Tables
-from tests.support.problems import texts_of
+from tests.support.planners.problems import texts_of
 
 R = TypeVar("R")
 AMD64 = Platform("linux", "amd64")

@@ -6,7 +6,7 @@ import pytest
 
 from agent.images.images import ImageConfig, LocalImage
 from tests.fakes.fake_images import FakeImages
-from tests.support.images_contract import CASES, Case
+from tests.support.images.images_contract import CASES, Case
 
 
 class FakeBed:

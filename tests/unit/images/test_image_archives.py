@@ -22,9 +22,9 @@ from covey.images.archives.contents import Extent, TarContents
 from covey.images.archives.reading import NamedImages, read_images
 from covey.images.archives.spool import open_contents
 from covey.images.archives.writing import archive_parts
-from tests.support import image_archives as made
-from tests.support.counted_lines import counted_lines
-from tests.support.image_archives import Files, SampleImage, digest, new_docker, oci, old_docker, tar
+from tests.support.images import image_archives as made
+from tests.support.images.image_archives import Files, SampleImage, digest, new_docker, oci, old_docker, tar
+from tests.support.planners.counted_lines import counted_lines
 
 if sys.version_info >= (3, 14):
     from compression import zstd

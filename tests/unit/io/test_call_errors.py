@@ -9,7 +9,7 @@ import pytest
 from covey.errors import NotFound
 from covey.io import call_errors
 from covey.metrics.page_server import serving_metrics
-from tests.support.injected_bug import bug, counted
+from tests.support.faults.injected_bug import bug, counted
 
 
 async def fail(error: Exception) -> None:

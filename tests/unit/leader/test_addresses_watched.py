@@ -3,7 +3,7 @@
 from covey.model.objects import Endpoint, Service, VirtualIp
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, ExpectedVersion, Key, Transaction
-from tests.support.commits import Addresses
+from tests.support.faults.commits import Addresses
 
 NETWORK = "n" * 25
 

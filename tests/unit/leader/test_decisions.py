@@ -6,7 +6,7 @@ from covey.model.objects import Node, NodeStatus, Object, Service, TaskStatus, U
 from covey.model.states import NodeState, TaskState, UpdateState
 from manager.leader.decisions import describe_decisions
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change, task, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, task, two_nodes_one_service
 
 
 def lines(tables: Tables, *objects: Object) -> list[str]:

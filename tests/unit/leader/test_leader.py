@@ -22,7 +22,7 @@ from manager.leader.leader import (
     PlanRefused,
 )
 from manager.store.transaction import Key
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def spec(replicas: int = 3, name: str = "web") -> ServiceSpec:

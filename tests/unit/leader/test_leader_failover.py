@@ -10,8 +10,8 @@ from covey.model.states import NodeState, TaskState
 from covey.statemachine import Tick
 from manager.dispatcher.events import EndSession, Registered, StartSession, WriteNode
 from manager.dispatcher.sessions import Sessions
-from tests.support.cluster_objects import change, two_nodes_one_service
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.planner_cluster import PlannerCluster
 
 DELAY_NS = 3_000_000_000
 

@@ -14,8 +14,8 @@ from covey.wire.method import Caller, Role
 from manager.leader.leader import PLANNER_DEBOUNCE_MS
 from manager.store.view import BY_NODE, BY_STATE
 from tests.fakes.fake_log import FakeLog
-from tests.support.counted_lines import counted_lines
-from tests.support.growing_cluster import (
+from tests.support.planners.counted_lines import counted_lines
+from tests.support.planners.growing_cluster import (
     REPLICAS,
     SERVICES_PER_NETWORK,
     GrowingCluster,
@@ -23,7 +23,7 @@ from tests.support.growing_cluster import (
     growing_cluster,
     service_spec,
 )
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 SMALL, LARGE = 20, 160  # nodes
 BY_ZONE = Placement(preferences=(SpreadPreference("engine.labels.zone"),))

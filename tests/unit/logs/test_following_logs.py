@@ -25,8 +25,8 @@ from covey.wire.method import Caller, Role
 from manager.api.logs.logs_server import LogsServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
-from tests.support.cluster_objects import task
-from tests.support.container_log import ContainerLog
+from tests.support.agents.container_log import ContainerLog
+from tests.support.planners.cluster_objects import task
 from tests.support.waiting import wait_until_async
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from agent.logs.forwarding.backlog import Backlog
-from tests.support.container_log import ContainerLog
+from tests.support.agents.container_log import ContainerLog
 
 Open = Callable[[], Backlog]
 

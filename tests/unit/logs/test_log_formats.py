@@ -11,7 +11,7 @@ import msgspec
 from agent.logs.forwarding.formats import LogEncoder, Messages
 from agent.logs.lines import OutputLine
 from covey.model.log_drivers import collector_address
-from tests.support.forwarded_log import TASK, origin
+from tests.support.agents.forwarded_log import TASK, origin
 
 AT_NS = 1_700_000_000_123_456_789
 FORGED = "x\nPRIORITY=0\n<0>forged"

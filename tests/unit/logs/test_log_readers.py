@@ -20,8 +20,8 @@ from manager.api.logs.logs_server import LogsServer
 from manager.store.draft import Draft
 from manager.store.store import Store, Watch
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
-from tests.support.cluster_objects import task
-from tests.support.injected_bug import bug
+from tests.support.faults.injected_bug import bug
+from tests.support.planners.cluster_objects import task
 from tests.support.waiting import wait_until_async
 
 ROOT = Caller(Role.LOCAL)

@@ -7,7 +7,7 @@ from covey.model.specs import Autoscale, Canary, ContainerSpec, Schedule, Servic
 from covey.model.states import ServiceModeKind
 from manager.control.services import changes
 from manager.metrics.cluster_metrics import cluster_families
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def test_bounds_canaries_and_runs() -> None:

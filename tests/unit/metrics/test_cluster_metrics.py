@@ -11,7 +11,7 @@ from covey.model.states import TaskState
 from manager.metrics.cluster_metrics import cluster_families
 from manager.metrics.manager_metrics import ManagerFacts, manager_families
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change, task, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, task, two_nodes_one_service
 
 
 def read(tables: Tables) -> dict[str, MetricFamily]:

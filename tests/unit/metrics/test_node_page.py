@@ -24,7 +24,7 @@ from covey.model.node_config import NodeConfig
 from gateway.metrics import metrics_server
 from gateway.metrics.metrics_server import MetricsServer
 from gateway.metrics.page import join_pages
-from tests.support.injected_bug import bug
+from tests.support.faults.injected_bug import bug
 from tests.support.waiting import TIMEOUT_S, wait_until_async
 
 Samples = dict[tuple[str, ...], float]

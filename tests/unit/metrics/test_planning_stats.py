@@ -6,7 +6,7 @@ from covey.model.objects import Meta, Task
 from covey.model.states import TaskState
 from manager.leader.planning_stats import PlanningStats
 from manager.store.transaction import Change, Commit
-from tests.support.cluster_objects import task
+from tests.support.planners.cluster_objects import task
 
 
 def test_each_state_on_the_way_counts_once() -> None:

@@ -15,7 +15,7 @@ from covey.model.route_logins import login_digests, login_fault
 from covey.model.specs import ContainerSpec, NetworkAttachmentSpec, ServiceSpec, TaskSpec
 from covey.parse.access import allow_list
 from covey.validation.networks import check_predefined
-from tests.support.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader
 
 OFFICE = "192.0.2.0/24"
 WEB = ServiceSpec("web", task=TaskSpec(ContainerSpec(image="web:1")))

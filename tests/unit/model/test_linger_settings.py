@@ -17,7 +17,7 @@ from covey.model.lingering import Linger, linger_of
 from covey.model.specs import ContainerSpec, EndpointSpec, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import EndpointMode, ServiceModeKind
 from covey.model.task_changes import needs_new_tasks
-from tests.support.stack_files import load, problems, reader
+from tests.support.stacks.stack_files import load, problems, reader
 
 WEB = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="web:1")))
 SECOND_NS = 10**9

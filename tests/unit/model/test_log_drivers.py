@@ -10,7 +10,7 @@ from covey.feature_level import needed_by_agents, needed_by_managers
 from covey.model.log_drivers import check_log, collector_address, with_node_default
 from covey.model.specs import ContainerSpec, LogConfig
 from covey.validation.containers import log_doubts
-from tests.support.forwarded_log import TASK, origin
+from tests.support.agents.forwarded_log import TASK, origin
 
 
 @pytest.mark.parametrize(

@@ -38,9 +38,9 @@ from manager.store.draft import Draft
 from manager.store.entry import decode_object, encode_object
 from manager.store.tables import Tables
 from manager.timeline import AssignmentTimes
-from tests.support.cluster_objects import change
-from tests.support.moving_cluster import MovingCluster
-from tests.support.task_host import TaskHost, full, task
+from tests.support.agents.task_host import TaskHost, full, task
+from tests.support.planners.cluster_objects import change
+from tests.support.planners.moving_cluster import MovingCluster
 from tests.unit.dispatcher.test_refused_hosts import Leader
 from tests.unit.stacks.test_moved_ports import Shop, host, mesh
 

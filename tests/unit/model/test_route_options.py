@@ -18,7 +18,7 @@ from covey.model.specs import ContainerSpec, EndpointSpec, HttpRoute, ServiceSpe
 from covey.parse.routes import route, route_to_remove, routes
 from covey.validation.routes import check_route
 from covey.validation.validate import doubts_about
-from tests.support.stack_files import load, reader
+from tests.support.stacks.stack_files import load, reader
 
 SECOND_NS = 1_000_000_000
 WRITTEN = {

@@ -22,7 +22,7 @@ from covey.model.specs import ContainerSpec, HttpRoute, RouteSettings, ServiceSp
 from covey.parse.routes import route, trusted_proxies
 from covey.validation.routes import check_route, check_route_settings
 from covey.validation.validate import check_service
-from tests.support.stack_files import load, problems, reader
+from tests.support.stacks.stack_files import load, problems, reader
 
 WEB = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="web:1")))
 SHOP, API = HttpRoute("shop.test"), HttpRoute("shop.test", "/api", 8080, plain_http=True)

@@ -10,7 +10,7 @@ from covey.model.specs import ContainerSpec, Mount
 from covey.model.states import MountKind
 from covey.option import Option
 from tests.compat import stored_fields
-from tests.support.later_release import redeclared
+from tests.support.releases.later_release import redeclared
 
 RELEASED = {
     int(file.stem.removeprefix("level-")): frozenset(file.read_text().split())

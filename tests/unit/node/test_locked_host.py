@@ -42,7 +42,7 @@ from node.membership import HostMembership
 from node.new_cluster import create_cluster
 from node.processes import Processes
 from node.settings import DaemonSettings
-from tests.support import raft_files
+from tests.support.store import raft_files
 
 KEY, NEXT_KEY = new_unlock_key(), new_unlock_key()
 ACCESS = StoreAccess(password=Credential("/p", b"password of etcd"), data_key=b"key of the data in etcd")

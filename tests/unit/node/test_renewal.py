@@ -12,7 +12,7 @@ from node.daemon import Daemon
 from node.membership import HostMembership
 from node.processes import Processes
 from node.settings import DaemonSettings
-from tests.support.pki import Authority
+from tests.support.hosts.pki import Authority
 from tests.support.waiting import wait_until_async
 
 

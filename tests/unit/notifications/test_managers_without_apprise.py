@@ -18,8 +18,8 @@ from manager.control.files.changes import create_file
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
-from tests.support.notified_cluster import HOOK, SECRET
-from tests.support.problems import texts_of
+from tests.support.planners.notified_cluster import HOOK, SECRET
+from tests.support.planners.problems import texts_of
 
 NAMES = ("m1", "m2", "m3")
 

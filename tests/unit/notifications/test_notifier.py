@@ -13,8 +13,8 @@ from covey.model.states import Availability, NodeState, TaskState
 from manager.control.clusters import resume
 from manager.notifications.messages import news_message
 from manager.notifications.news import Notice
-from tests.support.notified_cluster import HEARTBEAT, HOOK, MAIL, NotifiedCluster
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.notified_cluster import HEARTBEAT, HOOK, MAIL, NotifiedCluster
+from tests.support.planners.scenario import FRESH, spec_with
 
 HOUR_S = 3_600
 A, B = (ClusterProblem(key, "kind", "warning", key.upper(), "cause", "remedy") for key in "ab")

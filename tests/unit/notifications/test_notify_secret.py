@@ -11,7 +11,7 @@ from manager.control.files.changes import remove_file
 from manager.notifications.receivers import read_receivers
 from manager.store.draft import Draft
 from manager.store.lookup import find_file
-from tests.support.notified_cluster import HEARTBEAT, HOOK, MAIL, SECRET, NotifiedCluster
+from tests.support.planners.notified_cluster import HEARTBEAT, HOOK, MAIL, SECRET, NotifiedCluster
 
 
 def test_what_editors_add_changes_nothing() -> None:

@@ -17,7 +17,7 @@ from manager.control.files.changes import create_file
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
-from tests.support.notified_cluster import HOOK, SECRET
+from tests.support.planners.notified_cluster import HOOK, SECRET
 
 
 def turn_on(draft: Draft) -> None:

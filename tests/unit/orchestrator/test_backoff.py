@@ -7,7 +7,7 @@ from covey import limits
 from covey.model.objects import Task
 from covey.model.specs import RestartPolicy, ServiceSpec
 from covey.model.states import NodeState, TaskState
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
 

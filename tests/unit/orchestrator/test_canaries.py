@@ -36,7 +36,7 @@ from covey.parse.canary import canary
 from covey.validation.validate import check_service
 from manager.control.services import changes
 from manager.dispatcher.network_table import network_table
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 WEB = ServiceSpec("web", task=TaskSpec(ContainerSpec(image="v1")), mode=ServiceMode(replicas=4))
 

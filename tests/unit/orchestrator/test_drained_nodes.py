@@ -22,7 +22,7 @@ from covey.model.states import (
     UpdateOrder,
     UpdateState,
 )
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def started(

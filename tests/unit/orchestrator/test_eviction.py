@@ -18,8 +18,8 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import Availability, ServiceModeKind, TaskState
-from tests.support.planner_cluster import PlannerCluster
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.planners.scenario import FRESH, spec_with
 
 CPU = 1_000_000_000
 KINDS = list(ServiceModeKind)

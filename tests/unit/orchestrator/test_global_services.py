@@ -5,7 +5,7 @@ import pytest
 from covey.model.objects import Node
 from covey.model.specs import Placement, Platform, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState, UpdateState
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def begun(**placement: object) -> tuple[PlannerCluster, str]:

@@ -14,7 +14,7 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
 

@@ -24,9 +24,9 @@ from manager.dispatcher.withdrawals import is_leaving
 from manager.orchestrator import revisions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change, task, two_nodes_one_service
-from tests.support.planner_cluster import PlannerCluster
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.cluster_objects import change, task, two_nodes_one_service
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.planners.scenario import FRESH, spec_with
 
 WEB = "svc-web"
 TRAEFIK = "label=traefik.http.routers.web.rule=Path(`/`)"

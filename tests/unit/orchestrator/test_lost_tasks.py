@@ -8,7 +8,7 @@ from covey.model.specs import Placement, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import Availability, NodeState, TaskState
 from manager.leader import leader
 from manager.store.transaction import Commit, Transaction
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def web(replicas: int = 2, *constraints: str) -> ServiceSpec:

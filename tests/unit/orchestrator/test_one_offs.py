@@ -19,7 +19,7 @@ from manager.control.one_offs.leases import Leases
 from manager.control.services import changes as service_changes
 from manager.control.stacks.deploy import WantedStack, deploy_stack
 from manager.store.draft import Draft
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 PLAIN = ServiceSpec(name="once", task=TaskSpec(container=ContainerSpec(image="tools:1")))
 S = TaskState

@@ -36,7 +36,7 @@ from covey.model.states import (
 from manager.control.clusters import update_cluster
 from manager.control.rebalancing import plan_rebalance, request_rebalance
 from manager.control.services.notes import rebalance_notes, service_notes
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 STOP_FIRST, START_FIRST = UpdateOrder.STOP_FIRST, UpdateOrder.START_FIRST
 

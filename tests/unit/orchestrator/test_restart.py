@@ -8,7 +8,7 @@ from covey.model.objects import Node, Task
 from covey.model.specs import ClusterSpec, RestartPolicy, ServiceMode, ServiceSpec
 from covey.model.states import Availability, NodeState, RestartCondition, TaskState
 from manager.orchestrator.slots import age_key
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
 

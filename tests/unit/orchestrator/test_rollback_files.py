@@ -19,7 +19,7 @@ from covey.model.states import FailureAction, TaskState, UpdateState
 from manager.control.files.changes import create_file, remove_file, update_file
 from manager.control.services.changes import create_service, roll_back_service, update_service
 from manager.store.draft import Draft
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 RNG = Random(1)
 SECOND_NS = 1_000_000_000

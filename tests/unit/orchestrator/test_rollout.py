@@ -10,7 +10,7 @@ from covey.model.specs import ContainerSpec, RestartPolicy, ServiceMode, Service
 from covey.model.states import FailureAction, NodeState, TaskState, UpdateOrder, UpdateState
 from manager.store.transaction import Commit, Transaction
 from manager.store.view import BY_SERVICE
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
 

@@ -22,7 +22,7 @@ from covey.model.specs import (
 )
 from covey.model.states import Availability, FailureAction, HealthState, TaskState, UpdateOrder, UpdateState
 from manager.store.transaction import Commit, Transaction
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
 RESTART_S = limits.restart_delay_ns // SECOND_NS

@@ -6,7 +6,7 @@ from covey.model.objects import Task
 from covey.model.specs import ServiceMode, ServiceSpec
 from covey.model.states import TaskState
 from manager.orchestrator import orchestrator
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def started(replicas: int, nodes: int) -> tuple[PlannerCluster, str]:

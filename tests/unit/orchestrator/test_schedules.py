@@ -33,7 +33,7 @@ from manager.orchestrator.holds import describe_failed_task
 from manager.orchestrator.plan_context import PlanContext
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 S = 10**9
 EACH_MINUTE = "* * * * *"

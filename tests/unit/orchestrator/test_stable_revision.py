@@ -52,7 +52,7 @@ from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.routes import current_routes
 from manager.store.view import BY_SERVICE
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 BLUE_GREEN = "all,preview=next"
 

@@ -18,7 +18,7 @@ from covey.model.specs import (
 )
 from covey.model.states import DependencyCondition, HealthState, RestartCondition, ServiceModeKind, TaskState
 from manager.store.view import BY_NODE
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 C, K = DependencyCondition, ServiceModeKind
 ONCE = TaskSpec(restart=RestartPolicy(condition=RestartCondition.ON_FAILURE))

@@ -8,7 +8,7 @@ from covey.model.objects import Service, Task
 from covey.model.specs import RestartPolicy, ServiceMode, ServiceSpec, UpdateConfig
 from covey.model.states import NodeState, RestartCondition, ServiceModeKind, TaskState, UpdateState
 from manager.store.transaction import Commit, Transaction
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
 KINDS = [ServiceModeKind.REPLICATED, ServiceModeKind.GLOBAL, ServiceModeKind.REPLICATED_JOB]

@@ -4,7 +4,7 @@ import pytest
 
 from covey.model.routes import redirect_loops
 from covey.model.specs import HttpRoute
-from tests.support.counted_lines import counted_lines
+from tests.support.planners.counted_lines import counted_lines
 
 
 @pytest.mark.parametrize("closed", [False, True])

@@ -9,9 +9,9 @@ from covey.model.states import NodeState, TaskState
 from manager.dispatcher.events import WriteNode
 from manager.dispatcher.node_writes import write_node
 from manager.metrics.cluster_metrics import cluster_families
-from tests.support.data_cluster import DataCluster
-from tests.support.problems import problems_of, summary
-from tests.support.scenario import FRESH
+from tests.support.planners.data_cluster import DataCluster
+from tests.support.planners.problems import problems_of, summary
+from tests.support.planners.scenario import FRESH
 
 REFUSED = RouteFault("api.test", 81, "refused")
 

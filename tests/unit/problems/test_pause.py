@@ -11,7 +11,7 @@ from manager.control.clusters import resume
 from manager.group.bootstrap.content import make_sole_manager, restored_content
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.problems import texts_of
+from tests.support.planners.problems import texts_of
 
 
 def restored(spec: ClusterSpec, level: int = FEATURE_LEVEL) -> Draft:

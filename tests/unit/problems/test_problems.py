@@ -13,9 +13,9 @@ from covey.model.objects import JobRun, NodeCondition, ScheduleState
 from covey.model.problem import ClusterProblem, ProblemKind
 from covey.model.specs import Schedule
 from covey.model.states import Availability, NodeState, RunState, TaskState
-from tests.support.data_cluster import DataCluster
-from tests.support.problems import problems_of, summary
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.data_cluster import DataCluster
+from tests.support.planners.problems import problems_of, summary
+from tests.support.planners.scenario import FRESH, spec_with
 
 
 def create(cluster: DataCluster, name: str, words: str = "") -> str:

@@ -19,7 +19,7 @@ from manager.raft.messages import (
     VoteReply,
 )
 from manager.raft.ready import RaftRole
-from tests.support.raft_network import RaftNetwork, drain, member, members, whole_timeout
+from tests.support.store.raft_network import RaftNetwork, drain, member, members, whole_timeout
 
 TWICE = 2 * limits.raft_election_ticks
 

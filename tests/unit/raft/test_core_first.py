@@ -1,4 +1,4 @@
-from tests.support.raft_network import RaftNetwork, members
+from tests.support.store.raft_network import RaftNetwork, members
 
 
 def test_three_members_elect_one_and_apply_what_it_is_given() -> None:

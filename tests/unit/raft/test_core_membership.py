@@ -20,7 +20,7 @@ from manager.raft.entry import (
 from manager.raft.membership import Memberships, encode_membership, next_membership
 from manager.raft.messages import AppendEntries, RaftHeartbeat, RequestVote, VoteReply
 from manager.raft.ready import RaftRole
-from tests.support.raft_network import RaftNetwork, drain, members
+from tests.support.store.raft_network import RaftNetwork, drain, members
 
 TWICE = 2 * limits.raft_election_ticks
 

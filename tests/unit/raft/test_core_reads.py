@@ -12,7 +12,7 @@ from manager.raft.messages import (
     ReadRequest,
 )
 from manager.raft.ready import ReadAnswer
-from tests.support.raft_network import RaftNetwork, drain, member
+from tests.support.store.raft_network import RaftNetwork, drain, member
 
 
 def test_a_leader_reads_at_its_commit_index_once_a_majority_confirms_it() -> None:

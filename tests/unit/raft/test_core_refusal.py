@@ -15,7 +15,7 @@ from manager.raft.messages import (
     ReadReply,
     RequestVote,
 )
-from tests.support.raft_network import RaftNetwork, drain, member, members
+from tests.support.store.raft_network import RaftNetwork, drain, member, members
 
 
 def append(

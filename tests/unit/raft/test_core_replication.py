@@ -16,7 +16,7 @@ from manager.raft.messages import (
 from manager.raft.progress import RAFT_INFLIGHT_BYTES_MAX, RAFT_INFLIGHT_MESSAGES_MAX, ProgressState
 from manager.raft.ready import RaftRole
 from manager.raft.replication import RAFT_APPEND_BYTES_MAX
-from tests.support.raft_network import RaftNetwork, drain, member
+from tests.support.store.raft_network import RaftNetwork, drain, member
 
 
 def entry(index: int, term: int, data: bytes = b"") -> RaftEntry:

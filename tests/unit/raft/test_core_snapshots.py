@@ -9,7 +9,7 @@ from manager.raft.core import Raft
 from manager.raft.entry import HardState, PersistentState, RaftEntry, SnapshotMark
 from manager.raft.messages import AppendEntries, AppendReply, InstallSnapshot, RaftHeartbeat
 from manager.raft.progress import RAFT_INFLIGHT_MESSAGES_MAX, ProgressState
-from tests.support.raft_network import RaftNetwork, check, drain, member, members
+from tests.support.store.raft_network import RaftNetwork, check, drain, member, members
 
 
 def behind(network: RaftNetwork, *, keep: int = 0) -> None:

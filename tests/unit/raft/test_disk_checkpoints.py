@@ -10,7 +10,7 @@ from covey import errors
 from manager.raft.io import sqlite_log
 from manager.raft.io.keys import DataKey
 from manager.raft.io.sqlite_log import LogWrite, SqliteLog
-from tests.support.raft_files import entries
+from tests.support.store.raft_files import entries
 
 DUE_BYTES = 400_000
 WRITE_BYTES_MAX = 60_000  # the pages of one write

@@ -25,7 +25,7 @@ from manager.raft.io.member_files import open_files
 from manager.raft.io.snapshots import SnapshotFiles
 from manager.raft.io.sqlite_disk import SqliteDisk
 from manager.raft.io.sqlite_log import LogWrite, SqliteLog
-from tests.support.raft_files import entries, fill, load, run
+from tests.support.store.raft_files import entries, fill, load, run
 
 KEY = DataKey(bytes(range(32)))
 REMEDY = r"this manager joins again as a new member; else restore a backup"

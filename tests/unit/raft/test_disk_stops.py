@@ -20,7 +20,7 @@ from manager.raft.entry import (
 from manager.raft.io.keys import DataKey
 from manager.raft.io.snapshots import SnapshotFiles
 from manager.raft.io.sqlite_disk import LOG_GROUP_BYTES_MAX, SqliteDisk
-from tests.support.raft_files import entries, load, run
+from tests.support.store.raft_files import entries, load, run
 from tests.support.waiting import wait_until
 
 

@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 
 from manager.raft.entry import Member, RaftMembership
 from tests.fakes.loopback import LoopbackTransport
-from tests.support.raft_group import Group
+from tests.support.store.raft_group import Group
 from tests.support.waiting import wait_until_async
 
 

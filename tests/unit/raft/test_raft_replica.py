@@ -17,7 +17,7 @@ from manager.raft.ready import RaftRole
 from manager.store.log.replicated_log import ReplicatedLog
 from manager.store.store import Store
 from manager.store.watch_queue import Lagged
-from tests.support.raft_group import Group, applied
+from tests.support.store.raft_group import Group, applied
 from tests.support.waiting import wait_until_async
 
 EMPTY = b"\x90"  # a chunk of the store without objects

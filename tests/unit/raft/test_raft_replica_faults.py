@@ -10,8 +10,8 @@ from covey.errors import LogFailed, NotLeader
 from manager.raft.interfaces import RaftDisk
 from manager.raft.ready import RaftRole
 from tests.fakes.faulty_disk import FaultyDisk
-from tests.support.injected_bug import bug
-from tests.support.raft_group import Group, applied
+from tests.support.faults.injected_bug import bug
+from tests.support.store.raft_group import Group, applied
 from tests.support.waiting import wait_until_async
 
 

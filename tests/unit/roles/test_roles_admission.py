@@ -18,7 +18,7 @@ from manager.group.roles.join_server import JoinServer
 from manager.raft.entry import Member, RaftMembership
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 CLUSTER = "cluster"

@@ -14,7 +14,7 @@ from manager.group.roles.raft_group import RaftGroup
 from manager.raft.entry import Member
 from manager.raft.ready import RaftRole
 from tests.fakes.fake_group import FakeGroup
-from tests.support import raft_group
+from tests.support.store import raft_group
 from tests.support.waiting import until
 
 Pair = tuple[RaftGroup, RaftGroup]  # as the leader sees it, member 1, and as a follower does, member 2

@@ -21,7 +21,7 @@ from manager.raft.entry import Member
 from manager.raft.ready import PeerStatus, RaftRole, SoftState, Status
 from manager.store.tables import Tables
 from tests.fakes.fake_group import FakeGroup
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 M, W = NodeRole.MANAGER, NodeRole.WORKER
 SILENT = quorum.SILENT_TICKS_MAX + 1

@@ -10,7 +10,7 @@ from covey.errors import Unavailable
 from covey.model.specs import Mount
 from tests.fakes.fake_runtime import Behaviour, FakeHost, FakeRuntime
 from tests.fakes.faulty_runtime import FaultyRuntime
-from tests.support.runtime_contract import (
+from tests.support.agents.runtime_contract import (
     CASES,
     EXITS_7,
     HANDLES_TERM,

@@ -13,7 +13,7 @@ import pytest
 from agent.runtime.oci.io import conmon, volume_program
 from agent.runtime.oci.io.command_streams import CommandStreams
 from covey.io import process
-from tests.support.descriptors import open_files
+from tests.support.processes.descriptors import open_files
 
 
 @contextmanager

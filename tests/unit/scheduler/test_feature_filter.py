@@ -16,8 +16,8 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.option import Option
-from tests.support.later_release import redeclared
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.releases.later_release import redeclared
 
 
 @pytest.fixture

@@ -25,7 +25,7 @@ from manager.scheduler.pending_reason import explain, explain_bound
 from manager.scheduler.task_group import TaskGroup, read_group
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 GIB, MIB = 1 << 30, 1 << 20
 GOOD = Node(

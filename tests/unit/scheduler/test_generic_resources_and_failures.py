@@ -16,7 +16,7 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import ServiceModeKind, TaskState
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 SSD = GenericResource(kind="ssd", count=3)
 GPUS = tuple(GenericResource(kind="gpu", value=name, count=1) for name in ("GPU-b", "GPU-a"))

@@ -19,7 +19,7 @@ from covey.model.states import NodeState, ServiceModeKind
 from covey.parse.labelled_options import PLACE
 from covey.validation.validate import check_service
 from manager.control.services.notes import placement_note
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def spec(name: str, replicas: int, rules: str = "spread", cpus: int = 0, **placement: object) -> ServiceSpec:

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from covey.model.specs import Placement, Resources, ServiceMode, ServiceSpec
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 
 
 def spec(name: str = "web", replicas: int = 1, cpus: float = 0, **placement: object) -> ServiceSpec:

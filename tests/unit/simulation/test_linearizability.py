@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from tests.support.linearizability import (
+from tests.support.faults.linearizability import (
     NEVER,
     NotLinearizable,
     Operation,

@@ -14,8 +14,8 @@ from manager.control.services.changes import stop_service
 from manager.control.stacks.deploy import Deployment, services_of
 from manager.control.stacks.stack_server import with_maker_labels
 from manager.store.draft import Draft
-from tests.support.cluster_objects import change
-from tests.support.data_cluster import with_constraints, with_mounts
+from tests.support.planners.cluster_objects import change
+from tests.support.planners.data_cluster import with_constraints, with_mounts
 from tests.unit.stacks.test_deploy_stack import World, service, stack
 
 CACHE = Mount(MountKind.VOLUME, target="/cache")

@@ -22,7 +22,7 @@ from manager.control.stacks.deploy import deploy_stack
 from manager.control.stacks.parts import parts_of
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.scenario import World, spec_with
+from tests.support.planners.scenario import World, spec_with
 
 JOB = "mode=replicated-job restart=none"
 ONE_SHOT = "restart=none"

@@ -31,7 +31,7 @@ from manager.control.stacks.deploy import Deployment, WantedStack, deploy_stack,
 from manager.control.stacks.parts import parts_of
 from manager.store.draft import Draft
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
+from tests.support.planners.cluster_objects import change
 
 LABELS = {NAMESPACE_LABEL: "shop"}
 NET = NetworkSpec("shop_default", LABELS)

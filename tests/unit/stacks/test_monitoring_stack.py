@@ -12,7 +12,7 @@ import yaml
 
 from covey.compose import convert, load_stack, read_file
 from covey.validation.validate import check_service
-from tests.support.recording_daemon import deploy
+from tests.support.docker_api.recording_daemon import deploy
 
 ROOT = Path(__file__).parents[3]
 FOLDER = ROOT / "deploy" / "monitoring"

@@ -12,7 +12,7 @@ from manager.control.services import create_service
 from manager.control.services.changes import roll_back_together
 from manager.control.stacks.deploy import deploy_stack, services_of
 from manager.control.stacks.parts import parts_of
-from tests.support.planner_cluster import PlannerCluster
+from tests.support.planners.planner_cluster import PlannerCluster
 from tests.unit.stacks.test_deploy_stack import service, stack
 
 Ports = dict[str, list[PortConfig]]

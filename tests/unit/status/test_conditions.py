@@ -14,7 +14,7 @@ from manager.dispatcher.network_table import is_probed
 from manager.scheduler.node_set import NodeSet
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from tests.support.cluster_objects import change, two_nodes_one_service
+from tests.support.planners.cluster_objects import change, two_nodes_one_service
 
 
 def node(number: int, *conditions: NodeCondition, state: NodeState = NodeState.READY) -> Node:

@@ -38,7 +38,7 @@ from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
-from tests.support.later_release import redeclared
+from tests.support.releases.later_release import redeclared
 from tests.support.waiting import wait_until_async
 
 MANAGERS = tuple(ManagerInfo(f"n{i}", f"m{i}", f"10.0.0.{i}:2377") for i in (1, 2, 3))

@@ -12,8 +12,8 @@ from covey.problems.manager_facts import ClusterFacts, ManagerInfo
 from manager.api.status.log_room import require_room
 from manager.raft.entry import Member, RaftMembership
 from manager.store.tables import Tables
-from tests.support.cluster_objects import change
-from tests.support.problems import advise
+from tests.support.planners.cluster_objects import change
+from tests.support.planners.problems import advise
 
 
 @pytest.mark.parametrize(

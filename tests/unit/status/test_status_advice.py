@@ -8,7 +8,7 @@ from covey.model.objects import Node, NodeStatus
 from covey.model.states import NodeState
 from covey.problems.manager_facts import ClusterFacts, ManagerInfo
 from manager.api.status.advice import notes_on_moved_manager
-from tests.support.problems import advise
+from tests.support.planners.problems import advise
 
 YES, NO, UNKNOWN = Reachability.REACHABLE, Reachability.UNREACHABLE, Reachability.UNKNOWN
 

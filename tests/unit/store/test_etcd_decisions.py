@@ -13,7 +13,7 @@ from manager.store.log.etcd.history import Continuity, LogPosition, StoredLog
 from manager.store.log.etcd.layout import LogHead
 from manager.store.log.etcd.paging import ETCD_PAGE_KEYS_MAX, ETCD_PAGE_TIMEOUT_S_MAX, Page
 from node.store_change import ManagerReport, check_change
-from tests.support.etcd_server import Tls
+from tests.support.store.etcd_server import Tls
 
 DAY_NS = 86_400 * 10**9
 READ = LogPosition(20, b"nonce")

@@ -14,8 +14,8 @@ from manager.store.log.log import CommittedRecord, LeaderStatus, Log
 from manager.store.log.replicated_log import ReplicatedLog
 from tests.fakes.fake_log import FakeLog, FakeLogDisk
 from tests.fakes.faulty_log import FaultyLog
-from tests.support.raft_group import Group
-from tests.support.store_alone import open_log as open_alone
+from tests.support.store.raft_group import Group
+from tests.support.store.store_alone import open_log as open_alone
 
 Open = Callable[[], Awaitable[Log]]
 

@@ -52,7 +52,7 @@ def test_a_skip_that_is_not_listed_fails_the_run(tmp_path: Path, workers: str) -
     done = run(tmp_path, "-n", workers, **files)
     assert done.returncode == 1, done.stdout
     assert " 2 failed, 3 errors in " in done.stdout.splitlines()[-1]
-    assert f"tests/support/skips.py does not allow: {reason}" in done.stdout
+    assert f"tests/support/runs/skips.py does not allow: {reason}" in done.stdout
 
 
 def test_a_listed_skip_passes_and_the_run_says_what_was_left_out(tmp_path: Path) -> None:

@@ -30,7 +30,7 @@ from covey import limits
 from covey.model.objects import TunnelKey
 from covey.model.tables import PeerRow
 from covey.model.tunnels import tunnel_address, tunnel_prefix
-from tests.support.tunnel_model import state_after
+from tests.support.networks.tunnel_model import state_after
 
 OWN = LocalNode("n1", "fd00::1", "fd00::/48", 1500)
 KEY = KeyPair(0, b"secret", "own0")

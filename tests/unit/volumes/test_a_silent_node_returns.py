@@ -4,7 +4,7 @@ import pytest
 
 from covey.model.states import Availability, NodeState, TaskState
 from manager.control.volumes.empty_start import start_empty
-from tests.support.data_cluster import DataCluster
+from tests.support.planners.data_cluster import DataCluster
 
 
 @pytest.mark.parametrize("how", ["scale", "stop", "remove", "drain"])

@@ -18,8 +18,8 @@ from manager.control.volumes.empty_start import start_empty
 from manager.group.bootstrap.content import restored_content
 from manager.store.tables import Tables
 from manager.volumes.awaited_backups import awaited_backups
-from tests.support.data_cluster import mount, with_mounts
-from tests.support.moving_cluster import MovingCluster
+from tests.support.planners.data_cluster import mount, with_mounts
+from tests.support.planners.moving_cluster import MovingCluster
 
 EITHER_WAY = pytest.mark.parametrize("removed", [True, False], ids=["removed", "down"])
 

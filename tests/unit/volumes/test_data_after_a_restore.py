@@ -19,9 +19,9 @@ from manager.control.volumes.empty_start import start_empty
 from manager.group.bootstrap.content import restored_content
 from manager.store.tables import Tables
 from manager.volumes.data_notes import left_notes
-from tests.support.data_cluster import NEW_CLUSTER
-from tests.support.moving_cluster import MovingCluster
-from tests.support.problems import texts_of
+from tests.support.planners.data_cluster import NEW_CLUSTER
+from tests.support.planners.moving_cluster import MovingCluster
+from tests.support.planners.problems import texts_of
 
 USE_A, USE_C = (f"covey volume use data --node {node}" for node in "ac")
 

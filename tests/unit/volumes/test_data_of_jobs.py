@@ -12,9 +12,9 @@ from covey.model.states import Availability, DataState, NodeState, RestartCondit
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.move_plan import plan_drain
-from tests.support.data_cluster import mount, with_mounts
-from tests.support.moving_cluster import MovingCluster
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.data_cluster import mount, with_mounts
+from tests.support.planners.moving_cluster import MovingCluster
+from tests.support.planners.scenario import FRESH, spec_with
 
 JOB = "mode=replicated-job"
 

@@ -13,8 +13,8 @@ from covey.model.states import MountKind, NodeState
 from covey.model.volumes import FOLDERS_LABEL
 from manager.control.volumes.move_plan import plan_drain, plan_moves
 from manager.volumes.data_notes import left_notes
-from tests.support.data_cluster import DataCluster, mount, with_mounts
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.scenario import FRESH, spec_with
 
 FOLDER = Mount(MountKind.BIND, "/srv/shop/pgdata", "/data")
 

@@ -21,7 +21,7 @@ from covey.model.objects import Cluster
 from covey.model.specs import FOREVER_NS, ClusterSpec, ContainerSpec, DataWait, ServiceSpec, TaskSpec
 from covey.parse.data_wait import cluster_wait, service_wait_ns
 from manager.api.status.advice import notes_on
-from tests.support.stack_files import load, problems, reader
+from tests.support.stacks.stack_files import load, problems, reader
 
 DB = ServiceSpec(name="db", task=TaskSpec(container=ContainerSpec(image="db:1")))
 MINUTE_NS = 60 * 10**9

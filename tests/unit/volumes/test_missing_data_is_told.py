@@ -28,8 +28,8 @@ from manager.orchestrator import revisions
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
-from tests.support.data_cluster import DataCluster, with_constraints
-from tests.support.scenario import spec_with
+from tests.support.planners.data_cluster import DataCluster, with_constraints
+from tests.support.planners.scenario import spec_with
 
 WAYS = (
     "covey volume move data --to",

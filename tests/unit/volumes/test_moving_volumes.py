@@ -13,8 +13,8 @@ from covey.model.states import Availability, NodeState, TaskState
 from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain, plan_moves
 from manager.control.volumes.moves import begin_move
-from tests.support.data_cluster import mount, with_constraints
-from tests.support.moving_cluster import MovingCluster
+from tests.support.planners.data_cluster import mount, with_constraints
+from tests.support.planners.moving_cluster import MovingCluster
 
 LEASE_S = limits.volume_move_lease_ms / 1000
 EARLIER_RELEASE = ClusterSpec()

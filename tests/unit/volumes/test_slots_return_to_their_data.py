@@ -11,8 +11,8 @@ from covey.model.objects import Task, VolumeLocation
 from covey.model.specs import Mount
 from covey.model.states import MountKind, NodeState, TaskState
 from manager.volumes.inventory import write_inventory
-from tests.support.data_cluster import DataCluster, mount, with_mounts
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.scenario import FRESH, spec_with
 
 NFS = {"type": "nfs", "device": ":/export"}
 

@@ -8,7 +8,7 @@ from covey.model.objects import MissingData
 from covey.model.states import Availability, DataState, NodeState
 from manager.control.services.changes import stop_service
 from manager.control.volumes.empty_start import start_empty
-from tests.support.data_cluster import DataCluster
+from tests.support.planners.data_cluster import DataCluster
 
 
 def stop(cluster: DataCluster, id: str) -> None:

@@ -4,8 +4,8 @@ import pytest
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.states import Availability, NodeState, TaskState
-from tests.support.data_cluster import mount, with_mounts
-from tests.support.moving_cluster import MovingCluster
+from tests.support.planners.data_cluster import mount, with_mounts
+from tests.support.planners.moving_cluster import MovingCluster
 
 SHORT = "data-wait=1s"
 

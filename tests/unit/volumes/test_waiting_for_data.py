@@ -13,8 +13,8 @@ from manager.control.clusters import update_cluster
 from manager.control.nodes import remove_node
 from manager.control.services.notes import volume_warnings
 from manager.scheduler.feasibility import check_feasibility
-from tests.support.data_cluster import DataCluster, mount, with_constraints, with_mounts
-from tests.support.scenario import FRESH, spec_with
+from tests.support.planners.data_cluster import DataCluster, mount, with_constraints, with_mounts
+from tests.support.planners.scenario import FRESH, spec_with
 
 EARLIER_RELEASE = ClusterSpec()
 PINNED = "cpus=1 constraint=node.labels.db!=no"

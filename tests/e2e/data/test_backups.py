@@ -1,0 +1,173 @@
+"""Scheduled backups with the real restic, to a directory that all nodes see."""
+
+import os
+import re
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from covey.client.backups import BackupClient
+from covey.model.objects import BackupSeries
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.data.backups import PASSWORD, plain_restic, restic_frozen
+from tests.support.monitoring.dashboard import run_dashboard
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600), pytest.mark.usefixtures("quick_commands")]
+MOUNT = ("--mount", "source=saved,target=/data")
+ON_W1 = ("--constraint", "node.hostname==w1")
+RARELY = "@yearly keep-last=2"
+
+
+@pytest.fixture
+def secret(dev: DevCluster, tmp_path: Path) -> Iterator[str]:
+    """The secret of a destination, which the test names."""
+    (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+    dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
+    yield "backups"
+    dev.power_on()
+    dev.sweep()
+    dev.covey("backup", "destination", "--rm")
+    dev.covey("secret", "rm", "backups")
+
+
+@pytest.fixture
+def root(dev: DevCluster, secret: str, tmp_path: Path) -> Path:
+    """The cluster's destination."""
+    dev.covey("backup", "destination", secret)
+    return tmp_path / "root"
+
+
+def files(dev: DevCluster, node: str) -> Path:
+    return dev.paths.state(node) / "volumes/saved/data"
+
+
+def series(dev: DevCluster) -> list[BackupSeries]:
+    return dev.call(lambda client: BackupClient(client.channel).series())
+
+
+def test_a_volume_is_saved_on_its_schedule_and_restored_on_another_node(dev: DevCluster, secret: str) -> None:
+    dev.create("app", *MOUNT, *ON_W1, "--backup", "* * * * * * keep-last=1", dev.tools)
+    (files(dev, "w1") / "rows").write_text("1 2 3")
+    tasks = dev.running("app")
+    dev.until("a backup that is due", lambda: [each for each in series(dev) if each.owed_ns])
+    dev.covey("service", "update", "--detach", "--backup", RARELY, "app")  # that one stays owed
+    dev.covey("backup", "destination", secret)
+    (done,) = dev.until("a backup", lambda: [each for each in series(dev) if each.finished], 120)
+    assert (done.error, dev.running("app")) == ("", tasks)
+    assert dev.covey("backup", "restore", "app", "--node", "w2").startswith(f"{done.id}:")
+    assert (files(dev, "w2") / "rows").read_text() == "1 2 3"
+
+
+@pytest.mark.campaign
+def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
+    dev: DevCluster, root: Path, tmp_path: Path
+) -> None:
+    dev.create("app", *MOUNT, "--constraint", "node.role==worker", "--backup", RARELY, dev.tools)
+    first = dev.running("app")[0].node
+    other = "w1" if first == "w2" else "w2"
+    (files(dev, first) / "rows").write_text("good")
+    name = dev.covey("backup", "run", "app").partition(":")[0]
+    assert "ago" in next(line for line in dev.covey("volume", "ls").splitlines() if "saved" in line)
+    with run_dashboard(dev.paths.socket("m1")) as dashboard:
+        assert re.search(r"(?s)Last backup.*saved.* ago", str(dashboard.request("volumes")))
+    dev.covey("volume", "move", "saved", "--to", other)
+    for _ in range(2):
+        good = dev.covey("backup", "run", "app").strip()
+        assert good.startswith(f"{name}:")
+    assert [len(each["backups"]) for each in dev.rows("backup", "ls")] == [2], "keep-last=2"
+    assert "stop it first" in dev.refused("backup", "restore", "--force", "app")
+    dev.covey("service", "stop", "app")
+    assert "--force replaces that" in dev.refused("backup", "restore", "app")
+    dev.covey("volume", "rm", "--force", "--node", "w1", "--node", "w2", "saved")
+    dev.until_none("locations", lambda: dev.call(lambda client: client.list_volume_locations("saved")))
+    dev.covey("service", "start", "app")
+    empty = dev.covey("backup", "run", "app").partition(":")[0]
+    assert empty != name
+    asked = dev.refused("backup", "restore", "--force", "app")
+    assert name in asked
+    assert empty in asked
+    dev.covey("service", "stop", "app")
+    dev.covey("backup", "restore", "--force", good)
+    dev.covey("service", "start", "app")
+    assert (files(dev, dev.running("app")[0].node) / "rows").read_text() == "good"
+    assert dev.covey("backup", "run", "app").startswith(f"{name}:")
+    dev.covey("backup", "rm", empty)
+    assert [each["name"] for each in dev.rows("backup", "ls")] == [name]
+
+    (tmp_path / "new").write_text("another-long-password\n")
+    (tmp_path / "wrong").write_text(f"RESTIC_REPOSITORY={root}\nRESTIC_PASSWORD=another-long-password\n")
+    assert "covey backup password" in dev.refused("secret", "update", "backups", str(tmp_path / "wrong"))
+    dev.covey("backup", "password", str(tmp_path / "new"))
+    assert plain_restic(root / name, "snapshots").returncode != 0
+    assert (
+        b"good"
+        in plain_restic(
+            root / name, "dump", "--tag=whole", "latest", "volume.tar", password="another-long-password"
+        ).stdout
+    )
+    dev.covey("backup", "run", "app")
+    logs = "".join(dev.paths.log(node).read_text() for node in dev.config.nodes)
+    assert [each for each in (PASSWORD, "another-long-password") if each in logs] == []
+
+
+@pytest.mark.campaign
+def test_what_is_no_dump_is_no_backup_and_the_secret_is_guarded(dev: DevCluster, root: Path) -> None:
+    assert "nothing to save" in dev.refused("service", "create", "--name", "a", "--backup", RARELY, dev.tools)
+    assert "no node may get" in dev.refused(
+        "service", "create", "--name", "a", "--secret", "backups", dev.tools
+    )
+    dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, "--backup-command", "echo rows", dev.tools)
+    tasks, good = dev.running("app"), dev.covey("backup", "run", "app").strip()
+    assert "names the destination" in dev.refused("secret", "rm", "backups")
+    assert "in use by app" in dev.refused("backup", "destination", "--rm")
+    for command, said in (
+        ("true", "printed nothing"),
+        ("echo half; echo broken >&2; exit 3", "ended with code 3"),
+        ("nothing-like-it", "nothing-like-it"),
+    ):
+        dev.covey("service", "update", "--detach", "--backup-command", command, "app")
+        assert said in dev.refused("backup", "run", "app")
+    slow = ("--backup", f"{RARELY} time-limit=3s", "--backup-command", "echo half; sleep 600")
+    dev.covey("service", "update", "--detach", *slow, "app")
+    assert "time limit of 3s" in dev.refused("backup", "run", "app")
+    dev.until("the end of the command", lambda: "sleep 600" not in dev.covey("top", "app"))
+    (listed,) = dev.rows("backup", "ls")
+    assert [f"{listed['name']}:{each['id']}" for each in listed["backups"]] == [good]
+    assert dev.running("app") == tasks
+
+    assert "--command" in dev.refused("backup", "restore", "app")
+    dev.covey("service", "stop", "app")
+    (files(dev, "w1") / "old").touch()
+    assert "gets no clients now" in dev.refused("backup", "restore", "--force", "app", "--command", "false")
+    assert "no data to save" in dev.refused("backup", "run", "app")
+    dev.covey("service", "stop", "app")
+    dev.covey("backup", "restore", "--force", "app", "--command", "cat > /data/loaded")
+    assert {each.name: each.read_text() for each in files(dev, "w1").iterdir()} == {"loaded": "rows\n"}
+    dev.until_ready("app")
+
+
+@pytest.mark.campaign
+def test_a_backup_gives_way_and_survives_a_file_that_shrinks(
+    dev: DevCluster, root: Path, tmp_path: Path
+) -> None:
+    dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, dev.tools)
+    name, large = dev.covey("backup", "run", "app").partition(":")[0], files(dev, "w1") / "large"
+
+    def disturbed(by: Callable[[], object]) -> str:
+        """Act while restic stands still in a backup, and return the error."""
+        large.write_bytes(os.urandom(64 << 20))
+        attempt = series(dev)[0].attempts + 1
+        dev.covey("backup", "run", "--detach", "app")
+        with restic_frozen(dev, "w1"):
+            by()
+        return dev.until("its end", lambda: [each for each in series(dev) if each.finished == attempt])[
+            0
+        ].error
+
+    assert "has given way" in disturbed(
+        lambda: dev.covey("volume", "backup", "saved", "-o", str(tmp_path / "tar"))
+    )
+    assert "cannot be read" in disturbed(lambda: os.truncate(large, 1))
+    assert [len(each["backups"]) for each in dev.rows("backup", "ls")] == [1]
+    assert dev.covey("backup", "run", "app").startswith(f"{name}:")

@@ -1,0 +1,36 @@
+"""Routes get certificates by ACME. `test_route_certificates.py` has renewals and failures."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from devcluster.paths import address_of
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.routes.acme_cluster import Ca, create, keys_on_disks, until_all_serve, using_ca
+
+pytestmark = pytest.mark.root
+
+
+@pytest.fixture
+def ca(dev: DevCluster, tmp_path: Path) -> Iterator[Ca]:
+    with using_ca(dev, tmp_path, lifetime_s=86_400) as running:
+        yield running
+    dev.covey("route", "acme", "disable")
+
+
+def test_each_host_gets_one_order_whichever_node_is_asked(dev: DevCluster, ca: Ca) -> None:
+    hosts = {f"{node}.acme.test": node for node in dev.config.nodes}
+    for host, node in hosts.items():
+        ca.point(host, address_of(node))
+    create(dev, *hosts)
+    certificates = [until_all_serve(dev, host, ca.root) for host in hosts]
+    assert dev.covey("route", "ls").count("ACME, until") == 3
+    dev.sweep()
+    create(dev, *hosts)
+    assert [until_all_serve(dev, host, ca.root) for host in hosts] == certificates
+    assert (ca.pebble.orders, ca.pebble.issued) == (3, 3)
+    assert ca.pebble.log.read_text().count("Pulled a task") == 3
+    keys, _ = keys_on_disks(dev)
+    assert keys, "the search finds the keys of the nodes"
+    assert not [each for each in certificates if each.public_key() in keys]

@@ -1,0 +1,55 @@
+"""An allow list and a login on real nodes, for a client outside the cluster."""
+
+import subprocess
+from base64 import b64encode
+from pathlib import Path
+
+import pytest
+
+from covey.model.route_logins import login_digests
+from devcluster.paths import OUTSIDE, address_of
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.routes.route_clients import RouteClient
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
+
+SHOP = "http://shop.test"
+
+
+@pytest.mark.usefixtures("quick_commands")
+def test_a_route_admits_only_its_addresses_and_users(dev: DevCluster, tmp_path: Path) -> None:
+    file, first, second = tmp_path / "users", "ada:marked-first", "ada:marked-second"
+    clients = [RouteClient(dev.paths.netns(OUTSIDE), address_of(node), file) for node in dev.config.nodes]
+
+    def until(status: int, credentials: str = "") -> None:
+        headers = (
+            {"Authorization": f"Basic {b64encode(credentials.encode()).decode()}"} if credentials else {}
+        )
+        dev.until(
+            f"{status} on all nodes",
+            lambda: all(each.get(SHOP, headers).status == status for each in clients),
+        )
+
+    file.write_text(first)
+    dev.covey("secret", "create", "staff", str(file))
+    dev.create(
+        "web", "--route", SHOP, "--allow-from", "192.0.2.0/24", "--route-login", "staff", f"{dev.web}:1"
+    )
+    tasks = dev.running("web")
+    until(403, first)
+    dev.covey("service", "update", "--detach", "--allow-from", address_of(OUTSIDE), "web")
+    until(401)
+    until(200, first)
+    file.write_text(second)
+    dev.covey("secret", "update", "staff", str(file))
+    until(401, first)
+    until(200, second)
+    assert dev.running("web") == tasks
+    marks = (second, b64encode(second.encode()).decode(), *login_digests("staff", second.encode()))
+    command = ["grep", "-rlisF", "-D", "skip", "--exclude-dir=images", *(f"-e{each}" for each in marks)]
+    places = [str(find(name)) for name in dev.config.nodes for find in (dev.paths.state, dev.paths.log)]
+    assert not subprocess.run(
+        [*command, *places], capture_output=True, text=True, check=False, timeout=120
+    ).stdout
+    dev.covey("service", "rm", "web")
+    dev.covey("secret", "rm", "staff")

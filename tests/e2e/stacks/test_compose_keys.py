@@ -1,0 +1,80 @@
+"""Keys that count for `covey compose` and not in stacks, also in a project that an earlier release has made."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.stacks.test_compose import Folder
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.releases.released import V0_3, Release
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+
+FILE = """
+x-quick: &quick
+  image: {tools}
+  stop_grace_period: 0s
+  deploy: {{update_config: {{monitor: 100ms}}}}
+services:
+  db: {{<<: *quick, command: [idle]}}
+  app: {{<<: *quick, command: [idle], links: ['db:database'], entrypoint: [], {app}}}
+  alone: {{<<: *quick, command: [idle], network_mode: none}}
+  shell: {{<<: *quick, command: [sh, -c, 'cat; echo closed; exec idle'], stdin_open: true}}
+"""
+JOB = "  job: {{<<: *quick, command: [echo], links: [db], deploy: {{mode: replicated-job}}}}\n"
+
+
+def write(shop: Folder, text: str = FILE, app: str = "") -> None:
+    (shop.path / "compose.yaml").write_text(text.format(tools=shop.dev.tools, app=app))
+
+
+def interfaces(shop: Folder, key: str) -> list[str]:
+    return shop.compose("exec", key, "ls", "/sys/class/net").split()
+
+
+def test_they_count_as_in_compose(dev: DevCluster, tmp_path: Path) -> None:
+    shop = Folder(dev, tmp_path)
+    secret = "secrets: {{empty: {{file: empty}}}}\n"
+    (shop.path / "empty").touch()
+    write(shop, FILE + secret, "secrets: [empty], environment: {T: '{{range .}}'}")
+    assert "Warning" not in shop.compose("up", "-d")
+    look = 'echo "$T"; wc -c < /run/secrets/empty; ping -c1 -W5 database > /dev/null'
+    assert shop.compose("exec", "app", "sh", "-c", look).split("\n") == ["{{range .}}", "0", ""]
+    assert "eth0" not in interfaces(shop, "alone")
+    assert "closed" not in shop.compose("logs", "shell")
+
+
+@pytest.mark.campaign
+def test_a_project_of_an_earlier_release_keeps_its_tasks_until_they_change(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    shop, release = Folder(dev, tmp_path), Release(tmp_path / "released", V0_3)
+
+    def tasks() -> dict[str, set[str]]:
+        return {name: set(dev.covey("service", "ps", "-q", name).split()) for name in shop.services()}
+
+    def renewed(*words: str) -> tuple[set[str], str]:
+        before, said = tasks(), shop.compose("up", "-d", *words)
+        return {name.removeprefix("shop_") for name, ids in tasks().items() if ids - before[name]}, said
+
+    write(shop, FILE + JOB)
+    file = str(shop.path / "compose.yaml")
+    release.run("-m", "covey.cli", "compose", "-f", file, "up", "-d", COVEY_HOST=shop.variables["COVEY_HOST"])
+    for words in (["--dry-run"], [], []):
+        keys, said = renewed(*words)
+        assert not keys
+        for key in ("network_mode: none", "entrypoint: []", "stdin_open", "links"):
+            assert f"`{key}` does not count yet" in said
+    assert "`covey compose up -d --no-deps --force-recreate alone`" in said
+    assert "eth0" in interfaces(shop, "alone")
+    shop.compose("exec", "app", "ping", "-c1", "-W5", "database")
+
+    assert renewed("--no-deps", "--force-recreate", "alone")[0] == {"alone"}
+    assert "eth0" not in interfaces(shop, "alone")
+    write(shop, FILE + JOB, "environment: {A: b}")
+    keys, said = renewed()
+    assert (keys, "entrypoint" in said, "network_mode" in said) == ({"app"}, False, False)
+
+    write(shop, FILE + JOB, "environment: {A: b}, stdin_open: true")  # now it is a change like any other
+    assert renewed()[0] == {"app"}
+    assert not renewed()[0]

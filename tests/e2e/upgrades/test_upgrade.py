@@ -1,0 +1,358 @@
+"""A released cluster is upgraded node by node under load, and nobody who uses it notices."""
+
+import json
+import os
+import re
+import signal
+from collections.abc import Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from covey.client.cluster import ClusterClient
+from covey.client.host import Host
+from covey.client.views import Reachability
+from covey.feature_level import FEATURE_LEVEL
+from covey.version import find_version
+from devcluster import members, namespaces, nodes, queries
+from tests.support.clusters import traces
+from tests.support.clusters.dev_cluster import SHORT_DELAYS
+from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
+from tests.support.faults.commits import Commits
+from tests.support.faults.ledger import Writer, numbers
+from tests.support.faults.prober import addresses_of
+from tests.support.releases.released import EACH_RELEASE, ROOT, Release
+from tests.support.traffic.service_under_load import ServiceUnderLoad
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
+
+PAUSE_MS = 40
+RULE = re.compile(r'comment "(coveyd? [^"]+)" # handle (\d+)')
+MODULES = ("node", "manager", "agent", "agent.dns")
+COLUMNS = bytes([2])  # the first byte of a log entry with tasks as columns
+COUNT_STARTS = ("sh", "-c", "echo >>/data/starts; echo start $(wc -l </data/starts); exec idle")
+ROUTE = "http://routed.localhost"
+STACK = """
+services:
+  reader:
+    image: {tools}
+    command: sh -c 'cat /run/secrets/key; exec idle'
+    secrets: [key]
+    deploy: {{mode: global, update_config: {{parallelism: 0, monitor: 1s}}}}
+secrets:
+  key: {{file: ./key}}
+"""
+
+
+@pytest.fixture(params=EACH_RELEASE)
+def release(request: pytest.FixtureRequest, tmp_path: Path) -> Release:
+    return Release(tmp_path / "released", request.param)
+
+
+@pytest.fixture
+def dev(release: Release) -> Iterator[SeveralManagers]:
+    """Three managers and two workers, all of the released version."""
+    with ExitStack() as stack:
+        with release.for_new_nodes():
+            dev = stack.enter_context(several_managers("u", workers=2))
+        yield dev
+
+
+@pytest.mark.usefixtures("quick_commands")
+def test_a_worker_and_then_the_only_manager_are_upgraded(release: Release) -> None:
+    with ExitStack() as stack:
+        with release.for_new_nodes():
+            dev = stack.enter_context(several_managers("u", managers=1))
+        service = ServiceUnderLoad(dev, replicas=2)
+        service.begin()
+        with service.load(PAUSE_MS, connections=6) as load:
+            for node in ("w1", "m1"):
+                with load.phase(f"upgrade of {node}"):
+                    _upgrade(dev, release, node)
+        service.lose_nothing(load)
+        _use_a_secret(dev)
+
+
+@pytest.mark.campaign
+def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, release: Release) -> None:
+    service = ServiceUnderLoad(dev, replicas=5)
+    service.begin()
+    dev.create("keeper", "--network", "net1", "--mount", "source=kept,target=/data", dev.tools, *COUNT_STARTS)
+    if release.level >= 2:
+        _deploy_stack(dev, release)
+    if release.level >= 3:
+        _hold_at_a_canary(dev, release)
+    assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
+    containers = dev.processes("web") | dev.processes("client")
+    host = Host(dev.paths.socket("m1"))
+
+    with (
+        service.load(PAUSE_MS, connections=12) as load,
+        Writer(host, f"{dev.web}:1", seed=1, replicas_max=0) as writer,
+    ):
+        with load.phase("upgrade of w1"):
+            _upgrade(dev, release, "w1")
+        _use(dev)  # an old leader, with an agent of each version
+        last = dev.leader()
+        for node in (node for node in MANAGERS if node != last):
+            with load.phase(f"upgrade of {node}"):
+                _upgrade(dev, release, node)
+        if release.level == 2:
+            _read_tasks_as_columns(dev, last)
+        elif release.level == 1:
+            _refuse_what_is_new(dev, last)  # an old leader, which would not refuse it itself
+        _depose(dev, last)
+        assert not _is_new(dev, release, last)
+        _use(dev)  # a new leader, with a manager and agents of the old version
+        if release.level >= 2:
+            _change_stack(dev, last, "second-password")
+        else:
+            _refuse_what_is_new(dev, last)
+        for node in (last, "w2"):
+            with load.phase(f"upgrade of {node}"):
+                _upgrade(dev, release, node)
+        _use_a_secret(dev)
+
+    print(f"{writer.ledger.acknowledged} changes, {writer.ledger.unanswered} without an answer")
+    there = traces.all_containers(dev.paths, dev.config.nodes)
+    assert {id: there.get(id) for id in containers} == containers, "the same processes"
+    assert not writer.ledger.differences(numbers(host)), "what was acknowledged is there, and nothing else"
+    assert writer.ledger.acknowledged > 20
+    service.lose_nothing(load)
+    words = ("-m", "covey.cli", "service", "ls", "--format", "json")
+    listed = json.loads(release.run(*words, COVEY_HOST=f"unix://{dev.paths.socket('m1')}"))
+    assert {"web", "client"} <= {service["name"] for service in listed}, "an old program reads it"
+    _stay_with_data(dev)
+    if release.level >= 3:
+        _promote_the_canary(dev)
+    else:
+        _follow_the_advice_on_data(dev)
+    _close_the_ingress_network(dev)
+
+
+def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
+    rules, containers = _rules(dev, node), traces.containers(dev.paths, node)
+    assert rules
+    versions = _versions(dev)
+    assert versions[node] == release.version
+    versions[node] = find_version(ROOT)
+    _restart(dev, node)
+    dev.until(f"the new version of {node} alone", lambda: _versions(dev) == versions)
+    dev.until(f"{node} to run the new code", lambda: _is_new(dev, release, node))
+    dev.until(f"{node} to apply its network tables", lambda: _follows(dev, node))
+    assert traces.containers(dev.paths, node) == containers, dev.covey("service", "ps", "web", "client")
+    assert _rules(dev, node) == rules, "firewall rules were replaced"
+    saved = "flush ruleset\n" + namespaces.run(dev.paths.netns(node), ["nft", "list", "ruleset"])
+    namespaces.run(dev.paths.netns(node), ["nft", "--check", "-f", "-"], given=saved)
+
+
+def _versions(dev: SeveralManagers) -> dict[str, str]:
+    listed = dev.covey("node", "ls", "--format", "{{.Hostname}}={{.EngineVersion}}")
+    return dict(each.split("=") for each in listed.split())
+
+
+def _restart(dev: SeveralManagers, node: str) -> None:
+    """Do as `systemctl restart coveyd` does; wait until the node takes part again."""
+    dev.kill(node, "node", signal.SIGTERM)
+    dev.until(f"the end of {node}'s coveyd", lambda: not nodes.coveyd_runs(dev.paths, node))
+    nodes.boot(dev.paths, node)
+    nodes.wait_for_answer(dev.paths, node)
+    if node in dev.config.manager_nodes:  # after a quick restart, the others have not missed it yet
+        dev.until(f"{node}'s manager to know a leader", lambda: queries.leader(dev.paths, node))
+    dev.until("all managers to answer", lambda: _answering(dev) == set(dev.config.manager_nodes))
+    dev.until("all nodes to be ready", lambda: queries.ready(dev.paths) >= set(dev.config.nodes))
+
+
+def _depose(dev: SeveralManagers, leader: str) -> None:
+    """Freeze the leader until another manager is elected."""
+    other = next(node for node in MANAGERS if node != leader)
+    nodes.pause(dev.paths, leader, "manager")
+    try:
+        dev.until("another leader", lambda: queries.leader(dev.paths, other) not in ("", leader))
+    finally:
+        nodes.resume(dev.paths, leader)
+    dev.until("all managers to answer", lambda: _answering(dev) == set(MANAGERS))
+    dev.until("all nodes to follow", lambda: all(_follows(dev, node) for node in dev.config.nodes))
+
+
+def _answering(dev: SeveralManagers) -> set[str]:
+    """The managers that take part, as one of them says."""
+    return {name for name, each in dev.managers().items() if each.reachability is Reachability.REACHABLE}
+
+
+def _follows(dev: SeveralManagers, node: str) -> bool:
+    """Whether a node has said, since it came back, that the newest tables of its networks are in force."""
+    shown = json.loads(dev.covey("network", "inspect", "--verbose", "net1", "ingress"))
+    found = [each for network in shown for each in network["nodes"] if each["node_name"] == node]
+    return len(found) == 2 and all(each["connected"] and each["behind_entries"] == 0 for each in found)
+
+
+def _is_new(dev: SeveralManagers, release: Release, node: str) -> bool:
+    """Whether all processes of a node are there, and run this code."""
+    wanted = [module for module in MODULES if module != "manager" or node in MANAGERS]
+    found = {module: members.processes_of_module(dev.paths, node, module) for module in wanted}
+    return all(found.values()) and not any(release.runs(pid) for pids in found.values() for pid in pids)
+
+
+def _rules(dev: SeveralManagers, node: str) -> list[tuple[str, str]]:
+    """The rules that lead to the chains of published ports: each one's digest, and the number it got when it was made.
+
+    A packet that passes while such a rule is replaced would not be translated.
+    """
+    listing = ["nft", "-a", "list", "chain", "ip", "covey_mesh", "prerouting"]
+    return RULE.findall(namespaces.run(dev.paths.netns(node), listing))
+
+
+def _use(dev: SeveralManagers) -> None:
+    """Have every node start a task, find them all by name from every node, and stop them."""
+    before = traces.all_containers(dev.paths, dev.config.nodes)
+    dev.create("mixed", "--mode", "global", "--network", "net1", "--drain-time", "0s", f"{dev.web}:1")
+    for client in dev.running("client"):
+        known = partial(addresses_of, before[client.id], "tasks.mixed")
+        dev.until(
+            f"all addresses on {client.node}", lambda known=known: len(known()) == len(dev.config.nodes)
+        )
+    dev.covey("service", "rm", "mixed")
+    dev.until("its tasks to go", lambda: set(before) == _tasks_with_namespaces(dev))
+
+
+def _deploy_stack(dev: SeveralManagers, release: Release) -> None:
+    """Deploy a stack with a secret, by the released command."""
+    dev.until("the release's level", lambda: dev.call(ClusterClient.cluster).feature_level == release.level)
+    deploy = ("-m", "covey.cli", "stack", "deploy", "-c", str(_stack(dev)), "shop")
+    release.run(*deploy, COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+
+
+def _hold_at_a_canary(dev: SeveralManagers, release: Release) -> None:
+    """Leave a service with a route in the middle of an update, by the released command."""
+    covey = partial(release.run, "-m", "covey.cli", "service", COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+    options = ("--route", ROUTE, "--update-canary", "1", "--drain-time", "0s", *SHORT_DELAYS)
+    covey("create", "--name", "routed", *options, f"{dev.web}:1")
+    covey("update", "--image", f"{dev.web}:2", "routed")
+
+
+def _promote_the_canary(dev: SeveralManagers) -> None:
+    """The update has held through the upgrade, and the proxies that the release started follow its end."""
+    assert len(dev.running("routed")) == 2
+    dev.covey("service", "promote", "routed")
+    dev.until_ready("routed")
+    for node in dev.config.nodes:
+        ask = partial(dev.exec, node, "curl", "-sS", ROUTE)
+        dev.until(f"the route on {node}", lambda ask=ask: all("version=2" in ask() for _ in range(3)))
+
+
+def _change_stack(dev: SeveralManagers, node: str, password: str) -> None:
+    """Deploy the released stack again through a node: first as it is, then with a new version of its secret."""
+    assert "No changes" in dev.covey("stack", "deploy", "-c", str(_stack(dev)), "shop", node=node)
+    dev.covey("stack", "deploy", "-c", str(_stack(dev, password)), "shop", node=node)
+    logs = ("service", "logs", "--raw", "shop_reader")
+    dev.until(
+        "the new secret on all nodes", lambda: dev.covey(*logs).count(password) == len(dev.config.nodes)
+    )
+
+
+def _read_tasks_as_columns(dev: SeveralManagers, leader: str) -> None:
+    """The old leader writes tasks without a network or a port as columns; the upgraded followers must read them."""
+    assert dev.leader() == leader
+    followers, running = dev.followers(), _tasks_with_namespaces(dev)
+    before = queries.status(dev.paths, leader, local=True).applied_index
+    dev.create("plain", "--replicas", "3", dev.tools)
+    tasks = partial(dev.covey, "service", "ps", "--format", "{{.ID}} {{.Name}} {{.Node}}", "plain")
+    after = queries.status(dev.paths, leader, local=True).applied_index
+    for node in followers:
+        assert tasks(node=node) == tasks(node=leader)
+        written = [
+            each.data[:1] for each in Commits(dev.paths.state(node)).entries(after) if each.index > before
+        ]
+        assert COLUMNS in written, "the old leader wrote columns"
+    dev.covey("service", "rm", "plain")
+    dev.until("its tasks to go", lambda: _tasks_with_namespaces(dev) == running)
+
+
+def _refuse_what_is_new(dev: SeveralManagers, old: str) -> None:
+    """Have the upgraded managers refuse what the old one does not know, and say which host that is."""
+    for node in (node for node in MANAGERS if node != old):
+        for words in (
+            ("secret", "create", "db", str(_secret(dev))),
+            ("service", "create", "--detach", "--name", "tall", "--tty", f"{dev.web}:1"),
+            ("stack", "deploy", "-c", str(_stack(dev)), "shop"),
+            ("cluster", "client-certificate", "--directory", str(dev.paths.root / "anna"), "anna"),
+        ):
+            said = dev.refused(*words, node=node)
+            assert f"upgrade {old} first" in said
+
+
+def _use_a_secret(dev: SeveralManagers) -> None:
+    """Create a secret now that all nodes are upgraded, and have a task on each node read it."""
+    dev.until(
+        "the managers to know of it", lambda: dev.call(ClusterClient.cluster).feature_level == FEATURE_LEVEL
+    )
+    dev.covey("secret", "create", "db", str(_secret(dev)))
+    dev.create(
+        "reader",
+        "--mode",
+        "global",
+        "--secret",
+        "db",
+        dev.tools,
+        "sh",
+        "-c",
+        "cat /run/secrets/db; exec idle",
+    )
+    told = ["a-password"] * len(dev.config.nodes)
+    dev.until("the secret", lambda: dev.covey("service", "logs", "--raw", "reader").split() == told)
+    dev.covey("service", "rm", "reader")
+
+
+def _stay_with_data(dev: SeveralManagers) -> None:
+    """The successor of a task from before the upgrade waits for its node, although all others could take it."""
+    (old,) = dev.running("keeper")
+    dev.covey("node", "update", "--availability", "pause", old.node)
+    os.kill(traces.containers(dev.paths, old.node)[old.id].pid, signal.SIGKILL)
+    waits = f"volume kept is on node {old.node}"
+    dev.until("a task that waits", lambda: any(waits in task.error for task in dev.tasks("keeper")))
+    dev.covey("node", "update", "--availability", "active", old.node)
+    dev.until("its second start", lambda: "start 2" in dev.covey("service", "logs", "keeper"))
+
+
+def _follow_the_advice_on_data(dev: SeveralManagers) -> None:
+    """A cluster that began before volumes had locations goes on failing over, until it is told to wait."""
+    command = "covey cluster update --data-wait auto"
+    assert command in dev.covey("cluster", "status")
+    dev.covey(*command.split()[1:])
+    assert command not in dev.covey("cluster", "status")
+
+
+def _close_the_ingress_network(dev: SeveralManagers) -> None:
+    """It is open, and the status says how to close it."""
+    command = "covey cluster update --ingress closed"
+    dev.until(
+        "the advice to close it", lambda: f"to close it, run `{command}`" in dev.covey("cluster", "status")
+    )
+    assert not any("covey_bridges" in dev.exec(node, "nft", "list", "tables") for node in dev.config.nodes)
+    dev.covey(*command.split()[1:])
+    assert "ingress network" not in dev.covey("cluster", "status")
+    dev.until(
+        "all nodes to close it",
+        lambda: all("covey_bridges" in dev.exec(node, "nft", "list", "tables") for node in dev.config.nodes),
+    )
+
+
+def _stack(dev: SeveralManagers, password: str = "first-password") -> Path:
+    (dev.paths.root / "key").write_text(f"{password}\n")
+    path = dev.paths.root / "stack.yml"
+    path.write_text(STACK.format(tools=dev.tools))
+    return path
+
+
+def _secret(dev: SeveralManagers) -> Path:
+    path = dev.paths.root / "password"
+    path.write_text("a-password\n")
+    return path
+
+
+def _tasks_with_namespaces(dev: SeveralManagers) -> set[str]:
+    found = (path.name for node in dev.config.nodes for path in (dev.paths.run(node) / "netns").iterdir())
+    return {name for name in found if not name.startswith("net-")}

@@ -1,0 +1,49 @@
+"""restic as its users run it, and the restic that a node runs."""
+
+import os
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from covey.io.process import open_pidfd, parent_of
+from covey.io.syscalls import pidfd_send_signal
+from devcluster import members
+from tests.support.clusters.dev_cluster import DevCluster
+
+PASSWORD = "the-password-of-the-owner"
+
+
+def plain_restic(
+    repository: Path, *arguments: str, password: str = PASSWORD
+) -> "subprocess.CompletedProcess[bytes]":
+    env = {"RESTIC_REPOSITORY": str(repository), "RESTIC_PASSWORD": password, "PATH": os.environ["PATH"]}
+    return subprocess.run(
+        ["restic", "--no-cache", *arguments], env=env, capture_output=True, check=False, timeout=120
+    )
+
+
+def saving_restic(dev: DevCluster, node: str) -> int:
+    """The pid of the restic by which a node's agent writes a backup, once that has been given data; else 0."""
+    agents = members.processes_of_module(dev.paths, node, "agent")
+    for each in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if parent_of(int(each.name)) in agents and b"--stdin" in (each / "cmdline").read_bytes():
+                read = int((each / "io").read_text().split()[1])
+                return int(each.name) if read > 1 << 20 else 0
+    return 0
+
+
+@contextmanager
+def restic_frozen(dev: DevCluster, node: str) -> Iterator[int]:
+    """Wait until a node is in the middle of a backup, and keep it there for the block. Yields the pid of its restic."""
+    pid = dev.until("a restic that saves", lambda: saving_restic(dev, node), 120)
+    pidfd = open_pidfd(pid)
+    try:
+        pidfd_send_signal(pidfd, signal.SIGSTOP)
+        yield pid
+    finally:
+        with suppress(ProcessLookupError):
+            pidfd_send_signal(pidfd, signal.SIGCONT)
+        os.close(pidfd)

@@ -1,0 +1,94 @@
+"""A cluster of the planners with services that have volumes."""
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.missing_data import awaited_data
+from covey.model.objects import Cluster, Node, Task, VolumeLocation, location_id
+from covey.model.specs import ClusterSpec, DataWait, Mount, ServiceSpec
+from covey.model.states import Availability, MountKind, TaskState
+from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.planners.scenario import FRESH, spec_with
+
+NEW_CLUSTER = ClusterSpec(data_wait=DataWait())
+
+
+def mount(source: str, **fields: Any) -> Mount:
+    return Mount(MountKind.VOLUME, source, f"/mnt/{source[:2]}", **fields)
+
+
+def with_mounts(spec: ServiceSpec, *mounts: Mount) -> ServiceSpec:
+    return replace(spec, task=replace(spec.task, container=replace(spec.task.container, mounts=mounts)))
+
+
+def with_constraints(spec: ServiceSpec, *constraints: str) -> ServiceSpec:
+    placement = replace(spec.task.placement, constraints=constraints)
+    return replace(spec, task=replace(spec.task, placement=placement))
+
+
+class DataCluster(PlannerCluster):
+    """Nodes a, b and c. Their agents report volumes, unless `agents` is the level of an older release."""
+
+    def __init__(
+        self, spec: ClusterSpec = NEW_CLUSTER, *, agents: int = FEATURE_LEVEL, **options: Any
+    ) -> None:
+        super().__init__(spec=spec, **options)
+        for name in "abc":
+            self.node(name, cpus=2, memory=1 << 30)
+            self.describe(name, feature_level=agents)
+        self.plan()
+
+    def deploy(self, name: str = "db", words: str = "", *mounts: Mount, id: str = "") -> str:
+        """Create a service, by default with the volume `data`, and let it start."""
+        spec = with_mounts(spec_with(replace(FRESH, name=name), words.split()), *mounts or (mount("data"),))
+        service_id = self.create(spec, id)
+        self.run(1)
+        return service_id
+
+    def deploy_on_c(self, name: str = "db", words: str = "", *mounts: Mount) -> str:
+        """Deploy a service whose only task gets node c, and make that the fullest node."""
+        self.only("c")
+        service_id = self.deploy(name, words, *mounts)
+        self.create(
+            spec_with(replace(FRESH, name=f"load-{name}"), ["replicas=3", "constraint=node.hostname==c"])
+        )
+        self.run(1)
+        self.only("a", "b", "c")
+        assert self.where(service_id) == ["c"]
+        return service_id
+
+    def only(self, *names: str) -> None:
+        """Pause all other nodes."""
+        for node in list(self.tables.all(Node)):
+            self.set_node(
+                node.id, availability=Availability.ACTIVE if node.id in names else Availability.PAUSE
+            )
+        self.plan()
+
+    def change(self, service_id: str, words: str) -> None:
+        self.update(service_id, lambda spec: spec_with(spec, words.split()))
+
+    def set_cluster(self, **fields: Any) -> None:
+        (cluster,) = self.tables.all(Cluster)
+        self.write(lambda draft: draft.put(replace(cluster, **fields)))
+
+    def where(self, service_id: str) -> list[str]:
+        """List the nodes on which tasks of a service run and do not wait, by slot."""
+        return [task.node_id for task in self.running(service_id) if not awaited_data(task)]
+
+    def waiting(self, service_id: str) -> list[Task]:
+        return [task for task in self.live(service_id) if awaited_data(task)]
+
+    def crash(self, service_id: str) -> None:
+        for task in self.running(service_id):
+            self.report(task, TaskState.FAILED)
+
+    def location(self, node_id: str, name: str = "data") -> VolumeLocation | None:
+        return self.tables.get(VolumeLocation, location_id(node_id, name))
+
+    def wait(self, seconds: float) -> None:
+        """Let a long time pass."""
+        self.run(seconds, step_ms=2_000)
+        self.run(1)
