@@ -2,6 +2,7 @@
 
     git worktree add ../release COMMIT       and a .venv there (`make setup`)
     in that worktree, set `log_entries_between_snapshots = 60` in covey/limits.py, so that there is a snapshot
+    replace its folder tests by that of this checkout
     .venv/bin/python -m tests.compat.make FOLDER       as root
 
 `volume.tar.gz` is that release's backup of `odd_tree.make_volume`, and `volume.json` what `odd_tree.describe_volume` says
@@ -28,6 +29,7 @@ from tempfile import TemporaryDirectory
 from agent.runtime.oci.io import volume_files
 from devcluster.images import oci_layout
 from tests.support.data import odd_tree
+from tests.support.waiting import wait_until
 
 from . import reading
 
@@ -71,10 +73,25 @@ COMMANDS = """
     run --name greeted --constraint node.hostname==m1 IMAGES/tools:1 echo hello
     image load -i FILES/image --tag own:1
     service create --name loaded --replicas 0 own:1
+    secret create staff FILES/staff
+    service create --name guarded --route staff.localhost,sticky=true,hsts=720h --allow-from 192.0.2.0/24
+        --route-login staff --secret source=password,env=PASSWORD IMAGES/web:1
+    service create --name limited --mode replicated-job --time-limit 1h IMAGES/tools:1 true
+    node update --routes deny w1
+    secret create backups FILES/backups
+    backup destination backups
+    service update --backup '@yearly keep-last=2' db
+    backup run db
+    secret create alerts FILES/alerts
+    cluster update --notify alerts --notify-after 10s
+    service create --detach --name homeless --constraint node.labels.none==1 IMAGES/web:1
 """  # something of every kind; a command goes on where a line is indented further
 FILES = {
     "password": "geheim ✓\n",
     "greeting": "grüß dich\n",
+    "staff": "ada:geheim\n",
+    "backups": "RESTIC_REPOSITORY=FILES/restic\nRESTIC_PASSWORD=the-password-of-this-cluster\n",
+    "alerts": "json://127.0.0.1:9/hook\n",  # nothing listens there, so the failure is stored
     "stack.yml": """
 services:
   front:
@@ -116,12 +133,16 @@ def main(folder: Path) -> None:
         host, images = f"unix://{home}/run/covey.sock", f"{registry}:5000/demo"
         with TemporaryDirectory() as files:
             for name, text in FILES.items():
-                Path(files, name).write_text(text.replace("IMAGES", images))
+                Path(files, name).write_text(text.replace("IMAGES", images).replace("FILES", files))
             layer = (oci_layout.text("note", "grüß\n"),)
             oci_layout.write(oci_layout.Image((layer,), {"Cmd": ["/note"]}), Path(files, "image"))
             commands = COMMANDS.replace("IMAGES", images).replace("FILES", files)
             for command in re.split(r"\n {4}(?! )", commands)[1:]:
                 covey(*shlex.split(command), COVEY_HOST=host)
+        status = ("cluster", "status", "--format", "json")
+        wait_until(
+            "a failed message", lambda: "notifications-failing" in covey(*status, COVEY_HOST=host), 180
+        )
         time.sleep(2)  # until the last tables are written
         folder.mkdir(parents=True)
         covey("cluster", "backup", str(folder / "cluster.backup"), COVEY_HOST=host)

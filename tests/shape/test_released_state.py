@@ -102,6 +102,33 @@ def test_the_third_release_stored_what_its_level_brought() -> None:
     assert [each["role"] for each in cluster["client_certificates"]] == [ClientRole.VIEWER]
 
 
+def test_the_fourth_release_stored_what_its_level_brought() -> None:
+    objects = json.loads((STORED / "2484bc41" / "contents.json").read_text())["objects"]
+    assert objects.keys() >= {kind.__name__ for kind, level in KINDS_SINCE.items() if level <= 4}
+    specs = {
+        each["name"]: objects["Revision"][each["revision_id"]]["spec"] for each in objects["Service"].values()
+    }
+    assert specs["guarded"]["endpoint"] == {
+        "routes": [{"host": "staff.localhost", "sticky_cookie": "covey_task", "hsts_ns": 720 * 3600 * 10**9}],
+        "allow_from": ["192.0.2.0/24"],
+        "route_login": "staff",
+    }
+    assert [each["env"] for each in specs["guarded"]["task"]["container"]["secrets"]] == ["PASSWORD"]
+    assert specs["limited"]["time_limit_ns"] == 3600 * 10**9
+    assert specs["db"]["backup"] == {"cron": "@yearly", "keep": {"last": 2}}
+    (series,) = objects["BackupSeries"].values()
+    assert (series["source"]["volume"], series["finished"]) == ("rows", 1)
+    assert series["good_id"]
+    assert [each["error"] for each in objects["NotificationReceiver"].values()] == [
+        "its host refuses the connection"
+    ]
+    assert sum(each["spec"].get("routes_denied", False) for each in objects["Node"].values()) == 1
+    (cluster,) = objects["Cluster"].values()
+    assert (cluster["feature_level"], cluster["spec"]["notify_secret"]) == (4, "alerts")
+    assert cluster["spec"]["closed_ingress"]
+    assert cluster["backups"]
+
+
 def test_the_blobs_of_the_third_release_are_found(tmp_path: Path) -> None:
     (image,) = json.loads((STORED / "8469a1e3" / "contents.json").read_text())["objects"][
         "ClusterImage"

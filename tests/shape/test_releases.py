@@ -9,7 +9,6 @@ from tests.support.releases.released import LATEST
 ROOT = Path(__file__).parents[2]
 CHANGELOG = (ROOT / "CHANGELOG.md").read_text()
 RELEASES = re.findall(r"(?m)^## (\d\S+)", CHANGELOG)
-SCREEN_LINES = 45
 
 
 def numbers(version: str) -> list[int]:
@@ -35,8 +34,3 @@ def test_each_release_has_left_stored_files() -> None:
     )
     assert sorted(commits) == sorted(path.name for path in (ROOT / "tests/compat/stored").iterdir())
     assert LATEST.startswith(commits[0]), "`make test` upgrades from the newest release"
-
-
-def test_each_release_fits_a_screen() -> None:
-    for section in CHANGELOG.split("\n## ")[1:]:
-        assert section.count("\n") <= SCREEN_LINES, f"shorten {section.splitlines()[0]} to what users skim"

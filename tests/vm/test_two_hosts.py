@@ -86,7 +86,8 @@ def test_an_upgrade_stops_at_a_host_that_does_not_start(first_host: Vm, second: 
     )
     second.run("mkdir -p /etc/covey && echo 'typo = 1' >/etc/covey/coveyd.toml")
     assert f"the installation on ssh://admin@{SECOND} failed" in first_host.run(fails(UPGRADE), INSTALL_S)
-    assert first_host.run("dpkg-query -W covey").split()[1].startswith("0.2.0-")  # as 0.3.0 calls itself
+    installed = first_host.run("dpkg-query -W covey").split()[1]
+    assert installed.startswith(f"{released.REPORTED[released.LATEST]}-")
     first_host.run("test -s /root/covey-backup-*")
 
 

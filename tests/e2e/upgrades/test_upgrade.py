@@ -20,6 +20,7 @@ from devcluster import members, namespaces, nodes, queries
 from tests.support.clusters import traces
 from tests.support.clusters.dev_cluster import SHORT_DELAYS
 from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
+from tests.support.data.backups import PASSWORD
 from tests.support.faults.commits import Commits
 from tests.support.faults.ledger import Writer, numbers
 from tests.support.faults.prober import addresses_of
@@ -34,6 +35,7 @@ MODULES = ("node", "manager", "agent", "agent.dns")
 COLUMNS = bytes([2])  # the first byte of a log entry with tasks as columns
 COUNT_STARTS = ("sh", "-c", "echo >>/data/starts; echo start $(wc -l </data/starts); exec idle")
 ROUTE = "http://routed.localhost"
+GUARDED, LOGIN = "http://guarded.localhost", "ada:a-password"
 STACK = """
 services:
   reader:
@@ -84,6 +86,9 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _deploy_stack(dev, release)
     if release.level >= 3:
         _hold_at_a_canary(dev, release)
+    if release.level >= 4:
+        _guard_a_route(dev, release)
+        _back_up(dev, release)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
     containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
@@ -129,7 +134,11 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _promote_the_canary(dev)
     else:
         _follow_the_advice_on_data(dev)
-    _close_the_ingress_network(dev)
+    if release.level >= 4:
+        _pass_the_guard(dev)
+        _restore_the_backup(dev)
+    else:
+        _close_the_ingress_network(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -243,6 +252,43 @@ def _promote_the_canary(dev: SeveralManagers) -> None:
         dev.until(f"the route on {node}", lambda ask=ask: all("version=2" in ask() for _ in range(3)))
 
 
+def _guard_a_route(dev: SeveralManagers, release: Release) -> None:
+    """Give a route a login, by the released command."""
+    covey = partial(release.run, "-m", "covey.cli", COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+    (users := dev.paths.root / "users").write_text(LOGIN)
+    covey("secret", "create", "staff", str(users))
+    options = ("--route", GUARDED, "--route-login", "staff", *SHORT_DELAYS)
+    covey("service", "create", "--name", "guarded", *options, f"{dev.web}:1")
+
+
+def _pass_the_guard(dev: SeveralManagers) -> None:
+    for node in dev.config.nodes:
+        ask = partial(dev.exec, node, "curl", "-sS", "--include", GUARDED)
+        dev.until(f"the login on {node}", lambda ask=ask: "version=1" in ask("--user", LOGIN))
+        assert ask().split()[1] == "401"
+
+
+def _back_up(dev: SeveralManagers, release: Release) -> None:
+    """Save the volume of `keeper` after its first start, by the released command and agent."""
+    covey = partial(release.run, "-m", "covey.cli", COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+    secret = dev.paths.root / "restic.env"
+    secret.write_text(f"RESTIC_REPOSITORY={release.folder.parent}/backups\nRESTIC_PASSWORD={PASSWORD}\n")
+    covey("secret", "create", "backups", str(secret))
+    covey("backup", "destination", "backups")
+    covey("service", "update", "--backup", "@yearly keep-last=2", "keeper")
+    covey("backup", "run", "keeper")
+
+
+def _restore_the_backup(dev: SeveralManagers) -> None:
+    """The volume counts two starts by now, and the release's backup one."""
+    (task,) = dev.running("keeper")
+    starts = dev.paths.state(task.node) / "volumes/kept/data/starts"
+    assert starts.read_text() == "\n\n"
+    dev.covey("service", "stop", "keeper")
+    dev.covey("backup", "restore", "--force", "keeper")
+    assert starts.read_text() == "\n"
+
+
 def _change_stack(dev: SeveralManagers, node: str, password: str) -> None:
     """Deploy the released stack again through a node: first as it is, then with a new version of its secret."""
     assert "No changes" in dev.covey("stack", "deploy", "-c", str(_stack(dev)), "shop", node=node)
@@ -280,8 +326,9 @@ def _refuse_what_is_new(dev: SeveralManagers, old: str) -> None:
             ("stack", "deploy", "-c", str(_stack(dev)), "shop"),
             ("cluster", "client-certificate", "--directory", str(dev.paths.root / "anna"), "anna"),
         ):
-            said = dev.refused(*words, node=node)
-            assert f"upgrade {old} first" in said
+            # Each attempt is refused. Until the leader has asked again, it adds that a thawed manager does not answer.
+            refusal = partial(dev.refused, *words, node=node)
+            dev.until("its name", lambda refusal=refusal: f"upgrade {old} first" in refusal())
 
 
 def _use_a_secret(dev: SeveralManagers) -> None:

@@ -18,9 +18,11 @@ ROOT = Path(__file__).parents[3]
 V0_1 = "ae3156d0b0017004f05a2f95f8f46728faca170f"
 V0_2 = "e8c6c04a84b1bed1cb21968fb201e7275cbc6303"
 V0_3 = "8469a1e30c9fd1ffd26aaf08e3f80de44cad556b"
-LATEST = V0_3
-LEVELS = {V0_1: 1, V0_2: 2, V0_3: 3}
-_REPORTED = {V0_1: "0.1.0", V0_2: "0.1.0", V0_3: "0.2.0"}  # these took their versions from the installation
+V0_4 = "2484bc4195b561178ab83639513cb272af6e9e9d"
+LATEST = V0_4
+LEVELS = {V0_1: 1, V0_2: 2, V0_3: 3, V0_4: 4}
+# Up to 0.3.0, releases took their versions from the installation.
+REPORTED = {V0_1: "0.1.0", V0_2: "0.1.0", V0_3: "0.2.0", V0_4: "0.4.0"}
 EACH_RELEASE = [
     pytest.param(commit, id=commit[:7], marks=() if commit == LATEST else pytest.mark.campaign)
     for commit in LEVELS
@@ -68,7 +70,7 @@ class Release:
         subprocess.run(["tar", "x", "-C", str(folder)], input=archive, check=True)
         self.commit = commit
         self.level = LEVELS[commit]
-        self.version = _REPORTED[commit]
+        self.version = REPORTED[commit]
         self.folder = folder
         (installed := folder / f"covey-{self.version}.dist-info").mkdir()
         (installed / "METADATA").write_text(f"Name: covey\nVersion: {self.version}\n")
