@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A virtual Debian with systemd, and with what a host's kernel has: WireGuard, AppArmor, cgroup v2, NFS. It is emulated,
-# so it runs anywhere, about ten times slower. It has no way out: all it needs is on its disk. For `make vm`.
+# A virtual Debian with systemd, and with what a host's kernel has: WireGuard, AppArmor, cgroup v2, NFS. It uses KVM, or is
+# emulated without that, about ten times slower. It has no way out: all it needs is on its disk. For `make vm`.
 #
 #   vm.sh build      make the disk (as root), unless there is one with the same packages
 #   vm.sh up         boot it as it was made, and wait until it has booted (as root). It has this checkout in /opt/covey,
@@ -135,8 +135,15 @@ up() {
         words+=" systemd.hostname=$host systemd.machine_id=$(tr -d - </proc/sys/kernel/random/uuid)"
         listens=off number=2
     fi
+    accelerators=(-accel tcg,thread=multi)
+    if [[ -w /dev/kvm && $(uname -m) == x86_64 ]]; then
+        accelerators=(-accel kvm "${accelerators[@]}") # QEMU takes the first that works, and says if KVM does not
+        printf 'vm.sh: %s uses KVM\n' "$host"
+    else
+        printf 'vm.sh: %s is emulated, as this machine has no KVM for amd64\n' "$host"
+    fi
     cd "$folder" # a socket's path may have 107 bytes
-    TMPDIR=$folder qemu-system-x86_64 -snapshot -machine q35 -accel tcg,thread=multi -cpu max -smp "$cpus" -m "$memory_mib" \
+    TMPDIR=$folder qemu-system-x86_64 -snapshot -machine q35 "${accelerators[@]}" -cpu max -smp "$cpus" -m "$memory_mib" \
         -netdev "stream,id=cable,server=$listens,addr.type=unix,addr.path=cable" \
         -device "virtio-net-pci,netdev=cable,romfile=,mac=52:54:00:00:00:0$number" \
         -display none -daemonize -pidfile "$host.pid" -serial "file:$host.log" -kernel kernel -initrd initrd \
