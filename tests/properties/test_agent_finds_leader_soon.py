@@ -18,6 +18,7 @@ from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.messages import Alive, Heartbeat, Redirect, Register, SessionStarted
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.statemachine import Tick
+from tests.support.runs.campaign import examples
 
 ALL = ("m1", "m2", "m3")
 STEP_MS = 10
@@ -91,7 +92,7 @@ class World:
             self.feed(Tick(self.now_ms))
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(st.lists(STRETCH, max_size=8), st.sampled_from(ALL), st.integers(0, 10))
 def test_the_leader_is_found(stretches: list[dict], leader: str, seed: int) -> None:  # type: ignore[type-arg]
     world = World(seed)

@@ -35,7 +35,7 @@ def opened(data: bytes, passphrase: str = "") -> list[Object]:
         return open_archive(path, passphrase).objects()
 
 
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=examples(50), deadline=None)
 @given(st.dictionaries(NAMES, st.binary(max_size=20), max_size=30), st.sets(NAMES, max_size=5))
 def test_a_backup_survives_a_round_trip(tasks: dict[str, bytes], nodes: set[str]) -> None:
     objects: list[Object] = [Cluster(id="c")]

@@ -8,10 +8,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from manager.raft.io.sqlite_disk import SqliteDisk
+from tests.support.runs.campaign import examples
 from tests.support.store.disk_script import CLUSTER, carry_out, look, script
 
 
-@settings(max_examples=15, deadline=None)
+@settings(max_examples=examples(15), deadline=None)
 @given(seed=st.integers(0, 2**32), reopen_at=st.integers(0, 60))
 def test_both_implementations_have_the_same_content(seed: int, reopen_at: int) -> None:
     async def test(directory: Path) -> None:

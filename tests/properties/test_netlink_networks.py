@@ -26,6 +26,7 @@ from covey.model.states import EndpointState, MeshMode, PublishMode
 from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
 from tests.properties.test_network_plan import NETWORKS, addresses, endpoint
 from tests.support.networks.network_kernel import NODE_ID, VTEP, Host, check, networks
+from tests.support.runs.campaign import examples
 
 INGRESS, A, B, C, LAN = 1, 2, 3, 4, 5
 HOST_PORT = PortConfig(target_port=80, published_port=9000, publish_mode=PublishMode.HOST)
@@ -332,7 +333,7 @@ class World:
         return id_of(place), partial(self.made.forget, id_of(place))
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(st.integers(0, 2**32), st.integers(1, 25), st.booleans(), st.booleans())
 def test_the_kernel_converges_after_failed_calls_are_retried(
     seed: int, turns: int, ipv6: bool, keeps: bool

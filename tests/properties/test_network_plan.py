@@ -417,7 +417,7 @@ def test_planning_from_memory_leads_where_planning_from_reading_does(
     assert settled(kernel.read(), second) == settled(second, second)
 
 
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=examples(50), deadline=None)
 @given(wanted_states())
 def test_an_empty_desired_state_leaves_nothing(first: dict[str, Netns]) -> None:
     kernel = Kernel(EMPTY_NODE, set())

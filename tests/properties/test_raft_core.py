@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from covey import errors, limits
 from manager.raft.entry import NOBODY, Member, RaftMembership
+from tests.support.runs.campaign import examples
 from tests.support.store.raft_network import MemberOfNetwork, RaftNetwork, member_log
 
 
@@ -230,7 +231,7 @@ class Schedule:
 
 # With a quarter of the examples, this misses a bug of `test_raft_planted.py`.
 @given(seed=st.integers(0, 2**32), count=st.sampled_from((3, 3, 4, 5)))
-@settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=examples(40), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 def test_safety_holds_under_any_schedule(seed: int, count: int) -> None:
     Schedule(seed, count).run(4000)
 

@@ -162,7 +162,7 @@ def test_no_step_of_the_role_manager_costs_the_quorum(managers: int, moves: list
         world.do(move)
 
 
-@settings(max_examples=75, deadline=None)
+@settings(max_examples=examples(75), deadline=None)
 @given(NUMBERS, MOVES, st.sets(st.sampled_from(NODES), min_size=1))
 def test_roles_converge_once_all_nodes_answer(managers: int, moves: list[Move], wished: set[str]) -> None:
     world = World(managers)

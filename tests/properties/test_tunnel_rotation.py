@@ -19,6 +19,7 @@ from covey import limits
 from covey.model.objects import TunnelKey
 from covey.model.tables import PeerRow
 from tests.support.networks.tunnel_model import state_after
+from tests.support.runs.campaign import examples
 
 
 @dataclass
@@ -137,7 +138,7 @@ MOVES = st.lists(
 )
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(st.integers(2, 4), MOVES)
 def test_no_packet_is_lost_while_keys_change(count: int, moves: list[tuple[str, int, int]]) -> None:
     cluster = SimCluster(count)
@@ -186,7 +187,7 @@ def test_a_node_that_was_away_for_some_rotations_comes_back(rotations: int, away
     assert cluster.all_reach()
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(40), deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 40)), max_size=12))
 def test_an_interrupted_plan_is_continued(cuts: list[tuple[int, int]]) -> None:
     """Only some steps are applied; the next pass continues from there."""

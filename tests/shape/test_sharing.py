@@ -1,17 +1,18 @@
-"""The order in which the processes of `make test` take the files."""
+"""The order in which the processes of `make test` and `make campaign` take the files."""
 
-from pathlib import Path
+from functools import partial
 
+from tests.support.repository import ROOT
 from tests.support.runs import sharing
-
-ROOT = Path(__file__).parents[2]
 
 
 def test_the_paths_that_it_names_exist() -> None:
-    assert [path for path in (*sharing.LONGEST, *sharing.CPU_BOUND) if not (ROOT / path).exists()] == []
+    recorded = [file for run in sharing.recorded().values() for file in run]
+    assert [path for path in (*recorded, *sharing.CPU_BOUND) if not (ROOT / path).exists()] == []
 
 
 def test_each_process_takes_its_own_kind_first_and_long_files_before_short_ones() -> None:
-    short, long, unit = "tests/e2e/monitoring/test_audit.py", sharing.LONGEST[0], "tests/unit/test_a.py"
-    assert sorted([unit, short, long], key=lambda file: sharing.rank(file, True)) == [long, short, unit]
-    assert sorted([short, long, unit], key=lambda file: sharing.rank(file, False)) == [unit, long, short]
+    short, long, unit = "tests/e2e/a/test_a.py", "tests/e2e/b/test_b.py", "tests/unit/test_a.py"
+    rank = partial(sharing.rank, seconds={long: 30})
+    assert sorted([unit, short, long], key=partial(rank, prefers_e2e=True)) == [long, short, unit]
+    assert sorted([short, long, unit], key=partial(rank, prefers_e2e=False)) == [unit, long, short]

@@ -65,22 +65,26 @@ class _Wait:
 
     def __init__(self, what: str, timeout_s: float, details: Callable[[], str]) -> None:
         self._what, self._timeout_s, self._details = what, timeout_s, details
-        self._started_s = time.monotonic()
+        self._started_s = self._attempt_began_s = time.monotonic()
         self._error: BaseException | None = None
 
     def __enter__(self) -> None:
-        pass
+        self._attempt_began_s = time.monotonic()
 
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> bool:
         self._error = error
         return isinstance(error, NOT_READY) and not isinstance(error, Bug)
 
     def next_pause_s(self) -> float:
-        """Short at first, for states that come at once; then longer, to leave the processor to what is waited for."""
-        waited_s = time.monotonic() - self._started_s
+        """Short at first, for states that come at once; then longer, to leave the processor to what is waited for.
+
+        After an attempt that was slow, such as a command on a busy machine, the pause is as long, up to half a second.
+        """
+        now_s = time.monotonic()
+        waited_s, attempt_s = now_s - self._started_s, now_s - self._attempt_began_s
         if waited_s > self._timeout_s:
             self._fail()
-        return min(max(waited_s / 4, 0.002), 0.1)
+        return min(max(waited_s / 4, 0.002), max(attempt_s, 0.1), 0.5)
 
     def _fail(self) -> NoReturn:
         lines = [f"timed out after {self._timeout_s:g} s waiting for {self._what}"]
