@@ -4,16 +4,19 @@ BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest
 COMPILE := $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
 	--no-emit-find-links --custom-compile-command "make lock" --quiet
+SIDE_BY_SIDE := -p tests.support.runs.sharing
+LONG := COVEY_E2E_LONG=1
 PROTOS := $(wildcard proto/covey/v1/*.proto)
 # pytest refuses a folder that is not there, and git keeps no empty ones.
 tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign clients newest deb vm soak fuzz sim everything proto docs screenshots clean lock gates python
+.PHONY: help setup demo test check bench campaign faults overload clients client-programs newest deb vm soak fuzz sim \
+	everything nightly proto docs screenshots clean lock gates python
 
 help:  ## this list
-	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 setup:  ## install what is missing: system packages (as root) and .venv
 	@deploy/setup.sh
@@ -25,7 +28,7 @@ demo: setup  ## a cluster of five nodes on this machine, with services on it (as
 	@$(BIN)/python -m devcluster.demo
 
 test: root setup  ## gates and the short tests, with real containers and clusters: about 20 minutes (as root)
-	@tests/gates.sh tests/collect_and_run.sh -p tests.support.runs.sharing -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
+	@tests/gates.sh tests/collect_and_run.sh $(SIDE_BY_SIDE) -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
 
 .PHONY: root
 root:
@@ -41,12 +44,20 @@ bench: setup  ## measure, and write performance.md and the README's figures (as 
 	@COVEY_BENCH_JSON=docs/reference/performance.json $(PYTEST) -s --tb=short --durations=0 --durations-min=5 tests/bench; \
 		status=$$?; $(BIN)/python docs/reference/generate.py && exit $$status
 
-campaign: setup newest  ## the long tests that make test leaves out, and faults at random: hours (as root); COVEY_E2E_SEED=n repeats one
-	@COVEY_E2E_LONG=1 $(PYTEST) -s tests/properties tests/e2e
-	@COVEY_E2E_LONG=1 $(PYTEST) -m campaign $(call tests,unit sim integration)
+campaign: setup  ## the fixed cases that make test leaves out, and the longer forms of its own (as root)
+	@$(LONG) $(PYTEST) $(SIDE_BY_SIDE) -n 3 -m "(campaign or longer or hypothesis) and not faults and not overload" $(call tests,shape unit properties scenarios sim integration e2e)
 
-clients: setup  ## the real Traefik, docker, Compose and Ansible against Covey (as root); COVEY_CLIENTS=folders that have them
-	@COVEY_E2E_LONG=1 $(PYTEST) -s $(call tests,clients)
+faults: setup  ## faults at random on real clusters (as root); COVEY_FAULTS_PERCENT=n shortens them, COVEY_E2E_SEED=n repeats them
+	@$(LONG) $(PYTEST) -s -m faults tests/e2e
+
+overload: setup  ## managers with 1,000 stand-ins for agents, which fill the processors (as root)
+	@$(LONG) $(PYTEST) -s -m overload tests/e2e
+
+clients: setup client-programs  ## the real Traefik, docker, Compose and Ansible against Covey (as root)
+	@$(LONG) $(PYTEST) -p tests.support.runs.failures_at_once --durations=10 $(call tests,clients)
+
+client-programs: python  ## install those programs and SeaweedFS into build/, unless COVEY_CLIENTS names folders that have them
+	@tests/clients/install.sh
 
 newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path names the interpreter
 	@tests/newest_python.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios sim integration)
@@ -55,11 +66,11 @@ newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path
 deb:  ## build the Debian package of hosts into dist/, for the release of this machine or FOR=debian12|debian13
 	@$(if $(FOR),deploy/deb/build-for.sh '$(FOR)',deploy/deb/build.sh)
 
-vm: setup  ## what only a host with systemd can show, on one that is emulated here: up to some hours (as root)
+vm: setup  ## what only a host with systemd can show, in a virtual machine: without KVM, up to some hours (as root)
 	@$(PYTEST) -x -s $(call tests,vm)
 
 soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
-	@$(PYTEST) -s --tb=short $(call tests,soak)
+	@$(LONG) $(PYTEST) -s --tb=short $(call tests,soak)
 
 fuzz: python  ## fuzz our parsers, ten minutes each and two more for their cost (as root); COVEY_FUZZ_SECONDS=n
 	@$(BIN)/python -m pip -qq --disable-pip-version-check --no-input install --no-deps --only-binary :all: --require-hashes -r requirements-fuzz.lock
@@ -69,8 +80,11 @@ sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_
 	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
 
-everything: setup  ## every kind of test in turn, from where the last run stopped: many hours (as root, on an idle machine)
-	@$(BIN)/python -m tests.everything
+everything: setup client-programs  ## all tests but vm and bench, with short searches, on one commit: two hours at most (as root, on an idle machine)
+	@$(BIN)/python -m tests.everything everything
+
+nightly: setup  ## faults, fuzz, soak and 3,000 seeds of sim, at their full lengths and with new seeds: three hours (as root)
+	@$(BIN)/python -m tests.everything nightly
 
 proto: python  ## generate covey/v1 from proto/covey/v1
 	@$(BIN)/python -m grpc_tools.protoc -Iproto --python_out=. --pyi_out=. $(PROTOS)

@@ -10,11 +10,15 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-from tests.support.runs import leftovers, skips
+from tests.support.runs import campaign, leftovers, skips
+
+# With Python's 700, a test that keeps many objects, such as syntax trees, spends half its time collecting garbage.
+_OBJECTS_BETWEEN_COLLECTIONS = 50_000
 
 # The same examples in every run, and no deadline for one example, which a busy machine would miss.
 # `--hypothesis-profile default` tries new examples.
-settings.load_profile("ci")
+settings.register_profile("covey", settings.get_profile("ci"), max_examples=campaign.examples(100))
+settings.load_profile("covey")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -24,6 +28,10 @@ def pytest_configure(config: pytest.Config) -> None:
     # On a machine without Docker, `make setup` puts its client into .venv/bin.
     if (Path(sys.executable).parent / "docker").exists():
         os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+
+
+def pytest_report_header() -> list[str]:
+    return [f"COVEY_E2E_SEED={campaign.SEED}"] if campaign.LONG else []
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
@@ -42,11 +50,12 @@ def pytest_collection() -> Generator[None, object, object]:
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
         gc.enable()
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave the tests that are marked `campaign` to `make campaign`, which sets COVEY_E2E_LONG=1."""
-    if os.environ.get("COVEY_E2E_LONG") != "1":
+    """Leave the tests that are marked `campaign` to the long runs, which set COVEY_E2E_LONG=1."""
+    if not campaign.LONG:
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("campaign")])
         items[:] = [item for item in items if not item.get_closest_marker("campaign")]

@@ -20,7 +20,7 @@ from covey.errors import FailedPrecondition
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench.docker_swarm import docker_hosts, unpacked
 from tests.clients.dockerfiles import CASES, Case, Flags
-from tests.support.docker_api.real_programs import how_to_install, program
+from tests.support.docker_api.real_programs import HOW_TO_INSTALL, program
 from tests.support.images.buildah import private_buildah
 from tests.support.waiting import TIMEOUT_S
 
@@ -62,9 +62,7 @@ def run(*argv: str | Path, folder: Path | None = None, environment: Mapping[str,
 @pytest.fixture(scope="module")
 def builders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Builders]:
     folder, current = tmp_path_factory.mktemp("builders"), program("buildah")
-    assert " 1.28." not in run(current, "--version"), (
-        f"a current buildah is needed. {how_to_install('buildah')}"
-    )
+    assert " 1.28." not in run(current, "--version"), f"a current buildah is needed. {HOW_TO_INSTALL}"
     (folder / "containers.conf").write_text(CURRENT_SETTINGS.format(prefix=current.parents[1]))
     (folder / "base").mkdir()
     (folder / "base/Dockerfile").write_text(BASE)

@@ -7,6 +7,8 @@ python -m tests.fuzz NAME replay FILE         give it one input
 
 import faulthandler
 import logging
+import os
+import secrets
 import sys
 import time
 from hashlib import sha1
@@ -20,6 +22,7 @@ from .target import NAMES, load
 INPUT_BYTES_MAX = 16_384
 INPUT_TIMEOUT_S = 30  # instrumented code is ten times as slow, and a template may work for a second or two
 MEMORY_MIB_MAX = 1_024
+SEED = int(os.environ.get("COVEY_E2E_SEED") or 1 + secrets.randbelow(1 << 31))
 
 
 def by_coverage(name: str, folder: Path, seconds: int) -> None:
@@ -32,6 +35,7 @@ def by_coverage(name: str, folder: Path, seconds: int) -> None:
     escaped = ("".join(f"\\x{byte:02x}" for byte in word) for word in target.words)
     (folder / "words").write_text("".join(f'"{word}"\n' for word in escaped))
     options = {
+        "seed": SEED,
         "max_total_time": seconds,
         "max_len": INPUT_BYTES_MAX,
         "len_control": 20,  # longer inputs are tried soon, as Python manages few runs
@@ -46,7 +50,7 @@ def by_coverage(name: str, folder: Path, seconds: int) -> None:
 
 
 def by_growth(name: str, folder: Path, seconds: int) -> None:
-    target, rng, latest = load(name), Random(), folder / "growth"
+    target, rng, latest = load(name), Random(SEED), folder / "growth"
     seeds = list(target.seeds())
     corpus = [data for path in (folder / "corpus").iterdir() if (data := path.read_bytes())] or seeds
 
@@ -77,6 +81,7 @@ def main() -> None:
     if step == "replay":
         print("accepted" if load(name).accepts(Path(value).read_bytes()) else "refused")
     else:
+        print(f"COVEY_E2E_SEED={SEED}", flush=True)
         (by_coverage if step == "coverage" else by_growth)(name, folder, int(value))
 
 

@@ -66,6 +66,13 @@ def test_make_test_runs_each_case() -> None:
     assert wanted - run == set(), "these are gone, or have the mark `campaign`"
 
 
+def test_a_longer_form_has_the_mark_by_which_it_is_run() -> None:
+    texts = {path: path.read_text() for path in ROOT.glob("tests/**/test_*.py")}
+    longer = [path for path, text in texts.items() if re.search(r"campaign import .*\bLONG\b", text)]
+    assert longer
+    assert [path for path in longer if "pytest.mark.longer" not in texts[path]] == []
+
+
 def test_the_tests_that_make_test_leaves_out_have_their_fixtures() -> None:
     folders = ("e2e", "clients", "vm", "soak", "bench")
     dry_run("--setup-plan", *(f"tests/{each}" for each in folders), campaign=True)

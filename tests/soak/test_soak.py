@@ -28,6 +28,7 @@ from tests.support.commands import warm_covey
 from tests.support.runs.campaign import SEED
 
 LENGTH_S = 60 * float(os.environ.get("COVEY_SOAK_MINUTES", "60"))
+GROWTH_JUDGED_FROM_S = 30 * 60  # in a shorter run, memory that is still warming up looks like a leak
 RESULTS = CHECKOUT / "build" / "soak"
 AT_ONCE = 4  # kinds of work
 PLANTED = {("m2 agent", measure) for measure in ("memory bytes", "descriptors", "threads", "loop tasks")}
@@ -113,17 +114,17 @@ class Soak:
 def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
     monkeypatch.setenv(warm_covey.STABLE_MS, "100")
     RESULTS.mkdir(parents=True, exist_ok=True)
-    print(f"\nCOVEY_E2E_SEED={SEED}; the samples and the logs of the nodes go to {RESULTS}", flush=True)
+    print(f"\nThe samples and the logs of the nodes go to {RESULTS}", flush=True)
     with open_shop(tmp_path) as opened:
         yield opened
         for node in opened.dev.config.nodes:
             (RESULTS / f"{node}.log").write_bytes(opened.dev.paths.log(node).read_bytes())
 
 
-def findings(verdicts: Sequence[Verdict]) -> Iterator[str]:
+def findings(verdicts: Sequence[Verdict], planted: set[tuple[str, str]]) -> Iterator[str]:
     found = {(each.subject, each.measure) for each in verdicts if each.fails}
-    yield from (f"{subject}: {measure}; see the table" for subject, measure in sorted(found - PLANTED))
-    yield from (f"the planted leak of {measure} was not found" for _, measure in sorted(PLANTED - found))
+    yield from (f"{subject}: {measure}; see the table" for subject, measure in sorted(found - planted))
+    yield from (f"the planted leak of {measure} was not found" for _, measure in sorted(planted - found))
     restarted = {each.subject for each in verdicts if each.outcome is Outcome.RESTARTED}
     for subject in sorted(restarted - {f"{FAULTY_MANAGER} manager"}):
         if not subject.startswith(f"{FAULTY} "):
@@ -132,16 +133,19 @@ def findings(verdicts: Sequence[Verdict]) -> Iterator[str]:
 
 def test_nothing_grows_and_no_row_is_lost(shop: Shop) -> None:
     soak, dev = Soak(shop), shop.dev
-    verdicts = judge(soak.run())
+    verdicts, planted, remark = judge(soak.run()), PLANTED, "The leak of m2's agent is planted."
+    if LENGTH_S < GROWTH_JUDGED_FROM_S:
+        verdicts = [each for each in verdicts if each.outcome not in (Outcome.STEADY, Outcome.GROWS)]
+        planted, remark = set(), "This run is too short to judge growth."
     summary = (
-        f"{table(verdicts)}\n\nThe leak of m2's agent is planted.\n"
+        f"{table(verdicts)}\n\n{remark}\n"
         f"{len(shop.database.acknowledged())} rows, {shop.ca.pebble.issued} certificates by ACME, "
         f"{len(shop.inbox.got('POST'))} notifications, "
         f"{len(shop.posts.answered) + shop.posts.by_http2} requests answered, and {len(shop.posts.lost)} lost.\n"
     )
     print(f"\n{summary}")
     (RESULTS / "table.txt").write_text(summary)
-    failures = [*findings(verdicts), *soak.failures]
+    failures = [*findings(verdicts, planted), *soak.failures]
     for node in dev.config.nodes:
         if "Traceback" in dev.paths.log(node).read_text(errors="replace"):
             failures.append(f"{RESULTS / node}.log has a traceback")

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 COVEY = (sys.executable, "-m", "covey.cli")
 BYTES = 100_000_000 if LONG else 5_000_000
-SESSIONS = 20 if LONG else 4
+SESSIONS = 20
 TIMEOUT_S = 120
 
 
@@ -71,6 +71,7 @@ def use_terminal(session: TerminalSession) -> None:
     assert session.end() == 5
 
 
+@pytest.mark.longer
 def test_commands_by_covey(dev: DevCluster) -> None:
     """Options, exit codes, a terminal, much data both ways, and signals."""
     begin(dev, "web")
@@ -116,6 +117,7 @@ def test_commands_by_covey(dev: DevCluster) -> None:
         assert "no-such-command" not in words, "commands are not logged"
 
 
+@pytest.mark.longer
 def test_commands_by_docker(dev: DevCluster) -> None:
     """On the task's own node."""
     begin(dev, "web")

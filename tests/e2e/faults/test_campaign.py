@@ -1,4 +1,4 @@
-"""All faults at random, for minutes; only `make campaign` runs this.
+"""All faults at random, for minutes; only `make faults` runs this.
 
 Each round injects several faults that overlap, while a client changes services and records the answers. Then all nodes
 are started and connected again, and the cluster must recover.
@@ -22,11 +22,11 @@ from tests.support.clusters import traces
 from tests.support.clusters.dev_cluster import ANSWER, DevCluster
 from tests.support.faults.ledger import Writer, numbers
 from tests.support.faults.prober import addresses_of, asked_by_name, web_and_clients
-from tests.support.runs.campaign import SEED
+from tests.support.runs.campaign import SEED, length_of_search
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(7200)]
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.faults, pytest.mark.timeout(7200)]
 
-ROUNDS = 30
+ROUNDS = length_of_search(30)
 FAULTS = 6
 REPLICAS = 5
 PORT = 8080
@@ -106,7 +106,6 @@ def problem(dev: DevCluster) -> str:
 
 
 def test_the_cluster_recovers_from_random_faults(dev: DevCluster) -> None:
-    print(f"COVEY_E2E_SEED={SEED}")
     rng, host = Random(SEED), Host(dev.paths.socket("m1"))
     web_and_clients(dev, REPLICAS, PORT)
     with Writer(host, f"{dev.web}:1", SEED) as writer:

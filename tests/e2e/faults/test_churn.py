@@ -4,10 +4,9 @@ After each round all nodes are started and connected again. Then audits find not
 container to exactly the running tasks, and these and the published ports can be reached. No address is ever in use
 twice: neither in the managers' log, read commit by commit, nor in two containers at once. At the end nothing is left.
 
-`make campaign` runs it for half an hour, with a new seed.
+`make faults` runs it for half an hour, with a new seed.
 """
 
-import os
 import re
 import time
 from collections import defaultdict
@@ -30,11 +29,11 @@ from tests.support.faults.churn import SERVICES, Churn
 from tests.support.faults.commits import Addresses, Commits
 from tests.support.faults.holders import Holders
 from tests.support.networks.echoes import connects, resolved
-from tests.support.runs.campaign import SEED
+from tests.support.runs.campaign import SEED, length_of_search
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(5400)]
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.faults, pytest.mark.timeout(5400)]
 
-LASTS_S = float(os.environ.get("COVEY_E2E_SECONDS", "1800"))
+LASTS_S = length_of_search(1800)
 STEPS = 12
 RECOVERY_TIMEOUT_S = 120
 ID_LENGTH = 25
@@ -210,7 +209,6 @@ def check_addresses_are_unique(checker: Checker, holders: Holders) -> None:
 
 
 def test_networks_recover_from_random_changes_and_faults(dev: SeveralManagers) -> None:
-    print(f"COVEY_E2E_SEED={SEED}")
     churn, checker = Churn(dev, SEED), Checker(dev)
     churn.begin()
     with Holders(dev.paths, dev.config.nodes) as holders:

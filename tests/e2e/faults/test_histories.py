@@ -1,6 +1,6 @@
 """Many clients use all managers at once, while managers are killed, cut off and frozen. The answers are linearizable.
 
-`make campaign` injects many more faults, from a new seed.
+`make faults` injects the faults, from a new seed.
 """
 
 import asyncio
@@ -21,11 +21,11 @@ from devcluster.fabric import Fabric
 from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.faults.histories import NOTHING_YET, Client, Clients, History
 from tests.support.faults.linearizability import NotLinearizable
-from tests.support.runs.campaign import SEED
+from tests.support.runs.campaign import SEED, length_of_search
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(5400)]
 
-ROUNDS = 240
+ROUNDS = length_of_search(240)
 REGISTERS = ("a", "b", "c")
 Fault = tuple[Callable[[], None], Callable[[], None]]
 
@@ -88,8 +88,8 @@ def inject(dev: SeveralManagers, rng: Random, number: int) -> None:
     time.sleep(rng.uniform(0, 2))
 
 
+@pytest.mark.faults
 def test_three_managers_are_linearizable_under_faults(dev: SeveralManagers) -> None:
-    print(f"COVEY_E2E_SEED={SEED}")
     rng = Random(SEED)
     hosts = {node: host_of(dev, node) for node in MANAGERS}
     create_registers(dev, Client("maker", hosts[MANAGERS[0]], History()))

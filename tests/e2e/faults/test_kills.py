@@ -1,6 +1,6 @@
 """Processes killed at random moments, again and again, while services are made, used and removed.
 
-`make campaign` kills twenty times as often, from a new seed, which is in each test's name.
+`make faults` kills twenty times as often, from a new seed, which is in each test's name.
 """
 
 import os
@@ -20,11 +20,11 @@ from tests.support.clusters.dev_cluster import ANSWER, DevCluster
 from tests.support.clusters.traces import Process
 from tests.support.faults.ledger import Writer, numbers
 from tests.support.faults.prober import Prober, addresses_of, asked_by_name, web_and_clients
-from tests.support.runs.campaign import LONG, SEED, in_campaign
+from tests.support.runs.campaign import LONG, SEED, in_campaign, length_of_search
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
-KILLS = 60 if LONG else 3
+KILLS = length_of_search(60) if LONG else 3
 PORT = 8080
 
 
@@ -60,6 +60,7 @@ def exactly_what_should_run(dev: DevCluster) -> bool:
     return len(wanted) == desired and wanted == set(traces.all_containers(dev.paths, dev.config.nodes))
 
 
+@pytest.mark.faults
 @pytest.mark.parametrize("seed", [SEED])
 def test_managers_die_while_services_are_made_and_removed(dev: DevCluster, seed: int) -> None:
     rng, host = Random(seed), Host(dev.paths.socket("m1"))
@@ -80,6 +81,7 @@ def test_managers_die_while_services_are_made_and_removed(dev: DevCluster, seed:
     assert of_service(dev, "web") | of_service(dev, "client") == before, "the same processes"
 
 
+@pytest.mark.faults
 @pytest.mark.parametrize("seed", [SEED])
 def test_agents_die_while_a_service_comes_and_goes(dev: DevCluster, seed: int) -> None:
     rng = Random(seed)
@@ -135,6 +137,7 @@ def test_an_exit_without_an_agent_is_reported_by_the_next_agent(dev: DevCluster)
     dev.until("another task", lambda: len(dev.running("web")) == 3)
 
 
+@pytest.mark.longer
 def test_names_resolve_again_after_the_dns_server_died(dev: DevCluster) -> None:
     create_web(dev)
     client = clients(dev)["w1"]
@@ -146,6 +149,7 @@ def test_names_resolve_again_after_the_dns_server_died(dev: DevCluster) -> None:
         dev.until("all addresses", lambda: addresses_of(client, "tasks.web") == known)
 
 
+@pytest.mark.longer
 @pytest.mark.parametrize("number", [signal.SIGKILL, in_campaign(signal.SIGTERM)])
 def test_containers_go_on_without_coveyd(dev: DevCluster, number: signal.Signals) -> None:
     create_web(dev)

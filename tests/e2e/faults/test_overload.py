@@ -5,7 +5,7 @@ import pytest
 from covey import limits
 from tests.bench.large_cluster import large_cluster
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(1_800)]
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.overload, pytest.mark.timeout(1_800)]
 
 NODES, TASKS, DEAD_NODES = 1_000, 10_000, 100
 

@@ -99,6 +99,7 @@ def rotation(dev: DevCluster) -> Iterator[None]:
     dev.covey("cluster", "update", "--tunnel-rotation", "12h")
 
 
+@pytest.mark.longer
 def test_traffic_is_encrypted_and_key_rotation_loses_no_packet(dev: DevCluster) -> None:
     create(dev, "--opt", "encrypted")
     until_all_reach_all(dev)

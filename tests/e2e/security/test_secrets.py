@@ -26,7 +26,6 @@ from covey.model.states import FileKind, ServiceModeKind
 from devcluster import cgroups, nodes
 from devcluster.queries import TaskLine
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.runs.campaign import LONG
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
@@ -96,7 +95,7 @@ def test_a_secret_is_only_in_the_memory_of_its_containers(dev: DevCluster) -> No
 def test_secrets_come_and_go_while_agents_and_managers_die(dev: DevCluster) -> None:
     """Every container has the version that its revision names, whoever was killed meanwhile."""
     rng = Random(1)
-    sent = [f"value {number} of {secrets.token_hex(8)}" for number in range(6 if LONG else 3)]
+    sent = [f"value {number} of {secrets.token_hex(8)}" for number in range(6)]
 
     async def create(client: ClusterClient) -> None:
         await client.create_file(StoredFileSpec(name="key"), sent[0].encode())

@@ -13,6 +13,7 @@ PAUSE_MS = 40  # between two requests of a client; the cluster shares the proces
 REPLICAS = 10 if LONG else 4
 
 
+@pytest.mark.longer
 def test_no_request_is_lost_whatever_is_done_to_a_service(dev: DevCluster) -> None:
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin()

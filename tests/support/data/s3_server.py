@@ -1,4 +1,4 @@
-"""An S3 server outside the nodes of a dev cluster: SeaweedFS, as docs/contributing/run-a-campaign.md installs it."""
+"""An S3 server outside the nodes of a dev cluster: SeaweedFS, as `make client-programs` installs it."""
 
 import json
 import os
@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from devcluster import cluster
-from devcluster.paths import CHECKOUT, OUTSIDE, address_of
+from devcluster.paths import OUTSIDE, address_of
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data.backups import PASSWORD
 from tests.support.docker_api.real_programs import search_path
@@ -19,7 +19,7 @@ _KEY, _SECRET, _PORT = "the-access-key", "the-secret-key-of-the-storage", 8333
 
 
 def find_weed() -> str:
-    found = shutil.which("weed", path=f"{search_path()}:{CHECKOUT / 'build/clients/bin'}")
+    found = shutil.which("weed", path=search_path())
     return found or pytest.skip("this machine has no SeaweedFS")
 
 

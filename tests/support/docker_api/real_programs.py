@@ -1,4 +1,4 @@
-"""Finds the programs of other projects that `make clients` runs against Covey."""
+"""Finds the programs of other projects that `make clients` and `make campaign` run against Covey."""
 
 import os
 import shutil
@@ -6,38 +6,27 @@ from pathlib import Path
 
 import pytest
 
+from devcluster.paths import CHECKOUT
+
 FOLDERS = "COVEY_CLIENTS"
 """The variable that names folders with these programs, separated by colons. They are searched before PATH."""
 
-_FROM_CONDA_FORGE = {
-    "traefik": "traefik",
-    "docker": "docker-cli",
-    "docker-compose": "docker-compose",
-    "buildah": "buildah netavark",
-}
-_FROM_PYPI = {"ansible-playbook": "ansible docker requests jsondiff"}
+HOW_TO_INSTALL = f"Run `make client-programs` without {FOLDERS}, or add the program's folder to {FOLDERS}."
+_INSTALLED = (
+    CHECKOUT / "build/clients/bin",
+    CHECKOUT / "build/clients-pypi/bin",
+)  # by tests/clients/install.sh
 
 
 def search_path() -> str:
-    """PATH, with the folders of `COVEY_CLIENTS` first."""
-    folders = [str(Path(each).absolute()) for each in os.environ.get(FOLDERS, "").split(os.pathsep) if each]
-    return os.pathsep.join([*folders, os.environ["PATH"]])
+    """PATH, after the folders of `COVEY_CLIENTS`, or else those of `make client-programs`."""
+    named = [Path(each).absolute() for each in os.environ.get(FOLDERS, "").split(os.pathsep) if each]
+    return os.pathsep.join([*map(str, named or _INSTALLED), os.environ["PATH"]])
 
 
 def program(name: str) -> Path:
     """Where a program is. Without it the test fails, and says how to install it."""
     found = shutil.which(name, path=search_path())
     if found is None:
-        pytest.fail(f"{name} is neither on PATH nor in a folder of {FOLDERS}. {how_to_install(name)}", False)
+        pytest.fail(f"{name} is not installed. {HOW_TO_INSTALL}", False)
     return Path(found)
-
-
-def how_to_install(name: str) -> str:
-    """The commands that install a program below `build`."""
-    if name in _FROM_PYPI:
-        folder = "build/clients-pypi"
-        command = f"python3 -m venv {folder} && {folder}/bin/pip install {_FROM_PYPI[name]}"
-    else:
-        folder = "build/clients"
-        command = f"micromamba create -p ./{folder} -c conda-forge {' '.join(_FROM_CONDA_FORGE.values())}"
-    return f"Install it with `{command}`, and add {folder}/bin to {FOLDERS}."

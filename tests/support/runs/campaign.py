@@ -1,4 +1,4 @@
-"""What `make campaign` runs beyond `make test`: longer runs, new seeds, and the tests with the marker `campaign`."""
+"""What the long runs do beyond `make test`: the tests with the mark `campaign`, longer forms, and new seeds."""
 
 import os
 import time
@@ -6,7 +6,10 @@ import time
 import pytest
 
 LONG = os.environ.get("COVEY_E2E_LONG") == "1"
-SEED = int(os.environ.get("COVEY_E2E_SEED", time.time_ns() % 1_000_000 if LONG else 1))
+if LONG:  # in the environment, so that all processes of a run have the same
+    os.environ.setdefault("COVEY_E2E_SEED", str(time.time_ns() % 1_000_000))
+SEED = int(os.environ.get("COVEY_E2E_SEED", "1"))
+_FAULTS_PERCENT = int(os.environ.get("COVEY_FAULTS_PERCENT", "100"))
 
 
 def in_campaign(*values: object) -> object:
@@ -15,5 +18,10 @@ def in_campaign(*values: object) -> object:
 
 
 def examples(full: int) -> int:
-    """How many examples a slow property test tries: all in `make campaign`, otherwise a quarter."""
+    """How many examples a property test tries: all in `make campaign`, otherwise a quarter."""
     return full if LONG else full // 4
+
+
+def length_of_search(full: int) -> int:
+    """The rounds or seconds of a test with the mark `faults`: `COVEY_FAULTS_PERCENT` of its full length."""
+    return max(full * _FAULTS_PERCENT // 100, 1)

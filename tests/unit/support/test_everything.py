@@ -1,5 +1,8 @@
-"""`make everything`, on a small checkout whose tests note each of their runs."""
+"""`make everything` and `make nightly`, on a small checkout whose targets stand for tests."""
 
+import os
+import re
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -7,114 +10,133 @@ from pathlib import Path
 import pytest
 
 from devcluster.paths import CHECKOUT
-from tests.everything.__main__ import Run
-from tests.everything.results import Results, identify
+from tests.everything.parts import Part, everything, nightly, parts_of
+from tests.everything.run import Run
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.programs
+COMMIT = "git -c user.name=t -c user.email=t@example.test commit -qm x --allow-empty"
 MAKEFILE = f"""
-PYTEST = PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 PYTHONPATH={CHECKOUT} {sys.executable} -B -m pytest -p no:cacheprovider
-vm:
-\t@$(PYTEST) -x
-clients:
-\t@$(PYTEST)
-sim:
-\t@echo $$COVEY_SIM_FIRST >>../ran; echo "$$COVEY_SIM_RUNS of $$COVEY_SIM_RUNS seeds from 1 on passed"
-test:
-\t@echo "===== 7 passed, 1 skipped in 1.50s ====="; test -e mended
+PASS = echo "===== 7 passed, 1 skipped in 1.50s ====="
+setup:
+\t@false
+good: setup
+\t@$(PASS)
+bad:
+\t@echo "===== 1 failed, 5 passed, 2 errors in 1.50s ====="; false
+gate:
+\t@$(PASS); false
+empty:
+\t@echo "===== 3 skipped in 0.10s ====="
+seeds:
+\t@echo "$$COVEY_SIM_RUNS of $$COVEY_SIM_RUNS seeds from 1$$COVEY_SIM_FIRST on passed, at $$(nice)"
+writer:
+\t@timeout 60 sh -c 'echo >../pipe' && $(PASS)
+reader:
+\t@timeout 60 cat ../pipe && $(PASS)
+edit:
+\t@echo >>Makefile; $(PASS)
+commit:
+\t@{COMMIT}; $(PASS)
+endless:
+\t@echo begun; exec sleep 60
 """
-
-
-def commit(checkout: Path, files: dict[str, str]) -> str:
-    for name, text in files.items():
-        (checkout / name).parent.mkdir(parents=True, exist_ok=True)
-        (checkout / name).write_text(text)
-    git = "git -c user.name=t -c user.email=t@example.test"
-    subprocess.run(["sh", "-c", f"git init -q && git add -A && {git} commit -qm x"], cwd=checkout, check=True)
-    return identify(checkout)[0]
-
-
-def noting(name: str, then: str = "pass") -> dict[str, str]:
-    return {
-        f"test_{name}.py": f"import os\ndef test():\n  print('{name}', file=open('../ran', 'a'))\n  {then}\n"
-    }
-
-
-def run(checkout: Path, part: str, *again: str) -> list[str]:
-    """Return what has run."""
-    (ran := checkout.with_name("ran")).write_text("")
-    everything = Run(checkout, Results(checkout.with_name("results.jsonl")))
-    for pattern in again:
-        everything.ask_again(pattern)
-    everything.run(part)
-    assert everything.report() == 1, "the other parts have not run"
-    return ran.read_text().split()
+GOOD = Part("good")
 
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
-    readme = "# A\n## Figures\n1 s\n## More\n"
-    commit(
-        tmp_path / "a", {"Makefile": MAKEFILE, "README.md": readme, "docs/reference/performance.md": "1 s"}
-    )
-    return tmp_path / "a"
+    (folder := tmp_path / "checkout").mkdir()
+    (folder / "Makefile").write_text(MAKEFILE)
+    subprocess.run(["sh", "-c", f"git init -q && git add -A && {COMMIT}"], cwd=folder, check=True)
+    return folder
 
 
-def test_it_goes_on_by_file_and_repeats_a_failure_only_after_a_mend(
-    checkout: Path, capsys: pytest.CaptureFixture[str]
+def run(checkout: Path, *stages: list[list[Part]]) -> tuple[bool, str]:
+    """Return whether all has passed, and the report."""
+    has_passed = Run(checkout, checkout.with_name("logs")).run(stages)
+    return has_passed, (checkout.with_name("logs") / "table.md").read_text()
+
+
+def test_the_table_has_the_commit_and_the_command_that_repeats_each_part(
+    checkout: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    files = noting("a") | noting("b", "assert False") | noting("c") | noting("e", "os.kill(os.getpid(), 9)")
-    first = commit(checkout, files)
-    assert run(checkout, "vm") == ["a", "b", "c", "e"], (
-        "the failure of b has not kept the others from running"
+    monkeypatch.setenv("COVEY_SIM_FIRST", "999")
+    has_passed, report = run(
+        checkout, [[GOOD]], [[Part("seeds", {"COVEY_SIM_RUNS": 30}, is_background=True)]]
     )
-    assert f"| **vm test_b.py** | {first} | 1 | 0 | 1 | 0 |" in capsys.readouterr().out
-    assert run(checkout, "vm") == []
-    with pytest.raises(SystemExit, match=r"vm test_b.py.* failed on this code"):
-        run(checkout, "vm", "vm")
-    capsys.readouterr()
-    second = commit(checkout, noting("b") | noting("d") | noting("e"))
-    assert run(checkout, "vm", "vm test_c*") == ["b", "c", "d", "e"]
-    told = capsys.readouterr().out
-    assert f"| vm | {first} | 1 | 1 | 0 | 0 |" in told
-    assert f"| vm | {second} | 4 | 4 | 0 | 0 |" in told
-    assert f"The code has changed since {first}" in told
+    assert has_passed
+    assert "| `make good` | passed | 7 | 0 | 1 |" in report
+    assert "| `COVEY_SIM_RUNS=30 make seeds` | passed | 30 | 0 | 0 |" in report
+    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=checkout, text=True)[:8]
+    assert re.search(rf"Commit {commit}, \d+ minutes. All passed.\n$", report)
+    assert "from 1 on passed, at 19" in (checkout.with_name("logs") / "seeds.log").read_text()
 
 
-def test_the_log_says_why_a_test_has_failed_although_the_run_is_killed(checkout: Path) -> None:
-    made = commit(checkout, noting("a", "raise KeyError(6 * 7)") | noting("b", "os.kill(os.getpid(), 9)"))
-    run(checkout, "clients")
-    assert "KeyError: 42" in checkout.with_name(f"clients-{made}.log").read_text()
+@pytest.mark.parametrize(
+    ("target", "counts"), [("bad", "5 | 3 | 0"), ("gate", "7 | 0 | 1"), ("empty", "0 | 0 | 3")]
+)
+def test_one_part_fails_the_run_and_the_others_still_run(checkout: Path, target: str, counts: str) -> None:
+    has_passed, report = run(checkout, [[Part(target), GOOD]])
+    assert not has_passed
+    assert f"| `make {target}` | FAILED | {counts} |" in report
+    assert "| `make good` | passed |" in report
+    assert report.endswith(f"Not passed: {target}.\n")
 
 
-def test_a_target_that_fails_after_its_tests_has_failed(
-    checkout: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    run(checkout, "test")
-    assert "| 1 | 7 | 1 | 1 |" in capsys.readouterr().out
-    commit(checkout, {"mended": ""})
-    run(checkout, "test")
-    assert "| 1 | 7 | 0 | 1 |" in capsys.readouterr().out
+def test_lanes_run_side_by_side(checkout: Path) -> None:
+    os.mkfifo(checkout.with_name("pipe"))
+    assert run(checkout, [[Part("writer")], [Part("reader")]])[0]
 
 
-def test_seeds_are_new_and_run_once(checkout: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    firsts = [int(each) for each in run(checkout, "sim")]
-    assert firsts == list(range(firsts[0], firsts[0] + 3000, 500))
-    assert firsts[0] >= 1_000_000
-    assert "| 6 | 3000 | 0 | 0 |" in capsys.readouterr().out
-    commit(checkout, {"other": ""})
-    assert run(checkout, "sim") == []
-    assert run(checkout, "sim", "sim") == [str(each) for each in firsts]
+@pytest.mark.parametrize("change", ["edit", "commit"])
+@pytest.mark.parametrize("later", [[], [GOOD]], ids=["at the end", "in between"])
+def test_a_change_of_the_checkout_fails_the_run(checkout: Path, change: str, later: list[Part]) -> None:
+    has_passed, report = run(checkout, [[Part(change), *later]])
+    assert not has_passed
+    assert "the checkout has changed during the run" in report
+    assert report.count("not finished") == len(later)
 
 
-def test_only_figures_may_differ_in_the_same_code(checkout: Path) -> None:
-    code = identify(checkout)[1]
-    figures = {"README.md": "# A\n## Figures\n2 s\n## More\n", "docs/reference/performance.md": "2 s"}
-    (checkout / "README.md").write_text(figures["README.md"])
-    assert identify(checkout)[1] == code
-    commit(checkout, figures)
-    assert identify(checkout)[1] == code
-    commit(checkout, {"README.md": "# B\n## Figures\n2 s\n## More\n"})
-    assert identify(checkout)[1] != code
-    (checkout / "new.py").touch()
-    with pytest.raises(SystemExit, match=r"commit these changes first:\n.*new.py"):
-        identify(checkout)
+def test_changes_that_are_not_committed_are_refused(checkout: Path) -> None:
+    (checkout / "test_new.py").touch()
+    with pytest.raises(SystemExit, match=r"commit these changes first:\n\?\? test_new.py"):
+        run(checkout, [[GOOD]])
+
+
+def test_ctrl_c_ends_the_run_with_its_table(checkout: Path) -> None:
+    script = (
+        "import pathlib, signal, sys; from tests.everything.run import Part, Run;"
+        "signal.signal(signal.SIGINT, signal.default_int_handler);"
+        "stages = [[[Part('endless')]], [[Part('good')]]];"
+        "sys.exit(not Run(pathlib.Path.cwd(), pathlib.Path('../logs')).run(stages))"
+    )
+    variables = os.environ | {"PYTHONPATH": str(CHECKOUT)}
+    with subprocess.Popen(
+        [sys.executable, "-c", script], cwd=checkout, env=variables, stdout=subprocess.PIPE, process_group=0
+    ) as running:
+        wait_until("the first part", (checkout.with_name("logs") / "endless.log").read_text)
+        os.killpg(running.pid, signal.SIGINT)
+        said = running.communicate(timeout=90)[0].decode()
+    assert running.returncode == 1
+    assert said.endswith("Not passed: endless, good.\n")
+
+
+def test_everything_has_each_target_that_tests_but_vm_and_bench() -> None:
+    recipes = re.findall(r"(?m)^([a-z-]+):.*\n((?:\t.*\n)+)", (CHECKOUT / "Makefile").read_text())
+    testing = {
+        target for target, recipe in recipes if re.search(r"PYTEST|tests\.sim|newest_python|_run\.sh", recipe)
+    }
+    in_test = {"check"}
+    assert {part.target for part in parts_of(everything(1))} == testing - in_test - {"vm", "bench"}
+
+
+def test_the_searches_get_the_seed_and_at_night_their_full_lengths() -> None:
+    assert sorted(part.command for part in parts_of(nightly(7))) == [
+        "COVEY_E2E_SEED=7 make faults",
+        "COVEY_E2E_SEED=7 make fuzz",
+        "COVEY_E2E_SEED=7 make soak",
+        "COVEY_SIM_FIRST=70000 COVEY_SIM_RUNS=3000 make sim",
+    ]
+    seeded = {part.target for part in parts_of(everything(7)) if re.search("(SEED|FIRST)=7", part.command)}
+    assert seeded == {"faults", "fuzz", "soak", "sim"}
