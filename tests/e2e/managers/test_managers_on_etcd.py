@@ -28,11 +28,12 @@ def dev() -> Iterator[ManagersOnEtcd]:
         assert "etcd" in refused
         assert "does not answer" in refused
         form_cluster(dev)
+        dev.until_these_vote({"m1", "m2"})
+        dev.create("web", "--replicas", "2", f"{dev.web}:1")
         yield dev
 
 
 def test_managers_share_a_state_in_etcd(dev: ManagersOnEtcd) -> None:
-    dev.until_these_vote({"m1", "m2"})
     for node in ("m1", "m2"):
         told = dev.status(node)
         assert told["store"] == "etcd"
@@ -41,7 +42,6 @@ def test_managers_share_a_state_in_etcd(dev: ManagersOnEtcd) -> None:
         assert stat.S_IMODE(kept.stat().st_mode) == 0o600
         assert not (dev.paths.state(node) / "manager" / "log.db").exists()
     assert not (dev.paths.state("w1") / "manager").exists()
-    dev.create("web", "--replicas", "2", f"{dev.web}:1")
     assert dev.covey("service", "ls", "-q", node="m1") == dev.covey("service", "ls", "-q", node="m2")
 
 

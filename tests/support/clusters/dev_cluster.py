@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.errors import CoveyError, Refused
+from covey.model.specs import ClusterSpec, NetworkSpec
 from covey.model.states import EndpointState, FileKind, TaskState
 from devcluster import cluster, cluster_config, members, nodes, queries
 from devcluster.cluster_config import DevClusterConfig
@@ -55,6 +56,14 @@ def boot_hosts(paths: ClusterPaths, config: DevClusterConfig) -> None:
         nodes.boot(paths, node)
     for node in config.nodes:
         nodes.wait_for_answer(paths, node)
+
+
+@dataclass(frozen=True)
+class Settings:
+    """What stays of a test's changes when its services and networks are removed."""
+
+    cluster: ClusterSpec
+    ingress: NetworkSpec
 
 
 @dataclass
@@ -234,6 +243,22 @@ class DevCluster:
         self.until("secrets, configs and labels to be removed", lambda: self.call(_remove_files_and_labels))
         self.until("volumes to be removed", self._remove_volumes)
 
+    def settings(self) -> Settings:
+        return self.until("the settings", lambda: self.call(_settings))
+
+    def restore_settings(self, wanted: Settings) -> None:
+        """Set back the cluster's settings and its ingress network, after `reset`."""
+
+        async def update(client: ClusterClient) -> bool:
+            await client.update_cluster((await client.cluster()).meta.version, wanted.cluster)
+            return True
+
+        found = self.settings()
+        if found.cluster != wanted.cluster:
+            self.until("the earlier settings", lambda: self.call(update))
+        if found.ingress != wanted.ingress:
+            self.replace_ingress("--subnet", wanted.ingress.ipam[0].subnet)
+
     def _remove_volumes(self) -> bool:
         """Whether none is left. One that stayed would decide where the tasks of a later test run."""
         found = (each for node in self.config.nodes for each in self.paths.state(node).glob("volumes/[!.]*"))
@@ -261,6 +286,11 @@ class DevCluster:
         self.covey("network", "rm", "-f", "ingress")
         create = ("network", "create", "--ingress", *options, "ingress")
         self.until("the old ingress network to be removed", lambda: self.covey(*create))
+
+
+async def _settings(client: ClusterClient) -> Settings:
+    (ingress,) = (each.spec for each in await client.networks() if each.spec.ingress)
+    return Settings((await client.cluster()).spec, ingress)
 
 
 async def _ready_tasks(client: ClusterClient, service: str) -> set[str]:
