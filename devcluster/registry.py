@@ -5,6 +5,8 @@ import json
 import shutil
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from covey.errors import Unavailable
 from covey.io import netns
@@ -39,8 +41,30 @@ def start(paths: ClusterPaths) -> None:
 
 
 def push_samples(paths: ClusterPaths) -> None:
-    """Push the sample images that the registry does not have."""
-    samples.write_all(image_cache())
+    """Give the registry the sample images that it lacks. A new one gets a copy of the files of the first."""
+    samples.write_all(image_cache())  # if the images have changed, that removes the copy
+    files, copy = paths.home(REGISTRY) / "data/docker", image_cache() / "registry"
+    if files.exists():
+        _push(paths)
+    elif copy.exists():
+        _copy_whole(copy, files)
+    else:
+        _push(paths)
+        _copy_whole(files, copy)
+
+
+def _copy_whole(source: Path, target: Path) -> None:
+    """Copy a folder so that nobody sees a part of it. If another process was first, its copy stays."""
+    with TemporaryDirectory(dir=target.parent) as scratch:
+        copied = shutil.copytree(source, Path(scratch, "copy"))
+        try:
+            copied.rename(target)
+        except OSError:
+            if not target.exists():
+                raise
+
+
+def _push(paths: ClusterPaths) -> None:
     enter = namespaces.command(paths.netns(REGISTRY), [])
     repositories = defaultdict[str, list[str]](list)
     for reference in samples.available():

@@ -55,6 +55,23 @@ def test_starting_it_again_changes_nothing(place: ClusterPaths) -> None:
     assert members.processes_of_member(place, REGISTRY) == before
 
 
+def test_a_later_registry_has_the_same_images_without_a_push(place: ClusterPaths) -> None:
+    later = ClusterPaths(f"tl{os.getpid()}")
+    with cluster_config.locked(later):
+        try:
+            Fabric(later).build(default_publish)
+            Fabric(later).plug("w1")
+            registry.start(later)
+            with pytest.MonkeyPatch.context() as without_skopeo:
+                without_skopeo.setenv("PATH", "/nonexistent")
+                registry.push_samples(later)
+            assert [inspected(later, each) for each in samples.available()] == [
+                inspected(place, each) for each in samples.available()
+            ]
+        finally:
+            sweep.remove(later)
+
+
 @pytest.mark.campaign
 def test_only_one_process_writes_images_at_a_time(tmp_path: Path) -> None:
     folder = tmp_path / "images"
