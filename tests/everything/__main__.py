@@ -2,6 +2,7 @@
 
 import argparse
 import secrets
+import signal
 import sys
 from pathlib import Path
 
@@ -16,6 +17,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("run", choices=RUNS)
     name = parser.parse_args().run
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # in the background of a script, it is ignored
     stages = RUNS[name](1 + secrets.randbelow(_SEED_MAX))
     return 0 if Run(Path.cwd(), Path("build", name)).run(stages) else 1
 

@@ -82,7 +82,13 @@ class Run:
         began_s = time.monotonic()
         with log.open("wb") as file:
             done = subprocess.run(
-                [*priority, "make", *(f"--assume-old={each}" for each in _MADE_ALREADY), part.target],
+                [
+                    *priority,
+                    "make",
+                    "--no-print-directory",
+                    *(f"--assume-old={each}" for each in _MADE_ALREADY),
+                    part.target,
+                ],
                 cwd=self._checkout,
                 env=inherited | {name: str(value) for name, value in part.variables.items()},
                 stdin=subprocess.DEVNULL,
