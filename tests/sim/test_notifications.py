@@ -12,7 +12,7 @@ HOURS = 3
 EARLY_PAIRS = 3  # until a problem that keeps coming back must be gone for an hour
 
 
-@pytest.mark.parametrize("seed", [0, 1, *map(in_campaign, range(2, 6))])
+@pytest.mark.parametrize("seed", [1, *map(in_campaign, (0, 2, 3, 4, 5))])
 def test_flapping_makes_few_messages_and_the_last_one_is_true(seed: int) -> None:
     rng, cluster = Random(seed), NotifiedCluster()
     cluster.checked = False

@@ -60,6 +60,7 @@ def limits(cluster: FakeCluster, name: str = "web") -> tuple[list[str], str]:
     return endpoint["allow_from"], endpoint["route_login"]
 
 
+@pytest.mark.campaign
 def test_a_person_is_told_when_a_change_removes_or_widens_a_limit(
     cluster: FakeCluster, tmp_path: Path
 ) -> None:

@@ -220,6 +220,7 @@ def test_the_exit_code_without_coveyd() -> None:
     assert "Server: cannot connect" in covey(None, "version")[0]
 
 
+@pytest.mark.campaign
 def test_the_error_on_a_host_without_a_manager(tmp_path: Path) -> None:
     with TemporaryDirectory(prefix=f"{prefix()}-") as folder, socket.socket(socket.AF_UNIX) as listening:
         listening.bind(f"{folder}/covey.sock")
@@ -267,6 +268,7 @@ def test_concurrent_updates_are_all_applied(fake_cluster: FakeCluster) -> None:
     covey(fake_cluster, "service", "rm", "busy")
 
 
+@pytest.mark.campaign
 def test_create_continues_to_wait_when_the_service_is_changed(fake_cluster: FakeCluster) -> None:
     creating = start(
         fake_cluster,

@@ -50,6 +50,7 @@ def test_a_task_is_found_by_each_of_its_names(fake_cluster: FakeCluster) -> None
         assert find(fake_cluster, text).id == on_worker.id
 
 
+@pytest.mark.campaign
 def test_what_is_not_there_or_does_not_run_is_refused_with_a_remedy(fake_cluster: FakeCluster) -> None:
     for text in ("nosuch", "", ".1", "nosuch.1", "web.9", "web.1.zzzz", "agent.nosuch", "web.2.3.4"):
         with pytest.raises(NotFound, match=r"`covey .* ls`|`covey service ps web`"):

@@ -115,6 +115,7 @@ def test_a_backup_with_a_passphrase_is_restored_with_it_alone(
     assert "not encrypted" in covey(fake_cluster, *restore, "--passphrase-file", passphrase, file, code=1)[1]
 
 
+@pytest.mark.campaign
 def test_a_terminal_asks_for_the_passphrase(fake_cluster: FakeCluster, tmp_path: Path) -> None:
     file, passphrase = tmp_path / "backup", tmp_path / "passphrase"
     passphrase.write_text("correct horse")

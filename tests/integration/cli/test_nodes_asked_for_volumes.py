@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable
 from pathlib import Path
 
+import pytest
+
 from covey.client.volumes import find_volumes
 from covey.errors import NotFound, Unavailable
 from covey.model.objects import Node, NodeDescription
@@ -29,6 +31,7 @@ async def call_node(
     yield NodeCallResponse(volumes=VolumeList(volumes=[Volume(name="data")]))
 
 
+@pytest.mark.campaign
 def test_the_others_are_listed_when_some_nodes_do_not_answer(tmp_path: Path) -> None:
     names = [f"n{number:02}" for number in range(40)]
     nodes = [

@@ -95,6 +95,7 @@ def test_open_ports(place: ClusterPaths, port: int, of: Addressing) -> None:
     assert connects(place, OUTSIDE, "m1", port, timeout_s=15.0, of=of)
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("port", [22, 2375, 4789, 5000, 7999, 10000, 33000])
 @both_families
 def test_closed_ports(place: ClusterPaths, port: int, of: Addressing) -> None:
@@ -111,6 +112,7 @@ def test_datagrams(place: ClusterPaths) -> None:
     assert not datagram_arrives(place, "w1", "m1", 53)
 
 
+@pytest.mark.campaign
 @both_families
 def test_one_direction_is_blocked_and_unblocked(place: ClusterPaths, of: Addressing) -> None:
     fabric = Fabric(place)

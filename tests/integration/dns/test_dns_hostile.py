@@ -122,6 +122,7 @@ def test_hostile_datagrams_do_not_delay_others(two: tuple[Path, Path, int]) -> N
     assert resident_kib(pid) - grown_from < 4096
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("two", [IDLE_MS], indirect=True)
 def test_idle_connections_are_limited_and_closed(two: tuple[Path, Path, int]) -> None:
     bad, good, _ = two
@@ -141,6 +142,7 @@ def test_idle_connections_are_limited_and_closed(two: tuple[Path, Path, int]) ->
         assert time.monotonic() - began >= IDLE_MS / 2000
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("two", [IDLE_MS], indirect=True)
 def test_a_client_that_never_reads_is_disconnected(two: tuple[Path, Path, int]) -> None:
     bad, good, _ = two

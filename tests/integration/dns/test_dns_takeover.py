@@ -127,6 +127,7 @@ def alive(pid: int) -> bool:
         return False
 
 
+@pytest.mark.campaign
 def test_without_coveyd_it_serves_until_the_last_container_is_gone(node: Node, left_alone: int) -> None:
     path = node.run / "netns" / "one"
     until = time.monotonic() + 2.5

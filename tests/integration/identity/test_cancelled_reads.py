@@ -63,6 +63,7 @@ async def call(channel: Channel, reader: str) -> None:
             await within(READ_S, drain(responses))
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("reader", ["client", "server"])
 def test_no_message_stays_in_memory(reader: str) -> None:
     async def calls(path: Path, count: int) -> None:

@@ -38,6 +38,7 @@ def large(seed: int) -> Image:
     return Image(layers=((text("small", str(seed)),), (text("data", letters),)), config={"Cmd": [str(seed)]})
 
 
+@pytest.mark.campaign
 def test_a_full_disk_gets_room_for_the_next_image_but_not_at_the_cost_of_what_is_used(
     tmp_path: Path, small_disk: Path
 ) -> None:

@@ -169,6 +169,7 @@ def test_a_bug_in_a_handler_fails_only_that_call(manager: Manager) -> None:
     assert injected_bug.TRACEBACK_END in manager.log
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("manager", ["::1"], indirect=True)
 @pytest.mark.parametrize(
     "function",

@@ -54,6 +54,7 @@ def test_a_failure_says_why_and_quotes_nothing(inbox: Receivers) -> None:
         assert asyncio.run(deliver_all(wanted)) == list(wanted.values())
 
 
+@pytest.mark.campaign
 def test_a_receiver_that_hangs_is_given_up_and_its_url_is_in_no_process_list(inbox: Receivers) -> None:
     def senders() -> list[bytes]:
         children = Path("/proc/thread-self/children").read_text().split()
@@ -120,6 +121,7 @@ def test_mail_does_not_wait_for_the_name_of_its_own_host(
     assert inbox.titles("mail") == ["Node w1 is down"]
 
 
+@pytest.mark.campaign
 def test_a_slow_host_is_no_silent_receiver(
     inbox: Receivers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

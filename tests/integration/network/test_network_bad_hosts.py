@@ -77,6 +77,7 @@ def test_tables_that_a_firewall_reload_removed_are_restored(bed: Bed) -> None:
     assert first.ask("audit") == ""
 
 
+@pytest.mark.campaign
 def test_forwarding_that_another_program_switched_off_is_restored(scratch: Path) -> None:
     bed = Bed(scratch, hosts=1, ipv6=True)
     (host,) = bed.hosts

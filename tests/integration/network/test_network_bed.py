@@ -258,6 +258,7 @@ def _packets(tap: socket.socket) -> list[bytes]:
             return seen
 
 
+@pytest.mark.campaign
 def test_a_taken_vni_is_named(bed: Bed) -> None:
     host = bed.hosts[0]
     run_in(host.path, "ip", "link", "add", "other", "type", "vxlan", "id", "5001", "dstport", "4789")
@@ -277,6 +278,7 @@ def works(host: Host, method: str, **arguments: object) -> bool:
     return False
 
 
+@pytest.mark.campaign
 def test_a_refused_network_is_blocked_and_the_others_are_built(bed: Bed) -> None:
     """The agent restarts, and another program's device has the VNI of one of its networks."""
     host = bed.hosts[0]
@@ -301,6 +303,7 @@ def test_a_refused_network_is_blocked_and_the_others_are_built(bed: Bed) -> None
     assert {each.name for each in host.netns_dir.iterdir()} == {"t1", "t9", "net-" + "n" * 25}
 
 
+@pytest.mark.campaign
 def test_tasks_of_a_network_that_is_blocked_later_keep_their_namespaces(bed: Bed) -> None:
     """Containers run in them, and would not be in new ones."""
     host, second, _ = bed.hosts

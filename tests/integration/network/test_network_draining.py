@@ -271,6 +271,7 @@ def _asked(asking: socket.socket) -> str:
         return ""
 
 
+@pytest.mark.campaign
 def test_a_namespace_is_removed_despite_unanswered_connections(scratch: Path) -> None:
     """Otherwise the host would keep its end of the link for more than a minute after the task."""
     channels = NetnsChannels(scratch)

@@ -122,6 +122,7 @@ def test_a_published_port_answers_on_every_node_and_keeps_the_clients_address(be
     large_both_ways(bed.outside, bed.hosts[2].ipv6, PUBLISHED, LARGE)
 
 
+@pytest.mark.campaign
 def test_loopback_and_connections_to_the_outside(bed: Bed) -> None:
     bed.populate("t1")
     first = bed.hosts[0]
@@ -204,6 +205,7 @@ def test_addresses_and_modes_of_published_ports(bed: Bed) -> None:
     assert len(names_of(ask_tcp(bed.outside, first.ipv6, 8001, 8))) == 1
 
 
+@pytest.mark.campaign
 def test_the_state_of_a_host_is_audited_and_repaired(bed: Bed) -> None:
     bed.populate("t1")
     first = bed.hosts[0]

@@ -334,6 +334,7 @@ def test_only_listed_clients_and_loopback_reach_limited_ports(bed: Bed) -> None:
     assert all(ask_tcp(second.path, *each) for each in ports)
 
 
+@pytest.mark.campaign
 def test_a_client_outside_the_list_is_dropped_where_its_packet_would_be_translated(bed: Bed) -> None:
     """If that were left to a later hook, the list could be gone by then, together with the port."""
     first, _ = bed.hosts

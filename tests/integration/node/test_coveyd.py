@@ -187,6 +187,7 @@ def test_a_manager_that_starts_slowly_is_waited_for(host: Host) -> None:
     assert "not answered within 0.01 s, but it runs: waiting for it" in host.log()
 
 
+@pytest.mark.campaign
 def test_after_a_crash_of_coveyd_only_one_agent_runs(host: Host) -> None:
     host.start("child_stop_ms=1000")
     host.init()

@@ -153,6 +153,7 @@ def test_a_join_continues_when_the_client_disconnects() -> None:
         host.until(lambda: host.info().node_id != "")
 
 
+@pytest.mark.campaign
 def test_a_certificate_is_renewed_in_time_despite_a_crash() -> None:
     due_at_once = (
         "node.daemon.CERTIFICATE_RENEWAL_CHECK_S=1",

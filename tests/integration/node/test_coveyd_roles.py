@@ -86,6 +86,7 @@ def test_a_host_without_a_cluster_refuses_a_role() -> None:
         assert isinstance(refused, FailedPrecondition)
 
 
+@pytest.mark.campaign
 def test_promotion_survives_a_crash_at_any_step() -> None:
     outcomes = set()
     for kill_at in count(1):

@@ -28,6 +28,7 @@ def kept(bed: ProxyBed, asked: ReadRouteLog) -> list[RouteRequest]:
     return bed.wait(read)
 
 
+@pytest.mark.campaign
 def test_each_error_is_logged_with_its_cause_at_a_bounded_rate(
     bed: ProxyBed, caplog: pytest.LogCaptureFixture
 ) -> None:

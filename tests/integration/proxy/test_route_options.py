@@ -193,6 +193,7 @@ def test_an_option_that_managers_would_refuse_never_reaches_haproxy(bed: ProxyBe
     assert [bed.client.get(f"http://{name}.test").status for name in "abc"] == [200, 404, 404]
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("version", ["--http1.1", "--http2"])
 def test_a_long_timeout_is_not_cut_short_by_that_for_clients(
     bed: ProxyBed, monkeypatch: pytest.MonkeyPatch, version: str

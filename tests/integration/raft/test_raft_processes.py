@@ -62,6 +62,7 @@ def test_leaders_are_killed_while_they_write(ring: RaftRing) -> None:
     assert [data for data in final if not bytes.fromhex(data).startswith(b"u")] == acknowledged
 
 
+@pytest.mark.campaign
 def test_a_paused_leader_is_replaced_and_steps_down_when_it_resumes(ring: RaftRing) -> None:
     leader = ring.leader()
     leader.ask("propose", data="01")

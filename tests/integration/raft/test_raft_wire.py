@@ -172,6 +172,7 @@ def test_a_large_snapshot_travels_beside_the_heartbeats() -> None:
     run(test())
 
 
+@pytest.mark.campaign
 def test_a_member_that_moved_is_found_again() -> None:
     async def test() -> None:
         async with ring() as made:
@@ -206,6 +207,7 @@ def test_members_that_have_all_moved_meet_once_one_is_told_of_the_other() -> Non
     run(test())
 
 
+@pytest.mark.campaign
 def test_a_member_removed_while_it_was_away_is_told_when_it_comes_back() -> None:
     async def test() -> None:
         async with ring() as made:

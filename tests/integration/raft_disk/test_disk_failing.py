@@ -104,6 +104,7 @@ def killed_at(call: str, nth: int, argv: Sequence[str]) -> tuple[bool, bytes]:
     return writer.returncode != 0, output
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("call", ["rename", "unlink", "fsync", "fdatasync"])
 def test_an_installed_snapshot_survives_a_kill_at_every_call(tmp_path: Path, call: str) -> None:
     seed, count = 1, 40

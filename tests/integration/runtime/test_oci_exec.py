@@ -68,6 +68,7 @@ def test_a_command_has_the_containers_user_environment_and_directory(bed: Contai
     played(bed, steps, **settings)
 
 
+@pytest.mark.campaign
 def test_a_fork_bomb_is_killed(bed: ContainerBed) -> None:
     async def steps() -> None:
         await wait_until_async("a second process", lambda: bed.processes("a") >= 2)
@@ -96,6 +97,7 @@ def test_a_full_process_limit_is_reported(bed: ContainerBed) -> None:
     played(bed, steps, resources=Resources(pids=40))
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("script", ["sleep 3605; true", "(sleep 3606; true) | sleep 3607; true"])
 def test_no_zombies_are_left_with_a_first_process_that_waits_for_none(bed: ContainerBed, script: str) -> None:
     """They would count against the limit on processes, until the container could start none."""
@@ -129,6 +131,7 @@ def test_binary_output_is_shown_with_replacement_characters(bed: ContainerBed) -
     played(bed, steps)
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("program", ["/bin/no-such-shell", "no-such-command", "ask-whether-paused"])
 def test_a_missing_program_is_named_each_time_in_the_same_words(bed: ContainerBed, program: str) -> None:
     """A changed text is reported again, so it must not contain the time."""
@@ -220,6 +223,7 @@ def test_no_command_runs_in_a_paused_container(bed: ContainerBed) -> None:
     played(bed, steps)
 
 
+@pytest.mark.campaign
 def test_a_command_in_a_container_paused_meanwhile_is_killed_later(bed: ContainerBed) -> None:
     """On cgroup v1 even SIGKILL does not end a frozen process: that is reported, and the next command cleans up."""
 
@@ -240,6 +244,7 @@ def test_a_command_in_a_container_paused_meanwhile_is_killed_later(bed: Containe
     played(bed, steps)
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("after_s", [0.0, 0.002, 0.01, 0.02, 0.03, 0.05])
 def test_a_command_cancelled_at_any_moment_leaves_nothing(bed: ContainerBed, after_s: float) -> None:
     async def steps() -> None:

@@ -64,6 +64,7 @@ def test_a_service_decides_how_much_is_kept(bed: ContainerBed, monkeypatch: pyte
     asyncio.run(main())
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("agent_runs", [True, False])
 def test_conmon_begins_a_new_log_on_a_full_disk(
     bed: ContainerBed, monkeypatch: pytest.MonkeyPatch, agent_runs: bool

@@ -75,6 +75,7 @@ def test_a_killed_etcd_comes_back_and_nothing_acknowledged_is_lost() -> None:
     run(test())
 
 
+@pytest.mark.campaign
 def test_while_etcd_is_down_there_is_no_leader_and_writes_fail() -> None:
     async def test() -> None:
         with running() as server:
@@ -96,6 +97,7 @@ def test_while_etcd_is_down_there_is_no_leader_and_writes_fail() -> None:
     run(test())
 
 
+@pytest.mark.campaign
 def test_a_write_in_flight_when_etcd_stalled_gets_its_result() -> None:
     async def test() -> None:
         with running() as server:

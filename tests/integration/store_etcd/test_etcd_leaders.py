@@ -57,6 +57,7 @@ def test_of_many_that_would_lead_one_does_and_then_the_next(server: Server) -> N
     run(test())
 
 
+@pytest.mark.campaign
 def test_a_holder_that_cannot_renew_its_lease_stops_before_another_one_leads(server: Server) -> None:
     """Its own clock tells it so; nobody else does."""
 

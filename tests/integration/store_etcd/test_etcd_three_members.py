@@ -12,6 +12,7 @@ from tests.unit.store.test_log_contract import run, take
 pytestmark = pytest.mark.root
 
 
+@pytest.mark.campaign
 def test_no_members_death_loses_anything() -> None:
     """Its leader's too: another member is asked, and writing goes on, if need be after a new lease."""
 

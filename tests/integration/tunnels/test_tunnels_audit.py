@@ -66,6 +66,7 @@ MEDDLING = {
 }
 
 
+@pytest.mark.campaign
 def test_what_others_remove_is_restored(tunnels: TunnelBed) -> None:
     first, second = tunnels.members
     for what, command in MEDDLING.items():

@@ -95,6 +95,7 @@ def leads_over(host: TunnelHost, device: str) -> bool:
     return any(link == device and to not in own for to, _, link in routes(host.path))
 
 
+@pytest.mark.campaign
 def test_no_packet_is_lost_across_rotations(tunnels: TunnelBed) -> None:
     meets(tunnels)
     with counted(tunnels) as streams:
@@ -117,6 +118,7 @@ def test_no_packet_is_lost_across_rotations(tunnels: TunnelBed) -> None:
         wait_for_a_clean_audit(host)
 
 
+@pytest.mark.campaign
 def test_the_old_key_is_kept_while_a_peer_lacks_the_new_one(tunnels: TunnelBed) -> None:
     first, second = tunnels.members
     meets(tunnels)
@@ -131,6 +133,7 @@ def test_the_old_key_is_kept_while_a_peer_lacks_the_new_one(tunnels: TunnelBed) 
         wait_until("both hosts to use the new key", lambda: generations(first) == generations(second) == [1])
 
 
+@pytest.mark.campaign
 def test_a_node_that_was_away_over_rotations_comes_back(tunnels: TunnelBed) -> None:
     first, second = tunnels.members
     meets(tunnels)
@@ -172,6 +175,7 @@ def test_an_agent_killed_while_keys_change_loses_nothing(tunnels: TunnelBed, pau
         wait_for_a_clean_audit(host)
 
 
+@pytest.mark.campaign
 def test_a_process_killed_during_a_key_rotation_is_restarted(tunnels: TunnelBed) -> None:
     first, second = tunnels.members
     meets(tunnels)

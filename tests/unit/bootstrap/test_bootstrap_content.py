@@ -234,6 +234,7 @@ class Fragile:
         return result
 
 
+@pytest.mark.campaign
 def test_a_large_content_is_written_whole_wherever_it_is_interrupted(tmp_path: Path) -> None:
     settings = config(tmp_path)
     content = content_of(

@@ -58,6 +58,7 @@ def costs(nodes: int) -> dict[str, Counter[str]]:
     return found
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("step", "most"), [("join", 14), ("deploy", 14), ("stop", 3 * STOPPED), ("failover", 6)]
 )

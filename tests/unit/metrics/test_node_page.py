@@ -108,6 +108,7 @@ def test_the_tasks_of_the_event_loop_are_counted(tmp_path: Path) -> None:
     asyncio.run(test())
 
 
+@pytest.mark.campaign
 def test_neither_silent_processes_nor_lazy_scrapers_hold_others_up(tmp_path: Path) -> None:
     config = NodeConfig(str(tmp_path), str(tmp_path), metrics_address=f"127.0.0.1:{(port := free_port())}")
     many = {f"{number:10000}": 1 for number in range(1_000)}  # more than sockets can buffer
