@@ -1,4 +1,4 @@
-"""How several processes share the tests: a plugin of pytest, for `-p tests.support.runs.sharing -n 5`.
+"""How several processes share the tests: a plugin of pytest, for `-p tests.support.runs.sharing -n 4`.
 
 End-to-end tests mostly wait, and most others compute. So half of the processes start with end-to-end tests, and the other
 half with the rest; a process that has none of its kind left helps the others. Each takes the longest file first, so that
