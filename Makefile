@@ -27,7 +27,7 @@ python:
 demo: setup  ## a cluster of five nodes on this machine, with services on it (as root)
 	@$(BIN)/python -m devcluster.demo
 
-test: root setup  ## gates and the short tests, with real containers and clusters: 8 to 16 minutes (as root)
+test: root setup  ## gates and the short tests, with real containers and clusters: 10 to 20 minutes (as root)
 	@tests/gates.sh tests/collect_and_run.sh $(SIDE_BY_SIDE) -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
 
 .PHONY: root
