@@ -21,6 +21,7 @@ PAUSE_MS = 60
 ORDERS = ("stop-first", "start-first")
 REPLICAS = 10
 VICTIM = "w1"  # the node whose daemons are killed
+ON_VICTIM = f"a container on {VICTIM}"
 
 
 @pytest.mark.parametrize("number", ["SIGKILL", "SIGWINCH"])
@@ -78,7 +79,7 @@ def test_the_death_of_coveyd_loses_no_request(dev: DevCluster, order: str) -> No
 
     with service.load(PAUSE_MS) as load, load.phase(f"update, {order}, without coveyd"):
         service.roll(order, die)
-    service.lose_nothing(load, but=(f"a container on {VICTIM}", "resolve"))
+    service.lose_nothing(load, but=lambda source, each: (source, each.doing) == (ON_VICTIM, "resolve"))
 
 
 @pytest.mark.parametrize("order", ORDERS)
@@ -116,11 +117,9 @@ def test_a_node_without_an_agent_loses_only_its_own_new_connections(dev: DevClus
             time.sleep(1)
         with load.phase("again"):
             time.sleep(3)
-    print(f"\n{load.table()}")
+    here = {ON_VICTIM, f"{address_of(VICTIM)}:{PORT}"}
+    service.lose_nothing(load, but=lambda source, each: not here.isdisjoint((source, each.target)))
     assert not load.failures(["again", "after again"])
-    here = {f"a container on {VICTIM}", f"{address_of(VICTIM)}:{PORT}"}
-    elsewhere = [(source, each) for source, each in load.failures() if not {source, each.target} & here]
-    assert not elsewhere, elsewhere
     broken = [each for _, each in load.failures() if each.number > 1 and each.opened_s < died_s]
     assert not broken, f"connections that were open before broke: {broken}"
 

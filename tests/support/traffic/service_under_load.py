@@ -13,7 +13,7 @@ from devcluster.queries import TaskLine
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.traffic import load_image
 from tests.support.traffic.load import Load
-from tests.support.traffic.load_generator import Settings
+from tests.support.traffic.load_generator import Failure, Settings
 
 PORT = 8088
 DRAINED = "w2"  # no client runs there, as the drain would stop it
@@ -63,14 +63,14 @@ class ServiceUnderLoad:
         self.dev.create("client", "--mode", "global", "--network", "net1", self.dev.tools)
         self.until_ports_answer()
 
-    def lose_nothing(self, load: Load, but: tuple[str, str] = ("", "")) -> None:
-        """Fail if a request of a finished load was lost. `but` is the source and the step of allowed failures.
+    def lose_nothing(self, load: Load, but: Callable[[str, Failure], bool] = lambda *_: False) -> None:
+        """Fail if a request of a finished load was lost. `but` gets each failure with its source, and may allow it.
 
         A client that is held up between resolving `tasks.NAME` and connecting may find the task gone. That is a
         documented limit, and rare. A few such failures pass; if DNS were updated too late, there would be many.
         """
         print(f"\n{load.table()}")
-        lost = [(source, each) for source, each in load.failures() if (source, each.doing) != but]
+        lost = [(source, each) for source, each in load.failures() if not but(source, each)]
         if len(lost) <= _STALE_ADDRESSES_MAX and all(each.stale_address for _, each in lost):
             return
         logs = (self.dev.paths.log(node).read_text().splitlines() for node in self.dev.config.nodes)
