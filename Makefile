@@ -13,7 +13,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 .PHONY: help setup demo test check bench campaign faults overload clients client-programs newest deb vm soak fuzz sim \
-	everything nightly proto docs screenshots clean lock gates python
+	everything nightly proto docs screenshots clean lock gates python fuzzer
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -72,18 +72,20 @@ vm: setup  ## what only a host with systemd can show, in a virtual machine: with
 soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
 	@$(LONG) $(PYTEST) -s --tb=short $(call tests,soak)
 
-fuzz: python  ## fuzz our parsers, ten minutes each and two more for their cost (as root); COVEY_FUZZ_SECONDS=n
-	@$(BIN)/python -m pip -qq --disable-pip-version-check --no-input install --no-deps --only-binary :all: --require-hashes -r requirements-fuzz.lock
+fuzz: fuzzer  ## fuzz our parsers, ten minutes each and two more for their cost (as root); COVEY_FUZZ_SECONDS=n
 	@$(PYTEST) -s --tb=short $(call tests,fuzz)
+
+fuzzer: python
+	@$(BIN)/python -m pip -qq --disable-pip-version-check --no-input install --no-deps --only-binary :all: --require-hashes -r requirements-fuzz.lock
 
 sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_FIRST=seed
 	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
 
-everything: setup client-programs  ## all tests but vm and bench, with short searches, on one commit: two hours at most (as root, on an idle machine)
+everything: setup client-programs fuzzer  ## all tests but vm and bench, with short searches, on one commit: two hours at most (as root, on an idle machine)
 	@$(BIN)/python -m tests.everything everything
 
-nightly: setup  ## faults, fuzz, soak and 3,000 seeds of sim, at their full lengths and with new seeds: three hours (as root)
+nightly: setup fuzzer  ## faults, fuzz, soak and 3,000 seeds of sim, at their full lengths and with new seeds: three hours (as root)
 	@$(BIN)/python -m tests.everything nightly
 
 proto: python  ## generate covey/v1 from proto/covey/v1

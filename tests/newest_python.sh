@@ -59,4 +59,5 @@ if [[ ! -r $venv/.covey-setup || $(<"$venv/.covey-setup") != "$want" ]]; then
 fi
 
 "$venv/bin/python" --version
-exec "$venv/bin/python" -m pytest "$@"
+# Nothing is compiled for this version yet, and each process of a test would do it anew.
+PYTHONDONTWRITEBYTECODE='' exec "$venv/bin/python" -m pytest "$@"

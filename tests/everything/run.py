@@ -11,7 +11,7 @@ from tests.everything.parts import Lane, Part, Stage, parts_of
 from tests.everything.results import Result, count_outcomes, table
 
 # These have run before the first part. Parts that run side by side must not install at the same time.
-_MADE_ALREADY = ("setup", "python", "client-programs")
+_MADE_ALREADY = ("setup", "python", "client-programs", "fuzzer")
 # Only a part's own variables choose its tests and their lengths, not those of whoever starts the run.
 _NOT_INHERITED = (
     "COVEY_E2E_",
@@ -112,6 +112,5 @@ class Run:
 
 
 def _say(text: str) -> None:
-    print(
-        f"{time.strftime('%H:%M')} {text}\n", end="", flush=True
-    )  # one write, as lanes print at the same time
+    """Print a line in one write, as lanes print at the same time."""
+    print(f"{time.strftime('%H:%M')} {text}\n", end="", flush=True)

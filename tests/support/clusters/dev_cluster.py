@@ -60,7 +60,7 @@ def boot_hosts(paths: ClusterPaths, config: DevClusterConfig) -> None:
 
 @dataclass(frozen=True)
 class Settings:
-    """What stays of a test's changes when its services and networks are removed."""
+    """What is set back after a test. One that sets what a new cluster leaves unset must undo that itself."""
 
     cluster: ClusterSpec
     ingress: NetworkSpec
