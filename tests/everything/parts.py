@@ -37,9 +37,9 @@ def everything(seed: int) -> list[Stage]:
     fuzz = Part("fuzz", {"COVEY_E2E_SEED": seed, "COVEY_FUZZ_SECONDS": 30})
     return [
         [[Part("test")]],
-        [[Part("campaign")], [faults, Part("clients"), Part("newest"), fuzz], [_sim(seed, 300)]],
-        [[soak]],
         [[Part("overload")]],
+        [[Part("campaign")], [Part("newest"), fuzz, faults, Part("clients")], [_sim(seed, 300)]],
+        [[soak]],
     ]
 
 
