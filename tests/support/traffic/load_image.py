@@ -26,7 +26,7 @@ def push(place: ClusterPaths) -> str:
     with tempfile.TemporaryDirectory() as made:
         for version in ("1", "2"):
             sample = samples.Sample("load/web", version, _image(version))
-            oci_layout.write(sample.image, Path(made) / sample.folder, sample.tag)
+            oci_layout.write(sample.image, Path(made) / sample.folder, sample.tag, compression=1)
             enter = namespaces.command(place.netns(REGISTRY), [])
             samples.push(sample.reference, Path(made), place.registry, enter)
     return f"{place.registry}/load/web"
