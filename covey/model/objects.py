@@ -937,7 +937,8 @@ class SentProblem(Part, frozen=True):
 class NotificationReceiver(Part, frozen=True):
     """What was sent to one URL of the secret of notifications. The id is a digest of the URL, which is a credential.
 
-    `error` says why deliveries fail since `failing_since_ns`. Neither it nor `name` quotes the URL.
+    `error` says why deliveries fail since `failing_since_ns`. That is 0 if the last message has reached some of the
+    URL's recipients, and so is not tried again. Neither `error` nor `name` quotes the URL.
     """
 
     id: str = ""

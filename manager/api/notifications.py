@@ -112,12 +112,12 @@ class Notifications:
             self._notifier = None
 
     async def _deliver(self, notifier: Notifier, delivery: Delivery) -> None:
-        receiver, error = delivery.receiver, await deliver(delivery.receiver, delivery.message)
-        if error:
-            log.warning("cannot notify the receiver in %s: %s", receiver.name, error)
+        receiver, result = delivery.receiver, await deliver(delivery.receiver, delivery.message)
+        if result.error:
+            log.warning("cannot notify the receiver in %s: %s", receiver.name, result.error)
         elif not receiver.is_heartbeat:
             log.info("notified the receiver in %s: %s", receiver.name, delivery.message.title)
-        notifier.finish(delivery, error, time.time_ns())
+        notifier.finish(delivery, result, time.time_ns())
         self._finished.set()
 
     async def _commit(self, change: Callable[[Draft], None]) -> None:
@@ -165,17 +165,19 @@ class Notifications:
         if words := pause_words(cluster):
             raise FailedPrecondition("; ".join(words))
         _, receivers = receivers_in(self._store, cluster.spec.notify_secret)
-        errors = await asyncio.gather(
+        got = await asyncio.gather(
             *(deliver(each, trial_message(cluster.id), total_s=IN_CALL_S) for each in receivers)
         )
-        results = list(zip(receivers, errors, strict=True))
+        results = list(zip(receivers, got, strict=True))
         if (notifier := self._notifier) is not None:
             notifier.follow_receivers(self._store)  # they may be newer than its last look
-            for receiver, error in results:
-                notifier.note(receiver, error, time.time_ns())
+            for receiver, result in results:
+                notifier.note(receiver, result, time.time_ns())
             await self._commit(notifier.write)
         return pb.TestNotificationsResponse(
-            results=[pb.NotificationResult(receiver=each.name, error=error) for each, error in results]
+            results=[
+                pb.NotificationResult(receiver=each.name, error=result.error) for each, result in results
+            ]
         )
 
 

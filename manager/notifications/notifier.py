@@ -34,6 +34,18 @@ class Delivery(Struct, frozen=True):
     news: Notice = Notice()
 
 
+class DeliveryResult(Struct, frozen=True):
+    """`error` is empty if all recipients of the URL have the message. With `is_partial`, some have it all the same."""
+
+    error: str = ""
+    is_partial: bool = False
+
+    @property
+    def is_sent(self) -> bool:
+        """Whether another attempt would repeat the message to somebody."""
+        return not self.error or self.is_partial
+
+
 @dataclass(slots=True)
 class _Attempts:
     """`failed` is what the last one was about, if it has failed. Only that waits for `retry_at_ms`."""
@@ -94,7 +106,7 @@ class Notifier:
             return Delivery(receiver)
         news = find_news(seen, state.sent, failure_key(receiver.id), self._delay_ms, now_ns)
         # A new leader first has to see what lasts.
-        may_retry = bool(state.error) and seen.now_ms >= max(attempts.retry_at_ms, self._delay_ms)
+        may_retry = bool(state.failing_since_ns) and seen.now_ms >= max(attempts.retry_at_ms, self._delay_ms)
         if news.subjects <= attempts.failed and not may_retry:
             return None
         attempts.is_running, attempts.next_at_ms = True, seen.now_ms + self._delay_ms // 2
@@ -102,23 +114,23 @@ class Notifier:
             return Delivery(receiver, recovery_message(cluster_id, state.failing_since_ns))
         return Delivery(receiver, news_message(news, seen.consequences, cluster_id, now_ns), news)
 
-    def finish(self, delivery: Delivery, error: str, now_ns: int) -> None:
-        """Take the result of a delivery. `error` is empty if it has arrived."""
+    def finish(self, delivery: Delivery, result: DeliveryResult, now_ns: int) -> None:
+        """Take the result of a delivery."""
         id = delivery.receiver.id
         self._attempts[id].is_running = False
         self._attempts[id].failed = delivery.news.subjects
-        self.note(delivery.receiver, error, now_ns)
-        if not error and (state := self._states.get(id)):
+        self.note(delivery.receiver, result, now_ns)
+        if result.is_sent and (state := self._states.get(id)):
             self._states[id] = replace(state, sent=after_sending(state.sent, delivery.news, now_ns))
 
-    def note(self, receiver: Receiver, error: str, now_ns: int) -> None:
+    def note(self, receiver: Receiver, result: DeliveryResult, now_ns: int) -> None:
         """Take the result of any attempt, also of a test."""
         if (state := self._states.get(receiver.id)) is None:
             return
         attempts = self._attempts.setdefault(receiver.id, _Attempts())
-        if not error:
+        if result.is_sent:
             attempts.failures, attempts.failed = 0, frozenset()
-            self._states[state.id] = replace(state, error="", failing_since_ns=0)
+            self._states[state.id] = replace(state, error=result.error, failing_since_ns=0)
             return
         attempts.retry_at_ms = self._seen.now_ms + doubled(
             self._delay_ms // 2, RETRY_MAX_MS, attempts.failures
@@ -126,7 +138,7 @@ class Notifier:
         attempts.failures += 1
         if not receiver.is_heartbeat or attempts.failures >= HEARTBEAT_FAILURES_MIN:
             self._states[state.id] = replace(
-                state, error=error, failing_since_ns=state.failing_since_ns or now_ns
+                state, error=result.error, failing_since_ns=state.failing_since_ns or now_ns
             )
 
     def is_stored(self, view: View) -> bool:

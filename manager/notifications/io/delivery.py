@@ -17,6 +17,7 @@ from covey.errors import Unavailable
 from covey.io import process
 
 from ..messages import Message
+from ..notifier import DeliveryResult
 from ..receivers import Receiver
 
 INSTALL_APPRISE = f"{sys.executable} -m pip install apprise"
@@ -32,7 +33,10 @@ _WORDS = {
     "https://appriseit.com/services/ (a webhook is json://HOST/PATH, or jsons:// with TLS)",
     "local": "it names a program, file or socket of the manager's host; only receivers on the network are allowed",
     "login": "the mail server refuses the login",
-    "mail": "the mail server refuses the message, its sender or its recipient",
+    "mail": "the mail server refuses the message or its sender",
+    "recipient": "the mail server refuses a recipient with status {}",
+    "http": "it answers with HTTP status {}",
+    "redirect": "it answers with a redirect (HTTP status {}), which a message does not follow; write the final address",
     "tls": "TLS fails: the server has none, or the manager's host does not trust its certificate",
     "name": "the name of its host cannot be resolved",
     "timeout": "it does not answer in time",
@@ -63,30 +67,30 @@ def lacks_apprise() -> bool:
 
 async def deliver(
     receiver: Receiver, message: Message, timeout_s: float = limits.notify_timeout_s, total_s: int = TOTAL_S
-) -> str:
-    """Send a message, or call a heartbeat. Returns why that has failed, or nothing.
+) -> DeliveryResult:
+    """Send a message, or call a heartbeat.
 
     `timeout_s` is for waiting. On an overloaded host, loading Apprise alone takes longer; `total_s` bounds that too.
     """
     try:
-        (error,) = await _run([receiver], message, timeout_s, total_s)
+        (result,) = await _run([receiver], message, timeout_s, total_s)
     except process.ProcessTimeout:
-        return _WORDS["timeout"]
+        return DeliveryResult(_WORDS["timeout"])
     except Unavailable as failure:
-        return str(failure)
-    return error
+        return DeliveryResult(str(failure))
+    return result
 
 
 async def find_faults(receivers: Sequence[Receiver]) -> list[str]:
     """Name the receivers that Apprise cannot use, and say why. Nothing is sent. Raises `Unavailable`."""
     asked = [each for each in receivers if not each.is_heartbeat]
-    errors = await _run(asked, None, limits.notify_timeout_s, IN_CALL_S) if asked else []
-    return [f"{each.name}: {error}" for each, error in zip(asked, errors, strict=True) if error]
+    results = await _run(asked, None, limits.notify_timeout_s, IN_CALL_S) if asked else []
+    return [f"{each.name}: {got.error}" for each, got in zip(asked, results, strict=True) if got.error]
 
 
 async def _run(
     receivers: Sequence[Receiver], message: Message | None, timeout_s: float, total_s: int
-) -> list[str]:
+) -> list[DeliveryResult]:
     request = {
         "urls": [each.url for each in receivers],
         "is_heartbeat": receivers[0].is_heartbeat,
@@ -106,10 +110,16 @@ async def _run(
         raise process.ProcessTimeout(f"the process that uses the URLs did not end within {total_s} s", b"")
     if result.code:  # its traceback may quote a URL
         raise Unavailable(f"the process that uses the URLs has ended with code {result.code}")
-    return [
-        f"it answers with HTTP status {int(code[5:])}" if code.startswith("http ") else _WORDS[code]
-        for code in msgspec.json.decode(result.stdout, type=list[str])
-    ]
+    return [_result_of(code) for code in msgspec.json.decode(result.stdout, type=list[str])]
+
+
+def _result_of(code: str) -> DeliveryResult:
+    is_partial = code.startswith("partly ")
+    kind, _, status = code.removeprefix("partly ").partition(" ")
+    words = _WORDS[kind].format(int(status)) if status else _WORDS[kind]
+    return DeliveryResult(
+        f"only some of its recipients have got it: {words}" if is_partial else words, is_partial
+    )
 
 
 def _environment() -> dict[str, str]:

@@ -1,7 +1,8 @@
 """A program that checks URLs, sends one message, or calls a heartbeat. It imports nothing of Covey.
 
 It reads a request as JSON from standard input, and prints a list with a code for each URL: an empty one for success.
-Nothing else may leave it, as the words of Apprise and of servers quote URLs.
+`partly ` before a code says that the message has reached some of the URL's recipients. Nothing else may leave it, as the
+words of Apprise and of servers quote URLs.
 
 A URL may only name a receiver on the network. Apprise's plugins for the local host are refused. Many others have
 parameters that name files (templates, keys), so an audit hook (PEP 578) refuses those when they are opened.
@@ -24,6 +25,7 @@ from importlib import import_module
 from typing import Any
 
 _OWN_NAME_S = 1.0
+_REDIRECTS_WITH_BODY = (307, 308)
 _LOCAL_SCHEMES = frozenset("blink1 cups dbus gio glib gnome kde macosx qt syslog windows".split())
 _FILE_PARAMETERS = frozenset(("keyfile", "subfile", "pgpkey", "pgppub", "pgpprv"))
 _SYSTEM_FILES = ("/etc/ssl/certs/", "/usr/share/zoneinfo/", "/etc/localtime", "/etc/mime.types", os.devnull)
@@ -32,7 +34,6 @@ _CODES: tuple[tuple[type[BaseException], str], ...] = (
     (smtplib.SMTPAuthenticationError, "login"),
     (smtplib.SMTPNotSupportedError, "tls"),
     (smtplib.SMTPResponseException, "mail"),
-    (smtplib.SMTPRecipientsRefused, "mail"),
     (ssl.SSLError, "tls"),
     (socket.gaierror, "name"),
     (TimeoutError, "timeout"),
@@ -42,9 +43,14 @@ _CODES: tuple[tuple[type[BaseException], str], ...] = (
 
 
 class _Witness(logging.Handler):
-    """Learns why Apprise fails, which only returns False: it logs while it handles the error."""
+    """Learns why Apprise fails, which only returns False: it logs while it handles the error.
+
+    `refusal` is a failure whatever Apprise returns. `has_arrived` says that at least one recipient has the message.
+    """
 
     code = ""
+    refusal = ""
+    has_arrived = False
     is_local = False
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -53,14 +59,42 @@ class _Witness(logging.Handler):
 
     def watch_answers(self) -> None:
         session: Any = import_module("requests").Session
-        send = session.send
+        send, find_target = session.send, session.get_redirect_target
 
         def watched(*arguments: Any, **options: Any) -> Any:
             answer = send(*arguments, **options)
-            self.code = "" if answer.ok else f"http {answer.status_code:d}"
+            if not answer.ok:
+                self.code = f"http {answer.status_code:d}"
             return answer
 
-        session.send = watched
+        def harmless_target(opened: Any, answer: Any) -> str | None:
+            target: str | None = find_target(opened, answer)
+            if target and not _keeps_request(answer.request.method, answer.status_code, answer.url, target):
+                self.refusal = f"redirect {answer.status_code:d}"
+                return None
+            return target
+
+        session.send, session.get_redirect_target = watched, harmless_target
+
+    def watch_mail(self) -> None:
+        """Older releases of Apprise give up at the first recipient that is refused; newer ones do not say why."""
+        smtp: Any = smtplib.SMTP
+        send = smtp.sendmail
+
+        def watched(*arguments: Any, **options: Any) -> dict[str, tuple[int, bytes]]:
+            try:
+                refused = send(*arguments, **options)
+                self.has_arrived = True
+            except smtplib.SMTPRecipientsRefused as error:
+                refused = error.recipients
+            except OSError as error:
+                self.code = _code_of(error)
+                raise
+            for status, _words in refused.values():
+                self.refusal = f"recipient {status:d}"
+            return {}
+
+        smtp.sendmail = watched
 
     def confine(self) -> None:
         readable = (*(os.path.join(each, "") for each in sys.path if each), *_SYSTEM_FILES)
@@ -82,6 +116,25 @@ class _Witness(logging.Handler):
                 raise PermissionError("a URL may only name a receiver on the network")
 
         sys.addaudithook(check)
+
+
+class _HarmlessRedirects(urllib.request.HTTPRedirectHandler):
+    """Leaves any other redirect to end as an `HTTPError`."""
+
+    def redirect_request(self, *arguments: Any, **options: Any) -> urllib.request.Request | None:
+        request, _body, status, _words, _headers, target = arguments
+        is_harmless = _keeps_request("GET", status, request.full_url, target)
+        return super().redirect_request(*arguments, **options) if is_harmless else None
+
+
+def _keeps_request(method: str, status: int, url: str, target: str) -> bool:
+    """Tell whether a redirect only changes the scheme, the port or a last slash.
+
+    After any other, a page answers with 200 that has not got the message: a login, or the same path without the body.
+    """
+    old, new = urllib.parse.urlsplit(url), urllib.parse.urlsplit(urllib.parse.urljoin(url, target))
+    is_same_place = len({(each.hostname, each.path.rstrip("/"), each.query) for each in (old, new)}) == 1
+    return is_same_place and (method == "GET" or status in _REDIRECTS_WITH_BODY)
 
 
 def _code_of(error: BaseException) -> str:
@@ -114,10 +167,10 @@ def _call_heartbeat(url: str, timeout_s: float) -> str:
         encoded = base64.b64encode(urllib.parse.unquote_to_bytes(login)).decode()
         request.add_unredirected_header("Authorization", f"Basic {encoded}")
     try:
-        with urllib.request.urlopen(request, timeout=timeout_s):  # noqa: S310
+        with urllib.request.build_opener(_HarmlessRedirects).open(request, timeout=timeout_s):
             return ""
     except urllib.error.HTTPError as error:
-        return f"http {error.code:d}"
+        return f"{'redirect' if error.code < 400 else 'http'} {error.code:d}"
     except OSError as error:
         return _code_of(error)
 
@@ -129,7 +182,7 @@ def _names_a_file(plugin: Any, url: str) -> bool:
     return bool(names & _FILE_PARAMETERS) or ("template" in names and "Path" in str(template.get("name")))
 
 
-def _use(apprise: Any, witness: _Witness, url: str, message: dict[str, str] | None) -> str:
+def _use(apprise: Any, witness: _Witness, url: str, request: dict[str, Any]) -> str:
     if url.partition(":")[0].lower() in _LOCAL_SCHEMES:
         return "local"
     asset = apprise.AppriseAsset(
@@ -141,21 +194,36 @@ def _use(apprise: Any, witness: _Witness, url: str, message: dict[str, str] | No
         return "local"
     if plugin is None or not plugin.enabled:
         return "unknown"
-    if message is None:
+    if request["message"] is None:
         return ""
+    plugin.socket_connect_timeout = plugin.socket_read_timeout = request["timeout_s"]  # Apprise's are 4 s
     if plugin.overflow_mode == apprise.OverflowMode.UPSTREAM:  # the service would refuse a long one
         plugin.overflow_mode = apprise.OverflowMode.TRUNCATE
-    service, witness.code = apprise.Apprise(asset=asset), ""
+    service = apprise.Apprise(asset=asset)
     service.add(plugin)
-    if service.notify(message["body"], message["title"], message["kind"], body_format="text"):
+    return _send(service, plugin, witness, request["message"])
+
+
+def _send(service: Any, plugin: Any, witness: _Witness, message: dict[str, str]) -> str:
+    """Newer releases of Apprise call `mark_delivered` for each recipient, channel or topic that has the message."""
+    if mark := getattr(plugin, "mark_delivered", None):
+
+        def marked(*arguments: Any, **options: Any) -> None:
+            witness.has_arrived |= not witness.refusal
+            mark(*arguments, **options)
+
+        plugin.mark_delivered = marked
+    is_sent = service.notify(message["body"], message["title"], message["kind"], body_format="text")
+    if is_sent and not witness.refusal:
         return ""
-    return "local" if witness.is_local else witness.code or "failed"
+    code = "local" if witness.is_local else witness.refusal or witness.code or "failed"
+    return f"partly {code}" if witness.has_arrived else code
 
 
 def _serve(request: dict[str, Any]) -> list[str]:
     urls: list[str] = request["urls"]
     if request["is_heartbeat"]:
-        return [_call_heartbeat(url, request["timeout_s"] / 2) for url in urls]
+        return [_call_heartbeat(url, request["timeout_s"]) for url in urls]
     try:
         apprise = import_module("apprise")
     except ImportError:
@@ -164,8 +232,9 @@ def _serve(request: dict[str, Any]) -> list[str]:
     witness = _Witness()
     logging.getLogger().addHandler(witness)
     witness.watch_answers()
+    witness.watch_mail()
     witness.confine()
-    return [_use(apprise, witness, url, request["message"]) for url in urls]
+    return [_use(apprise, witness, url, request) for url in urls]
 
 
 def main() -> None:

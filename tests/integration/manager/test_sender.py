@@ -9,8 +9,10 @@ import pytest
 
 from manager.notifications.io.delivery import deliver, find_faults
 from manager.notifications.messages import Message
+from manager.notifications.notifier import DeliveryResult
 from manager.notifications.receivers import Receiver
 from tests.support.monitoring.receivers import TOKEN, Receivers, receivers
+from tests.support.runs.campaign import in_campaign
 
 MESSAGE = Message("Covey abc: Node w1 is down", "größer\n\nWhat to do: `covey node rm w1`", "failure")
 
@@ -22,7 +24,7 @@ def inbox(tmp_path: Path) -> Iterator[Receivers]:
 
 
 async def deliver_all(wanted: Iterable[Receiver]) -> list[str]:
-    return await asyncio.gather(*(deliver(each, MESSAGE) for each in wanted))
+    return [each.error for each in await asyncio.gather(*(deliver(each, MESSAGE) for each in wanted))]
 
 
 def test_mail_webhook_and_heartbeat_arrive(inbox: Receivers) -> None:
@@ -54,6 +56,71 @@ def test_a_failure_says_why_and_quotes_nothing(inbox: Receivers) -> None:
         assert asyncio.run(deliver_all(wanted)) == list(wanted.values())
 
 
+@pytest.mark.parametrize(
+    "path", ["moved/301", *map(in_campaign, ("moved/302", "moved/303", "moved/307", "moved/308"))]
+)
+def test_a_redirect_to_another_page_is_a_failure(inbox: Receivers, path: str) -> None:
+    both = [
+        Receiver("", f"{inbox.hook}/{path}"),
+        Receiver("", f"{inbox.heartbeat}/{path}", is_heartbeat=True),
+    ]
+    for error in asyncio.run(deliver_all(both)):
+        assert f"a redirect (HTTP status {path[-3:]})" in error
+    assert not inbox.file.read_text()
+
+
+@pytest.mark.campaign
+def test_a_redirect_to_the_same_page_is_followed_if_it_keeps_the_message(inbox: Receivers) -> None:
+    hooks = [Receiver("", f"{inbox.hook}/slash/{status}") for status in (301, 308)]
+    heartbeat = Receiver("", f"{inbox.heartbeat}/slash/301", is_heartbeat=True)
+    dropped, kept, called = asyncio.run(deliver_all([*hooks, heartbeat]))
+    assert "a redirect (HTTP status 301)" in dropped
+    assert (kept, called) == ("", "")
+    assert (inbox.titles("POST"), len(inbox.got("GET"))) == (["Node w1 is down"], 1)
+
+
+@pytest.mark.campaign
+def test_receivers_may_take_most_of_the_time_that_the_page_allows(inbox: Receivers) -> None:
+    slow = [
+        Receiver("", f"{inbox.hook}/slow/17"),
+        Receiver("", f"{inbox.heartbeat}/slow/17", is_heartbeat=True),
+        Receiver("", inbox.mail.replace(TOKEN, "slow17")),
+    ]
+    assert asyncio.run(deliver_all(slow)) == ["", "", ""]
+    assert [len(inbox.got(way)) for way in ("POST", "GET", "mail")] == [1, 1, 1]
+
+
+@pytest.mark.parametrize(
+    "recipients",
+    [
+        "to=left@example.test,ops@example.test",
+        in_campaign("to=ops@example.test,left@example.test"),
+        in_campaign("to=ops@example.test&cc=left@example.test"),
+    ],
+)
+def test_mail_reaches_the_recipients_beside_a_refused_one(inbox: Receivers, recipients: str) -> None:
+    url = inbox.mail.replace(f"to={TOKEN}@example.test", recipients)
+    assert asyncio.run(deliver(Receiver("", url), MESSAGE)) == DeliveryResult(
+        "only some of its recipients have got it: the mail server refuses a recipient with status 550", True
+    )
+    assert [each["to"] for each in inbox.got("mail")] == ["ops@example.test"]
+
+
+@pytest.mark.campaign
+def test_mail_whose_only_recipient_is_refused_is_not_sent(inbox: Receivers) -> None:
+    result = asyncio.run(deliver(Receiver("", inbox.mail.replace(TOKEN, "left")), MESSAGE))
+    assert result == DeliveryResult("the mail server refuses a recipient with status 550")
+
+
+@pytest.mark.campaign
+def test_a_chat_reaches_the_topics_beside_a_refused_one(inbox: Receivers) -> None:
+    url = f"ntfy://{inbox.host}:{inbox.http_port}/left/ops?mode=private"
+    assert asyncio.run(deliver(Receiver("", url), MESSAGE)) == DeliveryResult(
+        "only some of its recipients have got it: it answers with HTTP status 403", True
+    )
+    assert [each["topic"] for each in inbox.got("POST")] == ["ops"]
+
+
 @pytest.mark.campaign
 def test_a_receiver_that_hangs_is_given_up_and_its_url_is_in_no_process_list(inbox: Receivers) -> None:
     def senders() -> list[bytes]:
@@ -66,13 +133,11 @@ def test_a_receiver_that_hangs_is_given_up_and_its_url_is_in_no_process_list(inb
         ]
 
     async def send() -> None:
-        sending = asyncio.create_task(
-            deliver(Receiver("", f"{inbox.hook}/hang?rto=100"), MESSAGE, timeout_s=2)
-        )
+        sending = asyncio.create_task(deliver(Receiver("", f"{inbox.hook}/hang"), MESSAGE, timeout_s=2))
         await asyncio.wait([sending], timeout=0.5)
         (shown,) = senders()
         assert TOKEN.encode() not in shown
-        assert await sending == "it does not answer in time"
+        assert (await sending).error == "it does not answer in time"
 
     asyncio.run(send())
     assert senders() == []
@@ -117,7 +182,7 @@ def test_mail_does_not_wait_for_the_name_of_its_own_host(
     silent_dns = "import socket, time\nsocket.gethostbyaddr = socket.gethostbyname = lambda _: time.sleep(60)"
     (tmp_path / "sitecustomize.py").write_text(silent_dns)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    assert asyncio.run(deliver(Receiver("", inbox.mail), MESSAGE)) == ""
+    assert asyncio.run(deliver(Receiver("", inbox.mail), MESSAGE)).error == ""
     assert inbox.titles("mail") == ["Node w1 is down"]
 
 
@@ -129,6 +194,8 @@ def test_a_slow_host_is_no_silent_receiver(
         "import time\nend = time.time() + 3\nwhile time.time() < end: pass"
     )
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    assert asyncio.run(deliver(Receiver("", inbox.hook), MESSAGE, timeout_s=2)) == ""
-    hanging = Receiver("", f"{inbox.hook}/hang?rto=100")
-    assert asyncio.run(deliver(hanging, MESSAGE, timeout_s=100, total_s=1)) == "it does not answer in time"
+    assert asyncio.run(deliver(Receiver("", inbox.hook), MESSAGE, timeout_s=2)).error == ""
+    hanging = Receiver("", f"{inbox.hook}/hang")
+    assert (
+        asyncio.run(deliver(hanging, MESSAGE, timeout_s=100, total_s=1)).error == "it does not answer in time"
+    )

@@ -1,10 +1,15 @@
 """A real SMTP server and a webhook, which write what they get to a file. They run in a process, in any namespace.
 
-The webhook answers a path that has `/status/CODE` with that code, and one that has `/hang` never.
+The webhook answers a path that has `/status/CODE` with that code, one that has `/hang` never, and one that has `/slow/N`
+after N seconds. `/moved/CODE` redirects to another path, and `/slash/CODE` to itself with a last slash.
+It refuses the topic `left`.
+
+The SMTP server refuses recipients whose names begin with `left`, and makes those that begin with `slowN` wait.
 """
 
 import asyncio
 import json
+import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -73,9 +78,18 @@ async def _serve(host: str, file: Path) -> None:
             lines.write(json.dumps(fields) + "\n")
 
     class Mailbox:
+        async def handle_RCPT(self, server: Any, session: Any, envelope: Any, to: str, options: Any) -> str:  # noqa: N802
+            if to.startswith("left"):
+                return f"550 {to} is unknown"
+            if slow := re.match(r"slow(\d+)", to):
+                await asyncio.sleep(int(slow[1]))
+            envelope.rcpt_tos.append(to)
+            return "250 OK"
+
         async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:  # noqa: N802
             mail = message_from_bytes(envelope.content, policy=policy.default)
-            keep(way="mail", title=str(mail["Subject"]), message=mail.get_body(("plain",)).get_content())
+            text = mail.get_body(("plain",)).get_content()
+            keep(way="mail", title=str(mail["Subject"]), message=text, to=",".join(envelope.rcpt_tos))
             return "250 OK"
 
     async def hook(request: web.BaseRequest) -> web.Response:
@@ -83,7 +97,14 @@ async def _serve(host: str, file: Path) -> None:
             await asyncio.Event().wait()
         if code := request.path.partition("/status/")[2]:
             return web.Response(status=int(code), text=f"no {request.path}")
+        if moved := re.search(r"/(moved|slash)/(\d+)$", request.path):
+            target = "/login" if moved[1] == "moved" else f"{request.path}/"
+            return web.Response(status=int(moved[2]), headers={"Location": target})
+        if seconds := request.path.partition("/slow/")[2]:
+            await asyncio.sleep(int(seconds))
         posted = await request.json() if request.method == "POST" else {}
+        if posted.get("topic") == "left":
+            return web.Response(status=403)
         keep(
             way=request.method, login=request.headers.get("Authorization", ""), peer=request.remote, **posted
         )

@@ -17,7 +17,7 @@ from manager.api.status.current_problems import StoreView
 from manager.control.clusters import update_cluster
 from manager.control.files.changes import create_file, update_file
 from manager.notifications.messages import Message
-from manager.notifications.notifier import Delivery, Notifier
+from manager.notifications.notifier import Delivery, DeliveryResult, Notifier
 from manager.store.lookup import find_file
 from tests.support.planners.data_cluster import DataCluster
 
@@ -26,12 +26,15 @@ SECRET = StoredFileSpec(kind=FileKind.SECRET, name="alerts")
 
 
 class NotifiedCluster(DataCluster):
-    """`invented` adds to the problems. `errors` are those of receivers, by URL; those in `hanging` never answer."""
+    """`invented` adds to the problems. `errors` are those of receivers, by URL.
+
+    Those in `hanging` never answer; of those in `partial`, some recipients get the message despite an error.
+    """
 
     def __init__(self, text: str = HOOK) -> None:
         super().__init__()
         self.invented: Callable[[], list[ClusterProblem]] = list
-        self.errors, self.hanging = dict[str, str](), set[str]()
+        self.errors, self.hanging, self.partial = dict[str, str](), set[str](), set[str]()
         self.can_store = True
         self.attempts = list[Delivery]()
         self.got = defaultdict[str, list[Message]](list)
@@ -59,8 +62,9 @@ class NotifiedCluster(DataCluster):
             url = delivery.receiver.url
             self.attempts.append(delivery)
             if url not in self.hanging:
-                self.got[url] += [] if url in self.errors else [delivery.message]
-                self.notifier.finish(delivery, self.errors.get(url, ""), self.now_ns())
+                self.got[url] += [] if url in self.errors.keys() - self.partial else [delivery.message]
+                result = DeliveryResult(self.errors.get(url, ""), url in self.partial)
+                self.notifier.finish(delivery, result, self.now_ns())
         if self.can_store and not self.notifier.is_stored(self.tables):
             self.write(self.notifier.write)
 

@@ -135,6 +135,19 @@ def test_a_failure_ends_also_if_there_is_nothing_to_say_any_more() -> None:
     assert cluster.problems() == []
 
 
+def test_recipients_beside_a_refused_one_get_each_message_once_also_from_a_new_leader() -> None:
+    cluster = NotifiedCluster()
+    cluster.errors[HOOK], cluster.partial = "one is refused", {HOOK}
+    assert with_problems(cluster, 600, A) == ["A"]
+    assert "one is refused" in cluster.problems()[0].cause
+    cluster.elect()
+    assert with_problems(cluster, 600, A) + with_problems(cluster, 600) == ["Resolved: A"]
+    cluster.errors.clear()
+    cluster.partial.clear()
+    assert with_problems(cluster, 90, B) == ["B"]
+    assert cluster.problems() == [B]
+
+
 def test_a_receiver_that_hangs_delays_no_other_and_has_one_delivery() -> None:
     cluster = NotifiedCluster(f"{MAIL}\n{HOOK}")
     cluster.hanging.add(MAIL)

@@ -14,6 +14,7 @@ from covey.v1 import control_pb2
 from covey.wire.method import Caller, Role
 from manager.api import notifications
 from manager.control.files.changes import create_file
+from manager.notifications.notifier import DeliveryResult
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
@@ -26,8 +27,8 @@ def turn_on(draft: Draft) -> None:
 
 
 def test_its_failure_is_stored(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def deliver(*_arguments: object, **_options: object) -> str:
-        return "it is down"
+    async def deliver(*_arguments: object, **_options: object) -> DeliveryResult:
+        return DeliveryResult("it is down")
 
     monkeypatch.setattr(notifications, "deliver", deliver)
 
