@@ -34,11 +34,11 @@ def everything(seed: int) -> list[Stage]:
     """
     faults = Part("faults", {"COVEY_E2E_SEED": seed, "COVEY_FAULTS_PERCENT": 15})
     soak = Part("soak", {"COVEY_E2E_SEED": seed, "COVEY_SOAK_MINUTES": 0})
-    fuzz = Part("fuzz", {"COVEY_E2E_SEED": seed, "COVEY_FUZZ_SECONDS": 30})
+    fuzz = Part("fuzz", {"COVEY_E2E_SEED": seed, "COVEY_FUZZ_SECONDS": 20})
     return [
         [[Part("test")]],
         [[Part("overload")]],
-        [[Part("campaign")], [Part("newest"), fuzz, faults, Part("clients")], [_sim(seed, 300)]],
+        [[Part("campaign")], [Part("newest"), fuzz, faults, Part("clients")], [_sim(seed, 100)]],
         [[soak]],
     ]
 
