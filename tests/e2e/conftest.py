@@ -37,7 +37,7 @@ def session_cluster() -> Iterator[DevCluster]:
 
 @pytest.fixture
 def dev(session_cluster: DevCluster) -> Iterator[DevCluster]:
-    """One manager and two workers, all ready and without services. See `Settings` for what else is set back."""
+    """One manager and two workers, all ready, without services, and with the settings of a new cluster."""
     settings = session_cluster.settings()
     yield session_cluster
     session_cluster.reset()

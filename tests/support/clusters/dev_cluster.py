@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.errors import CoveyError, Refused
-from covey.model.specs import ClusterSpec, NetworkSpec
+from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ProxyProtocol, RouteSettings
 from covey.model.states import EndpointState, FileKind, TaskState
 from devcluster import cluster, cluster_config, members, nodes, queries
 from devcluster.cluster_config import DevClusterConfig
@@ -60,7 +60,7 @@ def boot_hosts(paths: ClusterPaths, config: DevClusterConfig) -> None:
 
 @dataclass(frozen=True)
 class Settings:
-    """What is set back after a test. One that sets what a new cluster leaves unset must undo that itself."""
+    """What is set back after a test. It must turn off autolock, notifications and backups itself."""
 
     cluster: ClusterSpec
     ingress: NetworkSpec
@@ -240,7 +240,8 @@ class DevCluster:
         self.until_gateways_answer()
         self.sweep()
         self.until_none("remains of tasks", self.remains)
-        self.until("secrets, configs and labels to be removed", lambda: self.call(_remove_files_and_labels))
+        self.until("secrets and configs to be removed", lambda: self.call(_remove_files))
+        self.until("the nodes to be set back", lambda: self.call(_reset_nodes))
         self.until("volumes to be removed", self._remove_volumes)
 
     def settings(self) -> Settings:
@@ -250,7 +251,13 @@ class DevCluster:
         """Set back the cluster's settings and its ingress network, after `reset`."""
 
         async def update(client: ClusterClient) -> bool:
-            await client.update_cluster((await client.cluster()).meta.version, wanted.cluster)
+            spec = replace(  # an update keeps what is None
+                wanted.cluster,
+                rebalance_after_ns=wanted.cluster.rebalance_after_ns or 0,
+                new_node_routes_denied=bool(wanted.cluster.new_node_routes_denied),
+                routes=replace(wanted.cluster.routes or RouteSettings(), proxy_protocol=ProxyProtocol()),
+            )
+            await client.update_cluster((await client.cluster()).meta.version, spec)
             return True
 
         found = self.settings()
@@ -290,7 +297,8 @@ class DevCluster:
 
 async def _settings(client: ClusterClient) -> Settings:
     (ingress,) = (each.spec for each in await client.networks() if each.spec.ingress)
-    return Settings((await client.cluster()).spec, ingress)
+    spec = (await client.cluster()).spec
+    return Settings(replace(spec, routes=spec.routes or RouteSettings()), ingress)
 
 
 async def _ready_tasks(client: ClusterClient, service: str) -> set[str]:
@@ -322,11 +330,16 @@ async def _remove_services_and_networks(client: ClusterClient) -> bool:
     return not services and not networks
 
 
-async def _remove_files_and_labels(client: ClusterClient) -> bool:
+async def _remove_files(client: ClusterClient) -> bool:
     for kind in FileKind:
         for file in await client.files(kind):
             await client.remove_file(file.id)
+    return True
+
+
+async def _reset_nodes(client: ClusterClient) -> bool:
+    """Give all nodes the settings of a new one, but for their roles."""
     for node in await client.nodes():
-        if node.spec.labels:
-            await client.update_node(node.id, node.meta.version, replace(node.spec, labels={}))
+        if node.spec != (new := NodeSpec(role=node.spec.role)):
+            await client.update_node(node.id, node.meta.version, replace(new, routes_denied=False))
     return True
