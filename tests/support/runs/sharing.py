@@ -27,7 +27,7 @@ E2E = "tests/e2e/"
 # These never wait for real time, so they can leave the processors to tests with elections and heartbeats.
 CPU_BOUND = ("tests/properties/", "tests/scenarios/", "tests/sim/")
 _NICE = 10
-_NICE_TIMEOUT_S = 3_000  # beside busy clusters, that priority gets a tenth of the usual share
+_NICE_TIMEOUT_S = 3_000  # in the campaign: beside its clusters, that priority gets a tenth of the usual share
 _SECONDS = Path(__file__).with_name("seconds.json")
 _SECONDS_RECORDED_MIN = 20
 _RUN = "campaign" if LONG else "test"
@@ -67,7 +67,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> Sharing:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
-        if item.nodeid.startswith(CPU_BOUND):
+        if LONG and item.nodeid.startswith(CPU_BOUND):
             item.add_marker(pytest.mark.timeout(_NICE_TIMEOUT_S), append=False)
 
 
