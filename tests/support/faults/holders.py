@@ -4,6 +4,7 @@ import socket
 import struct
 import threading
 from collections import defaultdict
+from contextlib import suppress
 from pathlib import Path
 from typing import Self
 
@@ -58,7 +59,10 @@ class Holders:
                     self.together.add((address, one, other))
 
     def _paths(self) -> list[Path]:
-        tasks = (path for node in self._nodes for path in (self._place.run(node) / "netns").glob("*"))
+        tasks = list[Path]()
+        for node in self._nodes:
+            with suppress(FileNotFoundError):  # a node that loses power loses this directory
+                tasks += (self._place.run(node) / "netns").iterdir()
         return [
             *(each for each in tasks if not each.name.startswith("net-")),
             *map(self._place.netns, self._nodes),
