@@ -14,6 +14,7 @@ field, member of an enumeration, kind of object, or format of the log:
 * 3: release 0.3.0. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
   the images that the cluster keeps, and the certificates of routes.
 * 4: release 0.4.0. From this level on, `storable` keeps new fields out of the store until the cluster has their level.
+* 5: release 0.5.0. Besides the fields with `since=5`: agents set aside what a restore replaces, and know databases.
 """
 
 from collections.abc import Iterable, Sequence
@@ -45,7 +46,7 @@ from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
 
-FEATURE_LEVEL = 4
+FEATURE_LEVEL = 5
 """The level of this release."""
 
 KINDS_SINCE: dict[type[Struct], int] = {
@@ -100,6 +101,10 @@ PROBLEMS = Feature(4, "the list of problems")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
 RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
 BACKUPS = Feature(KINDS_SINCE[BackupSeries], "scheduled backups")
+BACKUP_CHECKS = _feature(BackupSeries, "checked_ns", "checks of backups")
+DATABASES = _feature(ServiceSpec, "backup_database", "backups of databases")
+RESTORE_INTO = Feature(5, "a restore into another service")
+SET_ASIDE = Feature(5, "files that are set aside")
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
 STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")

@@ -427,6 +427,7 @@ exec_background_output_s = 2.0  # after the end of a `docker exec`, for the outp
 # --- volumes -----------------------------------------------------------------------------------------
 volume_stall_s = 120.0  # how long the files of a volume may give or take nothing during a backup or restore
 volume_work_timeout_s = 3600.0  # to write a restored volume to the disk, or to delete the files of one
+volume_set_aside_s = 7 * 86_400  # how long the files that a restore has replaced are kept
 volume_size_timeout_s = 60.0  # to measure volumes; those that take longer have no size
 volumes_reported_max = (
     10_000  # of one node that the managers know; of more, anonymous and unused ones are left out
@@ -532,6 +533,15 @@ backup_stall_s = 300.0  # in which restic takes or gives no data
 backup_command_timeout_s = 120.0  # for a call of restic that moves no data
 backup_check_timeout_s = 25.0  # for the check of a destination; below `rpc_timeout_s`
 backup_prune_timeout_s = 3 * 3_600.0
+backup_protected_s = 30 * 86_400  # how long the last backup before a restore or a shrinking stays
+backup_by_hand_kept_s = 86_400  # for so long, only keep-last removes a backup that was made by hand
+backup_shrinking_bytes_min = 1_000_000  # a smaller backup may shrink without notice
+backup_structure_period_s = 86_400  # between two checks of a series
+backup_data_period_s = 7 * 86_400  # between two checks that also read data
+backup_data_read_bytes = 500 * 1024 * 1024  # of one such check, chosen at random
+backup_series_check_timeout_s = 600.0  # of a check; backups of its series wait for it
+backup_unchecked_s = 3 * 86_400  # a series whose checks fail for so long is a problem
+backup_database_ready_s = 300  # for a database that has just started, until it takes a dump
 backup_task_start_s = 600.0  # for the task that a dump is loaded into, until it runs and is healthy
 backup_reason_chars_max = 300  # of restic's or a command's own words in an error
 backup_password_chars_advised = 16

@@ -66,6 +66,7 @@ class ReportedVolume(Part, frozen=True):
     used: bool = False
     shared: bool = False
     restored_ns: int = 0
+    emptied_ns: int = 0
 
 
 class VolumeReport(Part, frozen=True):

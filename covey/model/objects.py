@@ -175,6 +175,7 @@ class AwaitedBackup(Part, frozen=True):
     node_id: str = ""
     node_name: str = ""
     now_on: str = ""
+    lineage: Annotated[str, Option(since=5)] = ""
 
 
 class Cluster(Part, frozen=True):
@@ -473,6 +474,8 @@ class Service(Part, frozen=True):
     """Its stack's files have suspended its autoscaling, by 0 replicas. So other files may resume it."""
     unloaded: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The slots (of a global service: the nodes) that a dump is yet to be loaded into. Their tasks get no traffic."""
+    dumps_loaded: Annotated[int, Option(since=5)] = 0
+    """Counts the loads of dumps, also those that have failed."""
 
 
 class Scaling(Part, frozen=True):
@@ -731,6 +734,10 @@ class VolumeLocation(Part, frozen=True):
     unconfirmed: Annotated[bool, Option(since=4)] = False
     lineage: Annotated[str, Option(since=4)] = ""
     """Marks the data, once it has backups. It follows a move or a restored backup, and so do the series."""
+    moved_restored_ns: Annotated[int, Option(since=5)] = 0
+    """The `restored_ns` of the copy that this one was moved from."""
+    emptied_ns: Annotated[int, Option(since=5)] = 0
+    """When its agent last found its files gone; only compared with itself."""
 
 
 def location_id(node_id: str, name: str) -> str:
@@ -895,12 +902,22 @@ class BackupSource(Part, frozen=True):
     lineage: str = ""
 
 
+class BackupFinding(Part, frozen=True):
+    """Something that was found in a series, and that people are told of for a while."""
+
+    at_ns: int = 0
+    text: str = ""
+
+
 class BackupSeries(Part, frozen=True):
     """A series that is being written. Its id is its name, and its repository is ready at the destination `address`.
 
     `owed_ns` is the first due time since the last good backup, or 0. Attempts are numbered: `attempts` have begun, the
     last that came to an end is `finished`, and somebody has asked for number `wanted`. While one runs, it `ends_by_ns`.
     `error` is that of the last one, which may also be about the removal of old backups after a good one.
+
+    Its structure was last checked at `checked_ns`, and some of its data read at `read_ns`. `check_error` says why the
+    last check could not be made. `damage` and `shrinking` are the last that were found.
     """
 
     id: str = ""
@@ -918,6 +935,11 @@ class BackupSeries(Part, frozen=True):
     error: str = ""
     good_id: str = ""
     good_at_ns: int = 0
+    checked_ns: Annotated[int, Option(since=5)] = 0
+    read_ns: Annotated[int, Option(since=5)] = 0
+    check_error: Annotated[str, Option(since=5)] = ""
+    damage: Annotated[BackupFinding | None, Option(since=5)] = None
+    shrinking: Annotated[BackupFinding | None, Option(since=5)] = None
 
 
 class SentProblem(Part, frozen=True):

@@ -629,6 +629,7 @@ class BackupPolicy(Spec, frozen=True):
     """When the data of a service is saved, how many backups stay, and how long an attempt may take.
 
     `external_data` says that what is dumped outlives the task, although that has no named local volume.
+    `dump_covers` has the targets of the volumes that a dump stands for; the others are saved as files.
     """
 
     cron: str = ""
@@ -638,6 +639,9 @@ class BackupPolicy(Spec, frozen=True):
         int, Option(label="backup time-limit", bounds=not_negative("0 means the default"))
     ] = 0
     external_data: bool = False
+    dump_covers: Annotated[tuple[str, ...], Option(since=5, label="backup dump-covers")] = ()
+    no_shrink_guard: Annotated[bool, Option(since=5, label="backup shrink-guard")] = False
+    no_data_check: Annotated[bool, Option(since=5, label="backup check-data")] = False
 
     @property
     def schedule(self) -> Schedule:
@@ -675,6 +679,8 @@ class ServiceSpec(Spec, frozen=True):
     backup: Annotated[BackupPolicy | None, Option(since=4, managers_only=True)] = None
     backup_command: Annotated[str, Option(since=4, managers_only=True)] = ""
     """Its output in the running task is saved in place of the volumes."""
+    backup_database: Annotated[str, Option(since=5, managers_only=True)] = ""
+    """The kind of database that is dumped: see `covey.backups.databases`."""
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

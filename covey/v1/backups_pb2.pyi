@@ -52,26 +52,58 @@ class ListBackupsResponse(_message.Message):
     def __init__(self, series: _Optional[_Union[SeriesEntry, _Mapping]] = ...) -> None: ...
 
 class SeriesEntry(_message.Message):
-    __slots__ = ("name", "source", "node", "backups")
+    __slots__ = ("name", "source", "node", "backups", "damaged_repositories", "unreadable")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_REPOSITORIES_FIELD_NUMBER: _ClassVar[int]
+    UNREADABLE_FIELD_NUMBER: _ClassVar[int]
     name: str
     source: _objects_pb2.BackupSource
     node: str
     backups: _containers.RepeatedCompositeFieldContainer[Backup]
-    def __init__(self, name: _Optional[str] = ..., source: _Optional[_Union[_objects_pb2.BackupSource, _Mapping]] = ..., node: _Optional[str] = ..., backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ...) -> None: ...
+    damaged_repositories: int
+    unreadable: str
+    def __init__(self, name: _Optional[str] = ..., source: _Optional[_Union[_objects_pb2.BackupSource, _Mapping]] = ..., node: _Optional[str] = ..., backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., damaged_repositories: _Optional[int] = ..., unreadable: _Optional[str] = ...) -> None: ...
 
 class Backup(_message.Message):
-    __slots__ = ("id", "at_ns", "size_bytes")
+    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository")
     ID_FIELD_NUMBER: _ClassVar[int]
     AT_NS_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    BY_HAND_FIELD_NUMBER: _ClassVar[int]
+    ORDER_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    PROTECTS_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    PARTIAL_FIELD_NUMBER: _ClassVar[int]
+    BESIDE_FIELD_NUMBER: _ClassVar[int]
+    REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     id: str
     at_ns: int
     size_bytes: int
-    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
+    by_hand: bool
+    order: int
+    generation: str
+    protects: _containers.RepeatedCompositeFieldContainer[Protection]
+    database: str
+    path: str
+    partial: bool
+    beside: _containers.RepeatedScalarFieldContainer[str]
+    repository: int
+    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ...) -> None: ...
+
+class Protection(_message.Message):
+    __slots__ = ("id", "until_ns", "cause")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_NS_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    until_ns: int
+    cause: str
+    def __init__(self, id: _Optional[str] = ..., until_ns: _Optional[int] = ..., cause: _Optional[str] = ...) -> None: ...
 
 class RunBackupsRequest(_message.Message):
     __slots__ = ("service", "cluster")
@@ -88,16 +120,20 @@ class RunBackupsResponse(_message.Message):
     def __init__(self, series: _Optional[_Iterable[_Union[_objects_pb2.BackupSeries, _Mapping]]] = ...) -> None: ...
 
 class RestoreBackupsRequest(_message.Message):
-    __slots__ = ("names", "node", "force", "command")
+    __slots__ = ("names", "node", "force", "command", "into", "no_keep")
     NAMES_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
+    INTO_FIELD_NUMBER: _ClassVar[int]
+    NO_KEEP_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     node: str
     force: bool
     command: str
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., node: _Optional[str] = ..., force: _Optional[bool] = ..., command: _Optional[str] = ...) -> None: ...
+    into: str
+    no_keep: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., node: _Optional[str] = ..., force: _Optional[bool] = ..., command: _Optional[str] = ..., into: _Optional[str] = ..., no_keep: _Optional[bool] = ...) -> None: ...
 
 class RemoveBackupsRequest(_message.Message):
     __slots__ = ("names",)
@@ -129,16 +165,20 @@ class Repository(_message.Message):
     def __init__(self, address: _Optional[str] = ..., password: _Optional[str] = ..., env: _Optional[_Mapping[str, str]] = ..., ca_pem: _Optional[str] = ..., ssh_key: _Optional[str] = ..., known_hosts: _Optional[str] = ...) -> None: ...
 
 class SaveBackup(_message.Message):
-    __slots__ = ("repository", "volume", "command", "at_ns")
+    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     AT_NS_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     volume: str
     command: str
     at_ns: int
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ...) -> None: ...
+    database: str
+    without: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SavedBackup(_message.Message):
     __slots__ = ("snapshot_id", "size_bytes")
@@ -149,17 +189,21 @@ class SavedBackup(_message.Message):
     def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
-    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty")
+    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     OVERWRITE_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     ONLY_EMPTY_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    NO_KEEP_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     snapshot_id: str
     volume: str
     overwrite: bool
     command: str
     only_empty: bool
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ...) -> None: ...
+    database: str
+    no_keep: bool
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ...) -> None: ...

@@ -512,7 +512,7 @@ class Dependency(_message.Message):
     def __init__(self, service: _Optional[str] = ..., condition: _Optional[_Union[_types_pb2.DependencyCondition, str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off", "backup", "backup_command")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off", "backup", "backup_command", "backup_database")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -536,6 +536,7 @@ class ServiceSpec(_message.Message):
     ONE_OFF_FIELD_NUMBER: _ClassVar[int]
     BACKUP_FIELD_NUMBER: _ClassVar[int]
     BACKUP_COMMAND_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_DATABASE_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task: TaskSpec
@@ -552,7 +553,8 @@ class ServiceSpec(_message.Message):
     one_off: OneOff
     backup: BackupPolicy
     backup_command: str
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., backup_command: _Optional[str] = ...) -> None: ...
+    backup_database: str
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., backup_command: _Optional[str] = ..., backup_database: _Optional[str] = ...) -> None: ...
 
 class Canary(_message.Message):
     __slots__ = ("count", "preview", "promote_ns")
@@ -565,18 +567,24 @@ class Canary(_message.Message):
     def __init__(self, count: _Optional[int] = ..., preview: _Optional[str] = ..., promote_ns: _Optional[int] = ...) -> None: ...
 
 class BackupPolicy(_message.Message):
-    __slots__ = ("cron", "zone", "keep", "time_limit_ns", "external_data")
+    __slots__ = ("cron", "zone", "keep", "time_limit_ns", "external_data", "dump_covers", "no_shrink_guard", "no_data_check")
     CRON_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
     KEEP_FIELD_NUMBER: _ClassVar[int]
     TIME_LIMIT_NS_FIELD_NUMBER: _ClassVar[int]
     EXTERNAL_DATA_FIELD_NUMBER: _ClassVar[int]
+    DUMP_COVERS_FIELD_NUMBER: _ClassVar[int]
+    NO_SHRINK_GUARD_FIELD_NUMBER: _ClassVar[int]
+    NO_DATA_CHECK_FIELD_NUMBER: _ClassVar[int]
     cron: str
     zone: str
     keep: Retention
     time_limit_ns: int
     external_data: bool
-    def __init__(self, cron: _Optional[str] = ..., zone: _Optional[str] = ..., keep: _Optional[_Union[Retention, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., external_data: _Optional[bool] = ...) -> None: ...
+    dump_covers: _containers.RepeatedScalarFieldContainer[str]
+    no_shrink_guard: bool
+    no_data_check: bool
+    def __init__(self, cron: _Optional[str] = ..., zone: _Optional[str] = ..., keep: _Optional[_Union[Retention, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., external_data: _Optional[bool] = ..., dump_covers: _Optional[_Iterable[str]] = ..., no_shrink_guard: _Optional[bool] = ..., no_data_check: _Optional[bool] = ...) -> None: ...
 
 class Retention(_message.Message):
     __slots__ = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
