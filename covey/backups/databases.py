@@ -67,4 +67,7 @@ def database_paths(setting: str, env: Mapping[str, str]) -> list[str]:
     """List the files and directories of a database, in a task with these variables."""
     database, path = database_of(setting)
     named = (env.get(name, "") for name in database.path_variables)
-    return [*(each.format(path) for each in database.paths), *(each for each in named if each.startswith("/"))]
+    return [
+        *(each.format(path) for each in database.paths),
+        *(each for each in named if each.startswith("/")),
+    ]

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 
 _S3_KEYS = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
-_PASSED_ON = (*_S3_KEYS, "AWS_SESSION_TOKEN", "AWS_DEFAULT_REGION")
+_PASSED_ON = (*_S3_KEYS, "AWS_SESSION_TOKEN", "AWS_DEFAULT_REGION", "NO_PROXY")
 _NAMES = (
     "RESTIC_REPOSITORY",
     "RESTIC_PASSWORD",

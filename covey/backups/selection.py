@@ -2,11 +2,10 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from datetime import UTC, datetime
 from typing import NamedTuple
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.model.backups import Backup, SeriesEntry, slot_name
+from covey.model.backups import Backup, SeriesEntry, slot_name, time_text
 from covey.model.names import listed
 from covey.model.quantity import counted, data_size
 
@@ -31,12 +30,13 @@ def series_meant(all_series: Sequence[SeriesEntry], names: Iterable[str]) -> lis
 
 
 def _meant_by(all_series: Sequence[SeriesEntry], name: str) -> list[SeriesEntry]:
+    return [each for each in all_series if is_meant(each, name)]
+
+
+def is_meant(series: SeriesEntry, name: str) -> bool:
+    """Tell whether a name means a series, or one of its backups."""
     name = name.partition(":")[0]
-    return [
-        each
-        for each in all_series
-        if name and name in (each.name, each.source.service, slot_name(each.source))
-    ]
+    return bool(name) and name in (series.name, series.source.service, slot_name(series.source))
 
 
 def backup_named(series: SeriesEntry, id: str) -> Backup:
@@ -49,29 +49,72 @@ def backup_named(series: SeriesEntry, id: str) -> Backup:
 
 
 def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> list[ChosenBackup]:
-    """Choose what to restore: a backup for each volume of one slot, or a dump. It never guesses among series."""
-    chosen = list[ChosenBackup]()
-    for name in dict.fromkeys(names):
-        _, colon, id = name.partition(":")
-        meant = [each for each in _meant_by(all_series, name) if each.backups]
-        if not meant:
-            raise NotFound(
-                f"{name.partition(':')[0]} has no whole backup; `covey backup ls` lists those that there are"
-            )
-        if colon:
-            having = [each for each in meant if any(id.startswith(backup.id) for backup in each.backups)]
-            chosen.append(ChosenBackup(series := (having or meant)[0], backup_named(series, id)))
-        else:
-            chosen += [ChosenBackup(each, each.backups[-1]) for each in meant]
+    """Choose what to restore: a backup for each volume of one slot, and its dump first. It never guesses among series."""
+    chosen = [each for name in dict.fromkeys(names) for each in _chosen_by(all_series, name)]
     if not chosen:
         raise InvalidArgument("name the service or the series to restore")
-    by_volume = defaultdict[str, list[ChosenBackup]](list)
-    for each in chosen:
-        by_volume[each.series.source.volume].append(each)
+    chosen.sort(key=lambda each: bool(each.series.source.volume))
+    first, volumes = chosen[0], [each.series.source.volume for each in chosen]
     slots = {(each.series.source.service, each.series.source.place) for each in chosen}
-    if len(slots) > 1 or len(by_volume) < len(chosen) or ("" in by_volume and len(chosen) > 1):
+    if len(slots) > 1 or len(set(volumes)) < len(volumes):
         raise FailedPrecondition(_which(names, chosen))
+    if not first.series.source.volume:
+        belong = {*first.backup.beside, *(name.partition(":")[0] for name in names)}
+        if any(each.series.name not in belong for each in chosen[1:]):
+            raise FailedPrecondition(_which(names, chosen))
+        return chosen + _saved_beside(all_series, first, volumes)
+    if partial := next((each.series.name for each in chosen if each.backup.partial), ""):
+        raise FailedPrecondition(
+            f"{partial} has only the files beside a database; name the series of its dump, which brings them along "
+            f"(`covey backup ls {first.series.source.service}` lists it)"
+        )
     return chosen
+
+
+def _chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBackup]:
+    plain, colon, id = name.partition(":")
+    meant = _meant_by(all_series, name)
+    if not colon:
+        for series in meant:
+            _check_readable(series)
+    if not (meant := [each for each in meant if each.backups]):
+        raise NotFound(f"{plain} has no whole backup; `covey backup ls` lists those that there are")
+    if not colon:
+        return [ChosenBackup(each, each.backups[-1]) for each in meant]
+    having = [each for each in meant if any(id.startswith(backup.id) for backup in each.backups)]
+    return [ChosenBackup(series := (having or meant)[0], backup_named(series, id))]
+
+
+def _check_readable(series: SeriesEntry) -> None:
+    """Refuse to take the newest backup that can be listed for the newest that was made."""
+    if not series.unreadable:
+        return
+    remedy = "none of its backups can be read, so name another series, if `covey backup ls` lists one"
+    if series.backups:
+        last = series.backups[-1]
+        remedy = (
+            f"to take the newest one that is listed, of {time_text(last)}, name it: {series.name}:{last.id}"
+        )
+    raise FailedPrecondition(
+        f"the newest backup of {series.name} may be lost, as {series.unreadable}; nothing was restored; {remedy}"
+    )
+
+
+def _saved_beside(
+    all_series: Sequence[SeriesEntry], dump: ChosenBackup, named_volumes: Sequence[str]
+) -> list[ChosenBackup]:
+    """Choose the backups of the volumes that were saved with a dump: the newest, or else the nearest to it in time."""
+    found = list[ChosenBackup]()
+    for series in all_series:
+        if series.name not in dump.backup.beside or series.source.volume in named_volumes:
+            continue
+        if dump.backup == dump.series.backups[-1]:
+            _check_readable(series)
+            found += [ChosenBackup(series, each) for each in series.backups[-1:]]
+        elif series.backups:
+            nearest = min(series.backups, key=lambda each: abs(each.at_ns - dump.backup.at_ns))
+            found.append(ChosenBackup(series, nearest))
+    return found
 
 
 def _which(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
@@ -79,17 +122,11 @@ def _which(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
     if not chosen[0].series.source.service:
         advice = "of them. They are of different clusters, or of different times"
     lines = [
-        f"  {series.name}: {counted(len(series.backups), 'backup')}, the last of "
-        f"{datetime.fromtimestamp(last.at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S} UTC, {data_size(last.size_bytes)}"
-        + (f", begun on {series.node}" if series.node else "")
+        f"  {series.name}: {counted(len(series.backups), 'backup')}, the last of {time_text(last)}, "
+        f"{data_size(last.size_bytes)}" + (f", begun on {series.node}" if series.node else "")
         for series, last in sorted(chosen, key=lambda each: -each.backup.at_ns)[:_CHOICES_SHOWN]
     ]
-    return "\n".join(
-        (
-            f"{listed(names)} may mean several series; name one {advice}:",
-            *lines,
-        )
-    )
+    return "\n".join((f"{listed(names)} may mean several series; name one {advice}:", *lines))
 
 
 def choose_removals(

@@ -1,6 +1,7 @@
 """Scheduled backups: the destination, and the series of volumes and dumps."""
 
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
 
 from covey.errors import Unsupported
 from covey.model.backups import SeriesEntry
@@ -10,6 +11,7 @@ from covey.wire.channel import Channel
 from covey.wire.codec import from_message
 from covey.wire.services import BackupsService as Calls
 
+from .older_managers import require_known_options
 from .retry import NOT_DONE, retry_unavailable
 
 BackupSteps = AsyncGenerator[pb.BackupProgress, None]
@@ -60,12 +62,27 @@ class BackupClient:
             Calls.change_backup_password, pb.ChangeBackupPasswordRequest(password=password)
         )
 
-    def restore(
-        self, names: Sequence[str], *, node: str = "", force: bool = False, command: str = ""
+    async def restore(
+        self,
+        names: Sequence[str],
+        *,
+        node: str = "",
+        force: bool = False,
+        command: str = "",
+        into: str = "",
+        keep: bool = True,
     ) -> BackupSteps:
-        """Restore the volumes of one slot, or load its dump by `command`."""
-        request = pb.RestoreBackupsRequest(names=names, node=node, force=force, command=command)
-        return self._channel.stream(Calls.restore_backups, request)
+        """Restore the volumes of one slot, or load its dump, by `command` if one has made it.
+
+        `into` names another service that gets them. Without `keep`, the files that are replaced are not set aside.
+        """
+        request = pb.RestoreBackupsRequest(
+            names=names, node=node, force=force, command=command, into=into, no_keep=not keep
+        )
+        await require_known_options(self._channel, request)  # an older leader would restore the original
+        async with aclosing(self._channel.stream(Calls.restore_backups, request)) as steps:
+            async for step in steps:
+                yield step
 
     def remove(self, names: Sequence[str]) -> BackupSteps:
         """Remove series, or single backups (`SERIES:BACKUP`)."""

@@ -16,6 +16,7 @@ from covey.parse.labelled_options import (
     AUTOSCALE,
     BACKUP,
     BACKUP_COMMAND,
+    BACKUP_DATABASE,
     CANARY,
     DATA_WAIT,
     LINGER,
@@ -371,6 +372,7 @@ class ComposeService(ComposePart, frozen=True):
     route_login: str = field(default="", name=ROUTE_LOGIN.key)
     backup: str = field(default="", name=BACKUP.key)
     backup_command: str = field(default="", name=BACKUP_COMMAND.key)
+    backup_database: str = field(default="", name=BACKUP_DATABASE.key)
 
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
@@ -385,6 +387,7 @@ class ComposeService(ComposePart, frozen=True):
             TIME_LIMIT: self.time_limit,
             BACKUP: self.backup,
             BACKUP_COMMAND: self.backup_command,
+            BACKUP_DATABASE: self.backup_database,
             ALLOW_FROM: self.allow_from,
             ROUTE_LOGIN: self.route_login,
         }

@@ -62,9 +62,9 @@ class PipedProcess:
         """Wait until it ends, and return its exit code."""
         return await wait_ended(self._child)
 
-    def errors(self) -> str:
+    def errors(self, most: int = limits.program_error_chars_max) -> str:
         """Return the beginning of what it has written to stderr."""
-        return os.pread(self._errors, limits.program_error_chars_max, 0).decode(errors="replace").strip()
+        return os.pread(self._errors, most, 0).decode(errors="replace").strip()
 
     async def end(self, grace_s: float, first: int = signal.SIGKILL) -> None:
         """If it still runs, send the signal `first`, and kill it after `grace_s`. One stuck in I/O is left behind.

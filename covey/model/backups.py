@@ -9,6 +9,7 @@ import hashlib
 import re
 from collections import defaultdict
 from collections.abc import Iterable
+from datetime import UTC, datetime
 
 from msgspec import Struct
 from msgspec.structs import asdict
@@ -18,7 +19,7 @@ from covey import limits
 from .objects import BackupSeries, BackupSource, VolumeLocation
 from .quantity import duration_text
 from .schedules import schedule_text
-from .specs import BackupPolicy
+from .specs import BackupPolicy, ServiceSpec
 
 VOLUME_FILE, DUMP_FILE, STATE_FILE, IMAGES_FILE = "volume.tar", "dump", "state", "images.tar"
 """The name of the one file in a backup."""
@@ -30,21 +31,51 @@ _VOLUME_CHARS = 64  # in the name of a series, which is that of a directory
 _PLAIN_WORDS = re.compile(r"[\w./-]+( +[\w@%+=:,./-]+)*")
 
 
+class Protection(Struct, frozen=True):
+    """Keeps the earlier backup `id` from the `keep-` rules. It was the last before a `restore`, or a `shrinking`."""
+
+    id: str = ""
+    until_ns: int = 0
+    cause: str = ""
+
+
 class Backup(Struct, frozen=True):
-    """A whole backup. `id` is the beginning of its snapshot's, and `size_bytes` is before compression."""
+    """A whole backup. `id` is the beginning of its snapshot's, and `size_bytes` is before compression.
+
+    `order` rises with each backup of a series, whatever the clocks said. `generation` changes whenever a restore has
+    replaced the data. It is in the series' repository with the number `repository`.
+
+    A dump has the kind of `database` that it is of, unless a command made it, and the series of the volumes that were
+    saved `beside` it. A volume was mounted at `path`, and is `partial` if the files of a database were left out.
+    """
 
     id: str = ""
     at_ns: int = 0
     size_bytes: int = 0
+    by_hand: bool = False
+    order: int = 0
+    generation: str = ""
+    protects: tuple[Protection, ...] = ()
+    database: str = ""
+    path: str = ""
+    partial: bool = False
+    beside: tuple[str, ...] = ()
+    repository: int = 0
 
 
 class SeriesEntry(Struct, frozen=True):
-    """A series at the destination, begun on the node with the name `node`. `backups` are the oldest first."""
+    """A series at the destination, begun on the node with the name `node`. `backups` are the oldest first.
+
+    After damage, it goes on in a new repository, and keeps the `damaged_repositories` for their backups.
+    `unreadable` says why its newest backup may not be among `backups`.
+    """
 
     name: str = ""
     source: BackupSource = BackupSource()
     node: str = ""
     backups: tuple[Backup, ...] = ()
+    damaged_repositories: int = 0
+    unreadable: str = ""
 
 
 def series_name(cluster_id: str, source: BackupSource) -> str:
@@ -78,7 +109,20 @@ def policy_text(policy: BackupPolicy) -> str:
     keep = [f"keep-{period}={count}" for period, count in asdict(policy.keep).items() if count]
     limit = [f"time-limit={duration_text(policy.time_limit_ns)}"] if policy.time_limit_ns else []
     data = ["data=external"] if policy.external_data else []
-    return " ".join((schedule_text(policy.schedule), *keep, *limit, *data))
+    covers = [f"dump-covers={','.join(policy.dump_covers)}"] if policy.dump_covers else []
+    switches = {"shrink-guard": policy.no_shrink_guard, "check-data": policy.no_data_check}
+    off = [f"{name}=off" for name, is_off in switches.items() if is_off]
+    return " ".join((schedule_text(policy.schedule), *keep, *limit, *data, *covers, *off))
+
+
+def has_dump(spec: ServiceSpec) -> bool:
+    """Tell whether the backups of a service have a dump."""
+    return bool(spec.backup_command or spec.backup_database)
+
+
+def time_text(backup: Backup) -> str:
+    """Say when a backup was made."""
+    return f"{datetime.fromtimestamp(backup.at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def attempt_limit_ns(policy: BackupPolicy) -> int:
@@ -94,13 +138,18 @@ def command_argv(command: str) -> tuple[str, ...]:
 def series_by_copy(
     all_series: Iterable[BackupSeries], copies: Iterable[VolumeLocation]
 ) -> dict[str, BackupSeries]:
-    """Find the series with the newest good backup of each copy, by its id. A dump counts for all volumes of its task."""
+    """Find the series with the newest good backup of each copy, by its id. A dump counts for those that it covers."""
     fed = defaultdict[tuple[str, str], list[BackupSeries]](list)
     for series in all_series:
         for lineage in filter(None, series.source.lineage.split("+")):
             fed[series.node_id, lineage].append(series)
     found = ((copy.id, fed.get((copy.node_id, copy.lineage))) for copy in copies)
     return {id: max(some, key=lambda each: each.good_at_ns) for id, some in found if some}
+
+
+def awaits_whole_backup(series: BackupSeries) -> bool:
+    """Tell whether damage was found, and no backup has been made since."""
+    return series.damage is not None and series.damage.backup_id == series.good_id
 
 
 def overdue_at_ns(series: BackupSeries) -> int:

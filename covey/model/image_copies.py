@@ -6,7 +6,7 @@ from covey import limits
 from covey.feature_level import CLUSTER_IMAGES
 
 from .names import listed, node_name
-from .objects import ClusterImage, Node
+from .objects import Cluster, ClusterImage, Node
 from .states import NodeState
 from .stored_objects import StoredObjects
 
@@ -46,6 +46,8 @@ def shortage_words(view: StoredObjects, image: ClusterImage) -> tuple[str, str]:
         )
         return f"image {image.title} has only one copy available, on {up[0]}", remedy
     again = "load it again (`covey image load`, or `covey build`)"
+    if any(cluster.spec.backup is not None for cluster in view.all(Cluster)):
+        again = f"restore it (`covey backup restore cluster.images`), or {again}"
     if down:
         return (
             f"image {image.title} is only on nodes that are down",

@@ -554,6 +554,8 @@ class MissingData(Part, frozen=True):
     node_id: str = ""
     node_name: str = ""
     state: DataState = DataState.AWAITED
+    is_restored: Annotated[bool, Option(since=5)] = False
+    """The task has a backup of it, which somebody has restored for it."""
 
 
 class TaskMove(Part, frozen=True):
@@ -737,7 +739,7 @@ class VolumeLocation(Part, frozen=True):
     moved_restored_ns: Annotated[int, Option(since=5)] = 0
     """The `restored_ns` of the copy that this one was moved from."""
     emptied_ns: Annotated[int, Option(since=5)] = 0
-    """When its agent last found its files gone; only compared with itself."""
+    """When its files were last found to have vanished."""
 
 
 def location_id(node_id: str, name: str) -> str:
@@ -903,10 +905,11 @@ class BackupSource(Part, frozen=True):
 
 
 class BackupFinding(Part, frozen=True):
-    """Something that was found in a series, and that people are told of for a while."""
+    """Something that was found in a series, and that people are told of for a while. `backup_id` was the last before."""
 
     at_ns: int = 0
     text: str = ""
+    backup_id: str = ""
 
 
 class BackupSeries(Part, frozen=True):

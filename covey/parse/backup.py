@@ -1,5 +1,7 @@
 """The value of `--backup`: `30 2 * * * keep-daily=7 keep-weekly=4`."""
 
+import posixpath
+
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
 from covey.model.specs import BackupPolicy, Retention
@@ -7,6 +9,7 @@ from covey.model.specs import BackupPolicy, Retention
 from .schedule import schedule
 
 _KEEP = tuple(f"keep-{period}" for period in Retention.__struct_fields__)
+_OTHERS = ("time-limit", "data", "dump-covers", "shrink-guard", "check-data")
 _ZONE = ("zone", "tz", "cron_tz")
 _COUNT_DIGITS_MAX = 6
 
@@ -20,9 +23,9 @@ def backup_policy(text: str) -> BackupPolicy | None:
         key, equals, value = word.partition("=")
         if not equals or (key := key.lower()) in _ZONE:
             times.append(word)
-        elif key not in (*_KEEP, "time-limit", "data"):
+        elif key not in (*_KEEP, *_OTHERS):
             raise InvalidArgument(
-                f"{text!r}: {key!r} is no setting of backups; there are {', '.join(_KEEP)}, zone, time-limit and data"
+                f"{text!r}: {key!r} is no setting of backups; there are {', '.join((*_KEEP, 'zone', *_OTHERS))}"
             )
         elif settings.setdefault(key, value) != value:
             raise InvalidArgument(f"{text!r} has {key} twice; give it once")
@@ -35,7 +38,32 @@ def backup_policy(text: str) -> BackupPolicy | None:
             "it out"
         )
     limit_ns = _limit_ns(settings["time-limit"]) if "time-limit" in settings else 0
-    return BackupPolicy(when.cron, when.zone, keep, limit_ns, external_data="data" in settings)
+    return BackupPolicy(
+        when.cron,
+        when.zone,
+        keep,
+        limit_ns,
+        external_data="data" in settings,
+        dump_covers=_paths(settings["dump-covers"]) if "dump-covers" in settings else (),
+        no_shrink_guard=_is_off("shrink-guard", settings),
+        no_data_check=_is_off("check-data", settings),
+    )
+
+
+def _is_off(key: str, settings: dict[str, str]) -> bool:
+    if (value := settings.get(key, "on").lower()) not in ("on", "off"):
+        raise InvalidArgument(f"{key}={settings[key]} is not known; write {key}=off, or leave it out")
+    return value == "off"
+
+
+def _paths(text: str) -> tuple[str, ...]:
+    if text.lower() == "none":
+        return ("none",)
+    if not all(each.startswith("/") for each in text.split(",")):
+        raise InvalidArgument(
+            f"dump-covers={text} does not say where volumes are mounted; write it like dump-covers=/db,/wal, or none"
+        )
+    return tuple(sorted({posixpath.normpath(each) for each in text.split(",")}))
 
 
 def _count(key: str, text: str) -> int:

@@ -12,6 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from covey import limits
+from covey.backups.databases import database_setting
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
 from covey.model.secret_variables import SECRET_ENV_LABEL
@@ -130,6 +131,9 @@ BACKUP: Final = LabelledOption("backup", backup_policy, lambda spec, value: repl
 BACKUP_COMMAND: Final = LabelledOption(
     "backup-command", _backup_command, lambda spec, text: replace(spec, backup_command=text or "")
 )
+BACKUP_DATABASE: Final = LabelledOption(
+    "backup-database", database_setting, lambda spec, text: replace(spec, backup_database=text or "")
+)
 LABELLED_OPTIONS: Final = (
     DATA_WAIT,
     LINGER,
@@ -143,6 +147,7 @@ LABELLED_OPTIONS: Final = (
     ROUTE_LOGIN,
     BACKUP,
     BACKUP_COMMAND,
+    BACKUP_DATABASE,
 )
 
 
@@ -150,6 +155,7 @@ _BY_WORD: Final = {
     **{each.name: each for each in LABELLED_OPTIONS},
     "allow-list": ALLOW_FROM,
     "autoscaling": AUTOSCALE,
+    "backup-db": BACKUP_DATABASE,
     "canaries": CANARY,
     "canary": CANARY,
     "cron": SCHEDULE,

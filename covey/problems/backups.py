@@ -1,8 +1,17 @@
 """The problems of scheduled backups. They go by the time since a backup was due, and not by errors."""
 
 from collections.abc import Iterator
+from functools import partial
 
-from covey.model.backups import is_overdue, overdue_at_ns, run_command, source_text
+from covey import limits
+from covey.model.backups import (
+    awaits_whole_backup,
+    has_dump,
+    is_overdue,
+    overdue_at_ns,
+    run_command,
+    source_text,
+)
 from covey.model.canaries import stable_revision
 from covey.model.objects import BackupSeries, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
@@ -54,6 +63,45 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             yield ClusterProblem(key, kind, ProblemSeverity.WARNING, title, error, service=service)
 
 
+def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the series that are damaged, have shrunk, or cannot be checked."""
+    since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
+    for series in facts.view.all(BackupSeries):
+        what, name = source_text(series.source), series.id
+        problem = partial(ClusterProblem, severity=ProblemSeverity.WARNING, service=series.source.service)
+        if (found := series.damage) and ((is_open := awaits_whole_backup(series)) or found.at_ns > since_ns):
+            since = f"{'no' if is_open else 'a'} whole one has been made since"
+            yield problem(
+                f"{ProblemKind.BACKUP_DAMAGED}:{name}",
+                ProblemKind.BACKUP_DAMAGED,
+                severity=ProblemSeverity.CRITICAL if is_open else ProblemSeverity.WARNING,
+                title=f"Backups of {what} are damaged",
+                cause=f"{found.text}. Earlier backups may not restore, and {since}",
+                remedy="check the storage, and that no rule there deletes old files"
+                + (f"; to make one now: {run_command(series.source)}" if is_open else ""),
+                began_at_ns=found.at_ns,
+            )
+        if (found := series.shrinking) and found.at_ns > since_ns:
+            days = limits.backup_protected_s // 86_400
+            yield problem(
+                f"{ProblemKind.BACKUP_SHRUNK}:{name}:{found.backup_id}",
+                ProblemKind.BACKUP_SHRUNK,
+                title=f"The backup of {what} has shrunk to less than half",
+                cause=f"it went {found.text}; the last one before, {name}:{found.backup_id}, stays for {days} days",
+                remedy="if data was lost, restore that one; if this is usual, add shrink-guard=off to --backup",
+                began_at_ns=found.at_ns,
+            )
+        unchecked_ns = (series.checked_ns or series.meta.created_at_ns) + limits.backup_unchecked_s * 10**9
+        if series.check_error and unchecked_ns <= facts.now_ns and not facts.cluster.is_paused:
+            yield problem(
+                f"{ProblemKind.BACKUP_UNCHECKED}:{name}",
+                ProblemKind.BACKUP_UNCHECKED,
+                title=f"Backups of {what} cannot be checked",
+                cause=series.check_error,
+                began_at_ns=unchecked_ns,
+            )
+
+
 def without_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the services that run and are to save volumes, but feed no series, which could be overdue."""
     if not facts.cluster.backups.secret_id:
@@ -63,7 +111,7 @@ def without_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         if service.name in saved or service.unloaded or service.pending_delete:
             continue
         stable = stable_revision(service, facts.revision)
-        if stable.spec.backup is None or stable.spec.backup_command:
+        if stable.spec.backup is None or has_dump(stable.spec):
             continue
         starts = [
             max(each.status.at_ns, stable.meta.created_at_ns)
@@ -77,7 +125,8 @@ def without_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.WARNING,
                 f"Nothing of {service.name} is saved",
                 "it has --backup, but its tasks use no volume on a node's disk, only on a file server or in memory",
-                f"give it a --backup-command, or end its backups: covey service update --backup none {service.name}",
+                "give it a --backup-database or --backup-command, or end its backups: "
+                f"covey service update --backup none {service.name}",
                 began_at_ns=min(starts),
                 service=service.name,
             )

@@ -37,6 +37,8 @@ FINDERS: tuple[Finder, ...] = (
     routes.certificates,
     routes.blocked_networks,
     backups.of_series,
+    backups.findings,
+    stored_data.emptied_volumes,
     backups.without_series,
     backups.unloaded_dumps,
 )

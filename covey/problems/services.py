@@ -82,12 +82,17 @@ class ServiceCheck:
             status.state.rollback and current.author == AUTOMATIC and self._is_recent(status.started_at_ns)
         ):
             return None
+        undone = self._facts.view.get(Revision, self._service.previous_revision_id)
+        has_lost_backups = (
+            undone is not None and undone.spec.backup is not None and current.spec.backup is None
+        )
         return ClusterProblem(
             f"rolled-back:{self._name}",
             ProblemKind.ROLLED_BACK,
             ProblemSeverity.WARNING,
             f"{self._name}: update rolled back",
-            f"tasks of an update failed, so {self._name} went back to revision {current.restores}",
+            f"tasks of an update failed, so {self._name} went back to revision {current.restores}"
+            + (", which has no backups" if has_lost_backups else ""),
             f"`covey service history {self._name}` shows what the update changed",
             began_at_ns=status.started_at_ns,
             service=self._name,
@@ -97,7 +102,8 @@ class ServiceCheck:
         """Say for a while that a task has started without the data of its slot."""
         for task in self._tasks:
             missing = task.missing_data and left_data(task)
-            if missing and task.desired_state.wants_up and self._is_recent(task.status.at_ns):
+            is_news = task.desired_state.wants_up and self._is_recent(task.status.at_ns)
+            if missing and is_news and not missing.is_restored:
                 node_exists = self._facts.view.get(Node, missing.node_id) is not None
                 return ClusterProblem(
                     f"data-left:{self._name}",

@@ -3,8 +3,10 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from covey import limits
 from covey.model.image_copies import available_holders, copies_needed, shortage_words
-from covey.model.objects import VolumeLocation
+from covey.model.names import node_name
+from covey.model.objects import Node, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.volume_doubts import awaits_reports, doubt_texts, unheard_text
 
@@ -27,6 +29,28 @@ def images_without_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             remedy,
             caused_by=facts.outage_of(image.holders),
         )
+
+
+def emptied_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Say for a while that the files of a volume have vanished from its node, unless a backup was restored since."""
+    since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
+    for copy in facts.view.all(VolumeLocation):
+        if copy.emptied_ns > max(since_ns, copy.restored_ns) and not copy.superseded:
+            node = node_name(facts.view.get(Node, copy.node_id) or Node(id=copy.node_id))
+            service = copy.claims[0].service if copy.claims else ""
+            yield ClusterProblem(
+                f"data-left:{copy.id}",
+                ProblemKind.DATA_LEFT,
+                ProblemSeverity.WARNING,
+                f"{service}: started without its data"
+                if service
+                else f"Volume {copy.name} has lost its data",
+                f"the files of volume {copy.name} have vanished from node {node}, so its tasks start empty",
+                "check that the node's disk is mounted, or restore a backup: `covey backup ls` lists them",
+                began_at_ns=copy.emptied_ns,
+                service=service,
+                node_id=copy.node_id,
+            )
 
 
 def volumes_in_doubt(facts: ProblemFacts) -> Iterator[ClusterProblem]:

@@ -590,16 +590,18 @@ class Timeline(_message.Message):
     def __init__(self, reached_ms: _Optional[_Mapping[str, int]] = ..., begun_at_ns: _Optional[int] = ..., placement: _Optional[str] = ...) -> None: ...
 
 class MissingData(_message.Message):
-    __slots__ = ("volume", "node_id", "node_name", "state")
+    __slots__ = ("volume", "node_id", "node_name", "state", "is_restored")
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_NAME_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    IS_RESTORED_FIELD_NUMBER: _ClassVar[int]
     volume: str
     node_id: str
     node_name: str
     state: _types_pb2.DataState
-    def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ...) -> None: ...
+    is_restored: bool
+    def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ..., is_restored: _Optional[bool] = ...) -> None: ...
 
 class Task(_message.Message):
     __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move")
@@ -956,9 +958,11 @@ class BackupSeries(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ...) -> None: ...
 
 class BackupFinding(_message.Message):
-    __slots__ = ("at_ns", "text")
+    __slots__ = ("at_ns", "text", "backup_id")
     AT_NS_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
     at_ns: int
     text: str
-    def __init__(self, at_ns: _Optional[int] = ..., text: _Optional[str] = ...) -> None: ...
+    backup_id: str
+    def __init__(self, at_ns: _Optional[int] = ..., text: _Optional[str] = ..., backup_id: _Optional[str] = ...) -> None: ...

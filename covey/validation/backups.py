@@ -1,58 +1,112 @@
 """Checks the settings of a service's backups."""
 
-from covey.model.backups import policy_text
+import re
+
+from covey.backups.databases import database_setting
+from covey.backups.dumped_files import dumped_mounts, saved_mounts
+from covey.errors import InvalidArgument
+from covey.model.backups import has_dump, policy_text
 from covey.model.names import listed
-from covey.model.specs import Mount, Retention, ServiceSpec
+from covey.model.specs import BackupPolicy, Mount, Retention, ServiceSpec
 from covey.model.states import MountKind
-from covey.model.volumes import local_mounts
 
 from .errors import invalid
 from .schedules import check_times, step_doubts
 
+_KNOWN_DUMPS = {
+    "postgres": re.compile(r"\bpg_dumpall\b"),
+    "mariadb": re.compile(r"\bmariadb-dump\b.*--all-databases"),
+    "redis": re.compile(r"\bredis-cli\b.*--rdb\b"),
+    "sqlite:PATH": re.compile(r"\bsqlite3\b.*\.dump\b"),
+}
+
 
 def check_backup(spec: ServiceSpec) -> None:
     """Check that a service with backups has times for them, and something to save."""
-    command = spec.backup_command
-    if "\0" in command or command != command.strip():
-        raise invalid("backup-command", command, "has a NUL, or spaces at its ends; remove them")
+    _check_dump(spec)
     if (policy := spec.backup) is None:
         return
     text = policy_text(policy)
     if spec.one_off is not None:
         raise invalid("backup", text, "is not for one-off tasks; use a service")
     check_times("backup", policy.schedule)
-    if command and spec.mode.kind.job:
-        raise invalid(
-            "backup-command",
-            command,
-            "needs a task that keeps running; leave it out to save the job's volumes",
-        )
-    if not command and not saved_mounts(spec):
+    if has_dump(spec):
+        _check_dumped_volumes(spec, policy)
+    elif not saved_mounts(spec):
         left = f" ({listed(left_out)})" if (left_out := _left_out(spec)) else ""
         raise invalid(
             "backup",
             text,
             f"has nothing to save, since the service writes to no named local volume{left}; mount one, or give a "
-            "backup-command",
+            "backup-database or backup-command",
         )
 
 
-def saved_mounts(spec: ServiceSpec) -> list[Mount]:
-    """List the mounts whose volumes the backups of a service are of."""
-    return [mount for mount in local_mounts(spec) if not mount.read_only]
+def _check_dump(spec: ServiceSpec) -> None:
+    command, database = spec.backup_command, spec.backup_database
+    if "\0" in command or command != command.strip():
+        raise invalid("backup-command", command, "has a NUL, or spaces at its ends; remove them")
+    try:
+        plain = database_setting(database)
+    except InvalidArgument as error:
+        raise InvalidArgument(f"backup-database: {error}") from None
+    if plain != database:
+        raise invalid("backup-database", database, f"is written in another way; write {plain!r}")
+    if command and database:
+        raise invalid(
+            "backup-database",
+            database,
+            "takes the place of backup-command; remove that (--backup-command none), or this (--backup-database none)",
+        )
+
+
+def _check_dumped_volumes(spec: ServiceSpec, policy: BackupPolicy) -> None:
+    database, targets = spec.backup_database, [each.target.rstrip("/") for each in saved_mounts(spec)]
+    if spec.mode.kind.job:
+        label, value = ("backup-database", database) if database else ("backup-command", spec.backup_command)
+        raise invalid(label, value, "needs a task that keeps running; leave it out to save the job's volumes")
+    for path in policy.dump_covers:
+        if path != "none" and not any(f"{path}/".startswith(f"{target}/") for target in targets):
+            there = f"those are at {listed(targets)}" if targets else "it has none"
+            raise invalid("backup dump-covers", path, f"is in no named local volume of the service; {there}")
+    if database and targets and not (dumped_mounts(spec) or policy.dump_covers or policy.external_data):
+        raise invalid(
+            "backup-database",
+            database,
+            f"has its files in none of the service's named local volumes ({listed(targets)}), as far as Covey knows; "
+            "mount one for them, name theirs in backup with dump-covers=PATH, or write dump-covers=none",
+        )
 
 
 def backup_doubts(spec: ServiceSpec) -> list[str]:
     """Say what the backups of a service do not do, although one might think so."""
     if (policy := spec.backup) is None:
-        return ["backup-command has no effect without times; add --backup"] if spec.backup_command else []
+        label = "backup-database" if spec.backup_database else "backup-command"
+        return [f"{label} has no effect without times; add --backup"] if has_dump(spec) else []
     doubts = step_doubts(policy.schedule.cron)
     if not spec.backup_command and (left_out := _left_out(spec)):
-        doubts.append(f"not saved: {'; '.join(left_out)}")
-    if policy.external_data and not spec.backup_command:
-        doubts.append("data=external has no effect without --backup-command")
+        doubts.append(f"not saved{' as files' if has_dump(spec) else ''}: {'; '.join(left_out)}")
+    for name, is_set in (("data=external", policy.external_data), ("dump-covers", policy.dump_covers)):
+        if is_set and not has_dump(spec):
+            doubts.append(f"{name} has no effect without --backup-database or --backup-command")
     if policy.keep == Retention():
         doubts.append("all backups are kept for ever; add settings like keep-daily=7 to remove old ones")
+    return doubts + _command_doubts(spec, policy)
+
+
+def _command_doubts(spec: ServiceSpec, policy: BackupPolicy) -> list[str]:
+    doubts = [
+        f"a dump by this command can be incomplete, or load only in part, without an error; use --backup-database {kind} "
+        "--backup-command none (in a stack file: x-backup-database)"
+        for kind, pattern in _KNOWN_DUMPS.items()
+        if pattern.search(spec.backup_command)
+    ]
+    targets = {each.source: each.target for each in saved_mounts(spec)}
+    if spec.backup_command and len(targets) > 1 and not policy.dump_covers:
+        doubts.append(
+            f"only the dump is saved, and its restore empties {listed(list(targets.values()))}; add dump-covers=PATH to "
+            "--backup to say which volumes it stands for, and the others are saved as files"
+        )
     return doubts
 
 

@@ -10,6 +10,7 @@ from covey.feature_level import (
     CREATED_STOPPED,
     FILES,
     REGISTRY_LOGINS,
+    RESTORE_INTO,
     ROOT_ROTATION,
     ROUTE_CERTIFICATES,
     STACKS,
@@ -20,7 +21,7 @@ from covey.feature_level import (
     newest,
 )
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
-from covey.v1 import cluster_images_pb2, route_certificates_pb2
+from covey.v1 import backups_pb2, cluster_images_pb2, route_certificates_pb2
 from covey.v1 import control_pb2 as pb
 
 from .codec import from_message
@@ -56,6 +57,8 @@ def _features_in(message: Message) -> Iterator[Feature]:
         yield _FEATURES_OF_REQUESTS[type(message)]
     if isinstance(message, pb.CreateServiceRequest) and message.stopped:
         yield CREATED_STOPPED
+    if isinstance(message, backups_pb2.RestoreBackupsRequest) and message.into:
+        yield RESTORE_INTO
     if (kind := _SPECS.get(message.DESCRIPTOR.name)) is not None:
         yield needed_by_managers(from_message(message, kind))
         return

@@ -1,13 +1,15 @@
 """Formats series of backups, and how they stand. Pure."""
 
 from collections.abc import Iterable, Sequence
-from datetime import UTC, datetime
 
-from covey.model.backups import SeriesEntry, is_overdue
+from covey.backups.retention import protections
+from covey.model.backups import Backup, SeriesEntry, is_overdue, series_name, time_text
 from covey.model.objects import BackupSeries
 from covey.model.quantity import age, data_size
 
 from .text import ago, first_line, table
+
+_CLOCKS_DIFFER_NS = 60 * 10**9
 
 
 def series_table(
@@ -16,6 +18,7 @@ def series_table(
     now_ns: int,
     *,
     paused: bool = False,
+    cluster_id: str = "",
 ) -> str:
     """List the series at the destination, and those that are to begin. Without a cluster, none is `written`."""
     active, entries = {each.id: each for each in written or ()}, {each.name: each for each in listed}
@@ -26,23 +29,37 @@ def series_table(
             (ago(backups[-1].at_ns, now_ns), data_size(backups[-1].size_bytes)) if backups else ("never", "")
         )
         status = "paused" if paused and name in active else status_text(active.get(name), now_ns)
+        if name not in active and cluster_id and name != series_name(cluster_id, entries[name].source):
+            status = "of another cluster"
         rows.append((name, str(len(backups)), *last, "unknown" if written is None else status))
     return table(("SERIES", "BACKUPS", "LAST", "SIZE", "STATUS"), rows)
 
 
 def backups_table(listed: Sequence[SeriesEntry], now_ns: int) -> str:
     """List each backup by the name that `restore` and `rm` take, the newest of a series first."""
-    rows = (
+    rows = [
         (
             f"{series.name}:{each.id}",
-            f"{datetime.fromtimestamp(each.at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S} UTC",
+            time_text(each),
             ago(each.at_ns, now_ns),
             data_size(each.size_bytes),
+            _notes(series, each, now_ns),
         )
         for series in listed
         for each in reversed(series.backups)
+    ]
+    return table(("BACKUP", "TIME", "CREATED", "SIZE", "NOTES"), rows)
+
+
+def _notes(series: SeriesEntry, backup: Backup, now_ns: int) -> str:
+    kept = protections(series.backups, now_ns).get(backup.id)
+    notes = (
+        "by hand" if backup.by_hand else "",
+        f"last before a {kept.cause}, kept for {age((kept.until_ns - now_ns) / 1e9).lower()}" if kept else "",
+        "may be damaged" if backup.repository < series.damaged_repositories else "",
+        "made while a clock was ahead" if backup.at_ns > now_ns + _CLOCKS_DIFFER_NS else "",
     )
-    return table(("BACKUP", "TIME", "CREATED", "SIZE"), rows)
+    return "; ".join(filter(None, notes))
 
 
 def status_text(series: BackupSeries | None, now_ns: int) -> str:

@@ -3,12 +3,12 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from covey.backups.dumped_files import saved_mounts
 from covey.model.canaries import stable_revision
 from covey.model.names import node_name, place_name
 from covey.model.objects import AwaitedBackup, Cluster, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
-from covey.validation.backups import saved_mounts
 
 from .sources import mounts_on
 
@@ -45,7 +45,9 @@ def _of_volumes(
             places = [str(claim.slot) for claim in copy.claims if claim.service == spec.name]
         for place in places:
             if (mount := mounts_on(spec, place, node).get(copy.name)) is not None:
-                yield AwaitedBackup(spec.name, place, mount.source, copy.name, node.id, node_name(node))
+                yield AwaitedBackup(
+                    spec.name, place, mount.source, copy.name, node.id, node_name(node), lineage=copy.lineage
+                )
 
 
 def _of_tasks(spec: ServiceSpec, tasks: Iterable[Task], nodes: Mapping[str, Node]) -> Iterator[AwaitedBackup]:

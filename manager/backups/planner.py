@@ -1,7 +1,7 @@
 """Keeps a `BackupSeries` for all that is to be saved, begins attempts when they are due, and records how they end."""
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from random import Random
 from typing import NamedTuple
 
@@ -9,11 +9,19 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import FailedPrecondition
-from covey.feature_level import BACKUPS
+from covey.feature_level import BACKUP_CHECKS, BACKUPS, DATABASES
 from covey.ids import new_id
-from covey.model.backups import Backup, attempt_limit_ns, series_name, slot_name
+from covey.model.backups import Backup, attempt_limit_ns, has_dump, series_name, slot_name
 from covey.model.names import node_name
-from covey.model.objects import BackupSeries, BackupSource, Cluster, Node, Service, VolumeLocation
+from covey.model.objects import (
+    BackupFinding,
+    BackupSeries,
+    BackupSource,
+    Cluster,
+    Node,
+    Service,
+    VolumeLocation,
+)
 from covey.model.schedules import due_ns, following, past_due
 from covey.model.specs import BackupPolicy, ServiceSpec
 from covey.model.states import NodeState
@@ -25,9 +33,19 @@ from manager.store.view import BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 
 from .destination import check_not_paused, destination_secret
-from .sources import Feed, cluster_feeds, feeds_of, has_data, is_ready, services_with_backups, slots_of
+from .sources import (
+    Feed,
+    cluster_feeds,
+    feeds_of,
+    generation_of,
+    has_data,
+    is_ready,
+    services_with_backups,
+    slots_of,
+)
 
 _LINEAGE_CHARS = 12
+_CHECK_RETRY_MS = 3_600_000
 
 
 class BackupAttempt(NamedTuple):
@@ -37,6 +55,12 @@ class BackupAttempt(NamedTuple):
     feed: Feed
     policy: BackupPolicy
     obstacle: str
+    generation: str = ""
+
+    @property
+    def by_hand(self) -> bool:
+        """Whether somebody has asked for it."""
+        return self.series.wanted > self.series.finished
 
 
 class BackupPlanner:
@@ -45,6 +69,8 @@ class BackupPlanner:
     def __init__(self, rng: Random) -> None:
         self._rng = rng
         self._retry_at_ms = dict[str, int]()
+        self._checked_at_ms = dict[str, int]()
+        self._feeds: Mapping[str, Feed] = {}
 
     def plan(
         self, draft: Draft, busy: Mapping[str, Feed | None], now_ms: int, now_ns: int
@@ -68,6 +94,7 @@ class BackupPlanner:
         self._retry_at_ms = {
             name: at for name, at in self._retry_at_ms.items() if name in feeds and at > now_ms
         }
+        self._feeds = feeds
         may_begin = cluster.backups.secret_id and not cluster.is_paused
         return self._begin_due(draft, feeds, busy, now_ns) if may_begin else []
 
@@ -87,7 +114,9 @@ class BackupPlanner:
             draft.put(
                 series := replace(series, attempts=series.attempts + 1, ends_by_ns=min(ends_by_ns, 2**63 - 1))
             )
-            begun.append(BackupAttempt(series, feed, feed.spec.backup, _obstacle(draft, feed)))
+            if not (obstacle := _obstacle(draft, feed)):
+                _unmark_other_copies(draft, feed)
+            begun.append(BackupAttempt(series, feed, feed.spec.backup, obstacle, generation_of(draft, feed)))
             running.append(feed)
         return begun
 
@@ -100,6 +129,51 @@ class BackupPlanner:
         """Pause before a series is tried again."""
         pause_ms = doubled(limits.backup_retry_first_ms, limits.backup_retry_most_ms, attempt.series.failures)
         self._retry_at_ms[attempt.series.id] = now_ms + pause_ms
+
+    def begin_check(
+        self, view: View, busy: Collection[str], now_ms: int, now_ns: int
+    ) -> tuple[BackupSeries, BackupPolicy] | None:
+        """Choose the series whose check is due the longest. One that has failed is tried again after an hour."""
+        if not any(each.backups.secret_id and may_check(each) for each in view.all(Cluster)):
+            return None
+        self._checked_at_ms = {
+            name: at for name, at in self._checked_at_ms.items() if now_ms - at < _CHECK_RETRY_MS
+        }
+        for series in sorted(view.all(BackupSeries), key=lambda each: each.checked_ns):
+            feed = self._feeds.get(series.id)
+            is_due = series.good_id and _has_passed(
+                series.checked_ns, limits.backup_structure_period_s, now_ns
+            )
+            is_free = series.id not in (*busy, *self._checked_at_ms) and series.wanted <= series.finished
+            if is_due and is_free and feed is not None and feed.spec.backup is not None:
+                self._checked_at_ms[series.id] = now_ms
+                return series, feed.spec.backup
+        return None
+
+
+def may_check(cluster: Cluster) -> bool:
+    """Tell whether series are checked. A leader of release 0.4.0 would not follow one into a new repository."""
+    return cluster.feature_level >= BACKUP_CHECKS.level and not cluster.is_paused
+
+
+def reads_data(series: BackupSeries, policy: BackupPolicy, now_ns: int) -> bool:
+    """Tell whether a check of a series also reads some of its data."""
+    return not policy.no_data_check and _has_passed(series.read_ns, limits.backup_data_period_s, now_ns)
+
+
+def _has_passed(since_ns: int, period_s: int, now_ns: int) -> bool:
+    return abs(now_ns - since_ns) >= period_s * 10**9  # the last leader's clock may have been far ahead
+
+
+def _unmark_other_copies(draft: Draft, feed: Feed) -> None:
+    """Take the lineage from the copies that a restore has left unused. From now on, the series is newer than they are.
+
+    Should the slot fall back to one, it begins another series, and its old data pushes out nothing.
+    """
+    lineages = {each.lineage for each in feed.copies if each.claims}
+    for copy in list(draft.all(VolumeLocation)) if lineages else ():
+        if copy.lineage in lineages and not (copy.claims or copy.move):
+            draft.put(replace(copy, lineage=""))
 
 
 def _keep_series(
@@ -122,10 +196,13 @@ def _keep_fed(
         assert spec.backup is not None, "it has backups"
         before = draft.get(BackupSeries, name)
         series = replace(before or _new_series(draft, name, feed.source), node_id=feed.node_id)
+        series = replace(
+            series, attempts=max(series.attempts, series.finished)
+        )  # release 0.4.0 could store less
         if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
-            series = replace(series, address="", good_id="", good_at_ns=0)
+            series = replace(series, address="", good_id="", good_at_ns=0, damage=None, shrinking=None)
         times = following(series.schedule, spec.backup.schedule, now_ns, stopped=stopped)
-        owed_ns = 0 if stopped and spec.backup_command else series.owed_ns  # no task could make it
+        owed_ns = 0 if stopped and has_dump(spec) else series.owed_ns  # no task could make it
         if due := due_ns(times, now_ns):
             times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
         if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
@@ -134,7 +211,7 @@ def _keep_fed(
 
 
 def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
-    """Begin a series. A dump that the slot owes stays owed, or tasks that keep failing would never be overdue."""
+    """Begin a series. If the slot's last task was late with a dump, so is this, or tasks that keep failing never were."""
     if source.service and not source.volume:
         for old in view.all(BackupSeries):
             if replace(old.source, lineage=source.lineage) == source:
@@ -174,6 +251,9 @@ def _obstacle(view: View, feed: Feed) -> str:
         return f"node {name} is down; start it, or go on from the last backup: covey backup restore {service}"
     if node.description.feature_level < BACKUPS.level:
         return f"node {node_name(node)} runs an older release, which makes no backups; upgrade it"
+    needs_newer = feed.without or (feed.spec.backup_database and not feed.source.volume)
+    if needs_newer and node.description.feature_level < DATABASES.level:
+        return f"node {node_name(node)} runs an older release, which lacks this kind of backup; upgrade it"
     if moving := next((each for each in feed.slot.copies if each.move), None):
         return f"volume {moving.name} is being moved; a backup has to wait for that"
     if doubted := next((each for each in feed.slot.copies if _is_in_doubt(view, each)), None):
@@ -191,34 +271,58 @@ def _is_in_doubt(view: View, copy: VolumeLocation) -> bool:
     )
 
 
-def record_success(draft: Draft, attempt: BackupAttempt, address: str, made: Backup) -> None:
+def _series_of(view: View, attempt: BackupAttempt) -> BackupSeries | None:
+    """Return the series of an attempt, unless it has ended meanwhile. One that was begun anew counts attempts anew."""
+    series, begun = view.get(BackupSeries, attempt.series.id), attempt.series
+    return (
+        series
+        if series and (series.attempts, series.ends_by_ns) == (begun.attempts, begun.ends_by_ns)
+        else None
+    )
+
+
+def record_success(
+    draft: Draft, attempt: BackupAttempt, address: str, made: Backup, shrinking: BackupFinding | None = None
+) -> None:
     """Record a whole backup. Due times that have passed meanwhile are skipped, as those of jobs are."""
-    if (series := draft.get(BackupSeries, attempt.series.id)) is not None:
-        draft.put(
-            replace(series, address=address, owed_ns=0, failures=0, good_id=made.id, good_at_ns=made.at_ns)
-        )
+    if (series := _series_of(draft, attempt)) is not None:
+        good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
+        draft.put(replace(good, owed_ns=0, failures=0, shrinking=shrinking or series.shrinking))
 
 
 def record_end(
     draft: Draft, attempt: BackupAttempt, error: str, *, failed: bool, is_unready: bool = False
 ) -> None:
     """Record the end of an attempt. If the repository `is_unready`, the next one makes it anew."""
-    if (series := draft.get(BackupSeries, attempt.series.id)) is not None:
+    if (series := _series_of(draft, attempt)) is not None:
         ended = replace(series, finished=attempt.series.attempts, ends_by_ns=0, error=error)
         draft.put(
             replace(ended, failures=series.failures + failed, address="" if is_unready else series.address)
         )
 
 
-def record_removal(draft: Draft, name: str, left: Collection[Backup]) -> None:
-    """Record which backups are `left` of a series. With none, it may have left the catalog."""
+def record_check(draft: Draft, name: str, now_ns: int, *, has_read: bool = False, error: str = "") -> None:
+    """Record that a series was checked, or with an `error` that it could not be."""
     if (series := draft.get(BackupSeries, name)) is not None:
-        newest = max(left, key=lambda each: each.at_ns, default=Backup())
-        draft.put(
-            replace(
-                series, address=series.address if left else "", good_id=newest.id, good_at_ns=newest.at_ns
-            )
-        )
+        checked = replace(series, checked_ns=now_ns, read_ns=now_ns if has_read else series.read_ns)
+        draft.put(replace(series if error else checked, check_error=error))
+
+
+def record_damage(draft: Draft, name: str, text: str, now_ns: int) -> None:
+    """Record that a series has left a damaged repository. A backup is due at once."""
+    if (series := draft.get(BackupSeries, name)) is not None:
+        found = BackupFinding(now_ns, text, series.good_id)
+        draft.put(replace(series, damage=found, owed_ns=series.owed_ns or now_ns))
+
+
+def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
+    """Record which backups are `left` of a series, the oldest first. With none, it may have left the catalog."""
+    if (series := draft.get(BackupSeries, name)) is not None:
+        newest = left[-1] if left else Backup()
+        if series.damage is not None and series.damage.backup_id == series.good_id:
+            series = replace(series, damage=replace(series.damage, backup_id=newest.id) if left else None)
+        address = series.address if left else ""
+        draft.put(replace(series, address=address, good_id=newest.id, good_at_ns=newest.at_ns))
 
 
 def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) -> list[BackupSeries]:

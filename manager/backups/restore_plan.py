@@ -1,7 +1,8 @@
 """Decides where backups are restored, and notes in the store what follows from it.
 
 Volumes are written as by `covey volume restore`, so a task that waits for its data follows them (`manager.volumes`).
-For a dump, empty volumes are written so. Its slot is `unloaded` from before that until the command has succeeded.
+For a dump, the volumes that it stands for are emptied so. Its slot is `unloaded` from before that until the load has
+succeeded.
 """
 
 from collections.abc import Mapping, Sequence
@@ -10,26 +11,26 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
+from covey.backups.databases import database_setting
+from covey.backups.dumped_files import ALL_FILES, dumped_files, saved_mounts
 from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import BACKUPS
-from covey.model.backups import slot_name
-from covey.model.missing_data import awaited_data
+from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE
+from covey.model.backups import has_dump
 from covey.model.names import listed, node_name
 from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeLocation, location_id
 from covey.model.specs import Mount, ServiceSpec
-from covey.model.states import NodeState
-from manager.scheduler.feasibility import fits_once_stopped
-from manager.scheduler.task_group import read_group
+from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
 from manager.store.lookup import find_node
 from manager.store.revisions import stable_revision
-from manager.store.view import BY_NAME, BY_VOLUME, View
-from manager.volumes.awaited_backups import awaited_backups, end_waits
+from manager.store.view import BY_VOLUME, View
+from manager.volumes.awaited_backups import end_waits
 from manager.volumes.claims import claim_restored
 from manager.volumes.inventory import mounted_volumes
 
-from .sources import SlotCopies, has_data, mounts_on, newest_tasks, slots_of
+from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
+from .sources import has_data, mounts_on, newest_tasks
 
 
 class RestoredVolume(NamedTuple):
@@ -39,6 +40,8 @@ class RestoredVolume(NamedTuple):
     chosen: ChosenBackup | None
     lineage: str
     mount: Mount | None
+    is_dumped: bool = False
+    """It has files that the service's dump stands for."""
 
 
 class RestorePlan(NamedTuple):
@@ -53,156 +56,230 @@ class RestorePlan(NamedTuple):
     """What the slot has waited for since the cluster was restored."""
     load_limit_ns: int = limits.backup_time_limit_ns
     """For the command that loads the dump. A short limit of backups does not shorten it: loading takes longer."""
+    service: str = ""
+    database: str = ""
+    """The kind of database that the dump is loaded as, unless a command loads it."""
+    warnings: Sequence[str] = ()
+    """What people are told before anything is written."""
+    ends_load: bool = False
+    """Whether files take the place of a dump whose load may have failed."""
 
 
 def plan_restore(
-    view: View, chosen: Sequence[ChosenBackup], node_text: str, command: str, *, force: bool
+    view: View, chosen: Sequence[ChosenBackup], node_text: str, command: str, *, force: bool, into: str = ""
 ) -> RestorePlan:
-    """Plan the restore of what `choose_backups` has chosen, or refuse it."""
+    """Plan the restore of what `choose_backups` has chosen, or refuse it. `into` names another service, or its slot."""
     source = chosen[0].series.source
     assert source.service, "no node gets the key of one of the cluster's own series"
-    dump = None if source.volume else chosen[0]
-    if bool(command) != bool(dump):
-        raise InvalidArgument(
-            f"{chosen[0].series.name} is a dump; say what reads it in the task, as in --command 'psql -U postgres'"
-            if dump
-            else f"{chosen[0].series.name} has the files of a volume, which no command reads; leave out --command"
+    dump, files = None if source.volume else chosen[0], [each for each in chosen if each.series.source.volume]
+    _check_command(chosen[0], command)
+    original = own_target(view, source)
+    target = other_target(view, source, into) if into else original
+    names = (
+        [each.source for each in saved_mounts(target.spec)]
+        if into
+        else [e.series.source.volume for e in files]
+    )
+    node = find_node(view, node_text) if node_text else choose_node(view, target, names)
+    place = target.slot.place if target.slot.place.isdecimal() else node.id
+    mounts = mounts_on(target.spec, place, node)
+    backups = (
+        _by_path(view, original, target, files, mounts) if into else _by_name(view, target, files, mounts)
+    )
+    there, spec = target_at(view, target.name, target.service, place), _as_dumped(target.spec, dump)
+    dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
+    # A spare copy of an earlier backup must not go on with the series: nobody has chosen its rows for the slot.
+    is_spare = any(each.id != node.id for each in there.nodes_in_use(view))
+    volumes = [
+        RestoredVolume(
+            name,
+            each,
+            ""
+            if into or (is_spare and each.series.backups[-1:] != (each.backup,))
+            else each.series.source.lineage,
+            mounts.get(name),
+            name in dumped,
         )
-    service = next(iter(view.find(Service, BY_NAME, source.service)), None)
-    spec = stable_revision(view, service).spec if service else ServiceSpec()
-    if service is not None and spec.mode.kind.everywhere == source.place.isdecimal():
-        service = None  # another service has its name
-    slots = {each.place: each for each in slots_of(view, service, spec)} if service else {}
-    slot = slots.get(source.place, SlotCopies(source.place, None, ()))
-    awaited = [
-        each for each in awaited_backups(view) if (each.service, each.place) == (source.service, source.place)
+        for name, each in backups.items()
     ]
-    node = find_node(view, node_text) if node_text else _choose_node(view, service, slot, chosen, awaited)
-    place = source.place if source.place.isdecimal() else node.id
-    mounts = mounts_on(spec, place, node) if service else {}
-    if dump is None:
-        names = _names_on_node(view, spec, slot, mounts, awaited)
-        volumes = [
-            RestoredVolume(
-                name := names.get(each.series.source.volume, each.series.source.volume),
-                each,
-                each.series.source.lineage,
-                mounts.get(name),
-            )
-            for each in chosen
-        ]
-    else:
-        _check_dump(view, service, slots.get(place), node, dump, has_volumes=bool(mounts), force=force)
-        lineages = (
-            source.lineage.split("+") if source.lineage.count("+") + 1 == len(mounts) else [""] * len(mounts)
+    absent = [name for name in mounts if name not in backups and not _has_data(view, node, name)]
+    if dump is not None:
+        _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
+        lineages = source.lineage.split("+")
+        marks = dict(zip(dumped, lineages, strict=True)) if len(lineages) == len(dumped) and not into else {}
+        emptied = sorted({*dumped, *absent} - set(backups))
+        volumes += [RestoredVolume(n, None, marks.get(n, ""), mounts[n], n in dumped) for n in emptied]
+    if into:
+        _check_apart(view, original, target, node, volumes, loads_outside=dump is not None and not dumped)
+    plan = RestorePlan(
+        node,
+        target.service.id if target.service else "",
+        place,
+        volumes,
+        dump,
+        target.awaited,
+        load_limit_ns=max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0),
+        service=target.name,
+        database="" if command or dump is None else spec.backup_database,
+        ends_load=not dumped or any(each.is_dumped for each in volumes),
+    )
+    _check_volumes(plan)
+    _check_node(view, plan, force=force)
+    return plan._replace(warnings=_warnings(plan, spec, absent))
+
+
+def _check_command(first: ChosenBackup, command: str) -> None:
+    name = first.series.name
+    if command and first.series.source.volume:
+        raise InvalidArgument(
+            f"{name} has the files of a volume, which no command reads; leave out --command"
         )
-        volumes = [
-            RestoredVolume(n, None, each, mounts[n]) for n, each in zip(sorted(mounts), lineages, strict=True)
-        ]
-    _check_node(view, node, [each.name for each in volumes], source.service, force=force)
-    limit_ns = max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0)
-    return RestorePlan(node, service.id if service else "", place, volumes, dump, awaited, limit_ns)
+    if not (command or first.series.source.volume or first.backup.database):
+        raise InvalidArgument(
+            f"{name} is a dump that a command has made; say what reads it in the task, as in --command 'psql -U postgres'"
+        )
 
 
-def _names_on_node(
+def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None) -> ServiceSpec:
+    """Return a spec that would make a dump of this kind. The service may have other settings by now, or none."""
+    if dump is None:
+        return spec
+    if not dump.backup.database:
+        return spec if has_dump(spec) else replace(spec, backup_command="any", backup=None)
+    saved = database_setting(dump.backup.database)
+    is_same_kind = spec.backup_database.partition(":")[0] == saved.partition(":")[0]
+    return replace(spec, backup_command="", backup_database=spec.backup_database if is_same_kind else saved)
+
+
+def _has_data(view: View, node: Node, name: str) -> bool:
+    copy = view.get(VolumeLocation, location_id(node.id, name))
+    return copy is not None and (has_data(copy) or copy.shared)
+
+
+def _paths_before(view: View, target: RestoreTarget) -> dict[str, str]:
+    """Map the names that the volumes of a slot have had to their paths. A template may have the node in it."""
+    ids = {target.slot.place, *(copy.node_id for copy in target.slot.copies)}
+    nodes = [*filter(None, (view.get(Node, id) for id in ids))] or [Node()]
+    before = (mounts_on(target.spec, target.slot.place, node) for node in nodes)
+    paths = {name: mount.target for each in before for name, mount in each.items()}
+    by_source = {each.source: each.target for each in saved_mounts(target.spec)}
+    return paths | {
+        each.volume: by_source[each.source] for each in target.awaited if each.source in by_source
+    }
+
+
+def _by_name(
+    view: View, target: RestoreTarget, files: Sequence[ChosenBackup], mounts: Mapping[str, Mount]
+) -> dict[str, ChosenBackup]:
+    """Give each backup to the volume that it is of, by the name that this has on the new node."""
+    paths, names = _paths_before(view, target), {mount.target: name for name, mount in mounts.items()}
+    volumes = (each.series.source.volume for each in files)
+    return {names.get(paths.get(old, ""), old): each for old, each in zip(volumes, files, strict=True)}
+
+
+def _by_path(
     view: View,
-    spec: ServiceSpec,
-    slot: SlotCopies,
+    original: RestoreTarget,
+    target: RestoreTarget,
+    files: Sequence[ChosenBackup],
     mounts: Mapping[str, Mount],
-    awaited: Sequence[AwaitedBackup],
-) -> dict[str, str]:
-    """Map the names that volumes had to those on the new node. They differ if a template has the node in it."""
-    new = {mount.target: name for name, mount in mounts.items()}
-    ids = {slot.place, *(copy.node_id for copy in slot.copies)}
-    before = (mounts_on(spec, slot.place, node) for node in filter(None, (view.get(Node, id) for id in ids)))
-    names = {
-        name: new[mount.target] for each in before for name, mount in each.items() if mount.target in new
-    }
-    return names | {
-        each.volume: name for each in awaited for name in mounts if mounts[name].source == each.source
-    }
+) -> dict[str, ChosenBackup]:
+    """Give each backup to the volume that another service has at the same path."""
+    paths, found = _paths_before(view, original), dict[str, ChosenBackup]()
+    names = {mount.target.rstrip("/"): name for name, mount in mounts.items()}
+    for each in files:
+        volume = each.series.source.volume
+        path = each.backup.path or paths.get(volume, "")  # release 0.4.0 noted no path
+        if not path and len(files) == len(names) == 1:
+            path = next(iter(names))
+        if (name := names.get(path.rstrip("/"))) is None or name in found:
+            where = f"at {path}" if path else "that is known to stand for it, as its service is gone"
+            raise FailedPrecondition(
+                f"volume {volume} cannot be restored: {target.name} has no named local volume {where}; mount one"
+            )
+        found[name] = each
+    return found
 
 
-def _choose_node(
+def _check_apart(
     view: View,
-    service: Service | None,
-    slot: SlotCopies,
-    chosen: Sequence[ChosenBackup],
-    awaited: Sequence[AwaitedBackup],
-) -> Node:
-    """Choose the node that the slot has, unless it waits for that; then one that fits its task and lacks such data."""
-    ready = {node.id: node for node in view.all(Node) if node.status.state is NodeState.READY}
-    task, waits = slot.task, slot.task is not None and awaited_data(slot.task) is not None
-    had = (*(each.now_on for each in awaited), *(copy.node_id for copy in slot.copies))
-    for id in (*had, task.node_id if task else "", slot.place):
-        if id in ready and (awaited or not waits):  # it may have got its other volumes there
-            return ready[id]
-    group = (
-        read_group(view, (service.id, task.revision_id))
-        if service and task and slot.place.isdecimal()
-        else None
-    )
-    if group is not None and task is not None:
-        names = {*(copy.name for copy in slot.copies), *(each.series.source.volume for each in chosen)}
-        filled = {
-            copy.node_id for name in names for copy in view.find(VolumeLocation, BY_VOLUME, name) if copy.used
-        }
-        for node in sorted(ready.values(), key=node_name):
-            is_able = node.description.feature_level >= BACKUPS.level and node.id not in filled
-            if is_able and fits_once_stopped(group, task, node):
-                return node
-    elif len(ready) == 1:
-        return next(iter(ready.values()))
-    raise FailedPrecondition(
-        f"it is not clear which node is to get {slot_name(chosen[0].series.source)}; name one with --node"
-    )
-
-
-def _check_dump(
-    view: View,
-    service: Service | None,
-    slot: SlotCopies | None,
+    original: RestoreTarget,
+    target: RestoreTarget,
     node: Node,
-    dump: ChosenBackup,
+    volumes: Sequence[RestoredVolume],
     *,
-    has_volumes: bool,
-    force: bool,
+    loads_outside: bool,
 ) -> None:
+    """Refuse to write what another service shares with the original. A dump may be loaded into any mount."""
+
+    def places(mount: Mount) -> set[str]:
+        return {mount.source, mount.volume_options.get("device", "")} - {"", "tmpfs"}
+
+    theirs = {
+        each for mount in original.spec.task.container.mounts for each in places(mount) if "{{" not in each
+    }
+    theirs.update(
+        mounts_on(original.spec, original.slot.place if original.slot.place.isdecimal() else "1", node)
+    )
+    written = {each.name for each in volumes}.union(*(places(each.mount) for each in volumes if each.mount))
+    if loads_outside:
+        written.update(*(places(each) for each in target.spec.task.container.mounts if not each.read_only))
+    if shared := sorted(written & theirs):
+        raise FailedPrecondition(
+            f"{target.name} shares {listed(shared)} with {original.name}, whose data a restore into it would replace; "
+            "give it volumes of its own"
+        )
+
+
+def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: bool, force: bool) -> None:
     """Check that a task of the slot will run on the node, with nothing but what is emptied for it."""
-    source, there = dump.series.source, f"node {node_name(node)}"
-    if service is None or slot is None:
-        what = f"service {source.service}" if service is None else f"task {slot_name(source)} for {there}"
+    service, slot, there = target.service, target.slot, f"node {node_name(node)}"
+    is_to_start = (
+        service is not None
+        and service.stopped
+        and (not slot.place.isdecimal() or int(slot.place) <= target.spec.mode.replicas)
+    )
+    if service is None or not (slot.task or slot.copies or is_to_start):
+        what = f"service {target.name}" if service is None else f"task {target.shown} for {there}"
         raise NotFound(
             f"a dump is loaded by a task, and there is no {what}; create or scale the service first"
         )
-    task = slot.task
-    waits = task is not None and awaited_data(task) is not None
-    runs_on = [task.node_id] if task and task.node_id and task.desired_state.wants_up else []
-    for other in filter(
-        None, (view.get(Node, id) for id in (*runs_on, *(copy.node_id for copy in slot.copies)))
-    ):
-        if other.id != node.id and other.status.state is NodeState.READY and not waits:
+    if target.spec.mode.kind.job:
+        raise FailedPrecondition(f"a dump is loaded by a task that keeps running, and {target.name} is a job")
+    for other in target.nodes_in_use(view):
+        if other.id != node.id:
             raise FailedPrecondition(
-                f"{slot_name(source)} stays on node {node_name(other)}, which is up; leave out --node"
+                f"{target.shown} stays on node {node_name(other)}, which is up; leave out --node, or rehearse the "
+                "restore in another service: --into SERVICE"
             )
     if not has_volumes and not force:
         raise FailedPrecondition(
             f"service {service.name} has no local volume that could be emptied, so the dump would be loaded over its "
-            "data; use --force for that"
+            "data, of which nothing is kept; use --force for that"
         )
-    group = read_group(view, (service.id, task.revision_id)) if task and has_volumes else None
-    if group is not None and task is not None and not fits_once_stopped(group, task, node):
+    if has_volumes and not target.fits(view, node):
         raise FailedPrecondition(
-            f"{there} cannot take {slot_name(source)}; `covey service why {service.name}` says why"
+            f"{there} cannot take {target.shown}; `covey service why {service.name}` says why"
         )
 
 
-def _check_node(view: View, node: Node, names: Sequence[str], service: str, *, force: bool) -> None:
-    there = f"node {node_name(node)}"
+def _check_volumes(plan: RestorePlan) -> None:
+    """Refuse to load a dump over the files of its database, which may be the newer data."""
+    for each in plan.volumes if plan.dump else ():
+        if each.is_dumped and each.chosen is not None and not each.chosen.backup.partial:
+            raise FailedPrecondition(
+                f"{each.chosen.series.name}:{each.chosen.backup.id} has the files that the dump would replace; restore "
+                "either that series alone, or an earlier dump by SERIES:BACKUP"
+            )
+
+
+def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
+    node, names = plan.node, [each.name for each in plan.volumes]
+    there, level = f"node {node_name(node)}", node.description.feature_level
     if node.status.state is not NodeState.READY:
         raise FailedPrecondition(f"{there} is not ready; choose another one with --node")
-    if node.description.feature_level < BACKUPS.level:
-        raise FailedPrecondition(f"{there} runs an older release, which restores no backups; upgrade it")
+    if level < (DATABASES if plan.database else BACKUPS).level:
+        raise FailedPrecondition(f"{there} runs an older release, which restores no such backups; upgrade it")
     for name in names:
         if any(each.move for each in view.find(VolumeLocation, BY_VOLUME, name)):
             raise FailedPrecondition(f"volume {name} is being moved; restore it afterwards")
@@ -218,10 +295,34 @@ def _check_node(view: View, node: Node, names: Sequence[str], service: str, *, f
         )
     copies = filter(None, (view.get(VolumeLocation, location_id(node.id, name)) for name in names))
     if not force and (filled := [each.name for each in copies if has_data(each)]):
+        # Not `backup run`: that would become the newest backup, and could push out the one that is to be restored.
+        save = f"`covey volume backup --node {node_name(node)} -o FILE {filled[0]}` saves them before"
+        fate = f"sets the present files aside, unless the volume has options; {save}"
+        if level < SET_ASIDE.level:
+            fate = f"deletes the present files, as the node runs an older release; {save}"
         raise FailedPrecondition(
-            f"volume {listed(filled)} has data on {there}; --force replaces that, and `covey backup run {service}` would "
-            "save it before. Or choose another node with --node"
+            f"volume {listed(filled)} has data on {there}; --force replaces that, and {fate}"
+            + ("" if plan.dump else ". Or choose another node with --node")
         )
+
+
+def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> list[str]:
+    """Name the volumes of the slot whose files do not come back."""
+    if plan.dump is None:
+        return [
+            f"{plan.service} also has volume {name}, which is not restored, and has no data on that node; restore it "
+            f"too, or go on without it: covey service start --empty {plan.service}"
+            for name in absent
+        ]
+    emptied = [each for each in plan.volumes if each.chosen is None and each.mount is not None]
+    lost = [e.name for e in emptied if e.mount and ALL_FILES not in dumped_files(spec, e.mount.source)]
+    if lost:
+        return [f"volume {listed(lost)} starts empty: its files were not saved with this dump"]
+    if len(emptied) > 1 and not spec.backup_database and not (spec.backup and spec.backup.dump_covers):
+        return [
+            f"all of {listed([each.name for each in emptied])} start empty, and only what is in the dump comes back"
+        ]
+    return []
 
 
 def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_whole: bool) -> None:
@@ -247,7 +348,8 @@ def set_unloaded(draft: Draft, plan: RestorePlan, unloaded: bool) -> bool:
     has_waited = bool(end_waits(draft, met.__contains__, plan.node.id))
     service = _service(draft, plan)
     others = tuple(each for each in service.unloaded if each != plan.place)
-    draft.put(replace(service, unloaded=(*others, plan.place) if unloaded else others))
+    now = (*others, plan.place) if unloaded else others
+    draft.put(replace(service, unloaded=now, dumps_loaded=service.dumps_loaded + unloaded))
     return has_waited or others != service.unloaded
 
 
@@ -256,6 +358,12 @@ def note_loaded(draft: Draft, plan: RestorePlan) -> None:
     for volume in plan.volumes:
         note_written(draft, plan, volume, is_whole=True)
     set_unloaded(draft, plan, False)
+
+
+def replace_task(draft: Draft, task_id: str) -> None:
+    """Have the slot of a task start another one."""
+    if (task := draft.get(Task, task_id)) is not None and task.desired_state.wants_up:
+        draft.put(replace(task, desired_state=TaskState.SHUTDOWN))
 
 
 def task_of(view: View, plan: RestorePlan) -> Task | None:

@@ -4,7 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from covey.model.backups import IMAGES, STATE
+from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
+from covey.model.backups import IMAGES, STATE, has_dump
 from covey.model.names import place_name
 from covey.model.objects import (
     BackupSource,
@@ -20,10 +21,9 @@ from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import HealthState, MountKind, TaskState
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import volume_name
-from covey.validation.backups import saved_mounts
 from manager.images.catalog import images_in_use
 from manager.store.revisions import stable_revision
-from manager.store.view import BY_BACKUP, BY_SERVICE, View
+from manager.store.view import BY_BACKUP, BY_NAME, BY_SERVICE, View
 
 
 class SlotCopies(NamedTuple):
@@ -35,12 +35,20 @@ class SlotCopies(NamedTuple):
 
 
 class Feed(NamedTuple):
-    """What feeds a series: a volume of a node or, for a dump, the slot's task, which may have no node yet."""
+    """What feeds a series: a volume of a node or, for a dump, the slot's task, which may have no node yet.
+
+    `copies` have its data. A volume is mounted at `path`, and saved `without` the files that the slot's dump stands for.
+    A dump has the sources of the volumes that are saved `beside` it.
+    """
 
     source: BackupSource
     spec: ServiceSpec
     node_id: str
     slot: SlotCopies
+    copies: Sequence[VolumeLocation] = ()
+    path: str = ""
+    without: Sequence[str] = ()
+    beside: Sequence[BackupSource] = ()
 
 
 def services_with_backups(view: View) -> Iterator[tuple[Service, ServiceSpec]]:
@@ -112,20 +120,51 @@ def has_data(copy: VolumeLocation) -> bool:
 def feeds_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[Feed]:
     """Yield what feeds the series of a service. A copy needs its lineage first."""
     for slot in slots_of(view, service, spec):
-        if slot.place in service.unloaded:
-            continue
-        ready = [each for each in slot.copies if has_data(each) and each.lineage]
-        if not spec.backup_command:
-            for copy in ready:
-                yield Feed(
-                    BackupSource(service.name, slot.place, copy.name, copy.lineage), spec, copy.node_id, slot
-                )
-        elif ready and len(ready) == len(slot.copies):
-            lineage = "+".join(each.lineage for each in ready)
-            yield Feed(BackupSource(service.name, slot.place, "", lineage), spec, ready[0].node_id, slot)
-        elif slot.task is not None and not slot.copies and not _needs_copies(view, spec, slot):
-            lineage = _lineage_without_volumes(spec, slot.task)
-            yield Feed(BackupSource(service.name, slot.place, "", lineage), spec, slot.task.node_id, slot)
+        if slot.place not in service.unloaded:
+            yield from _feeds_of_slot(view, service, spec, slot)
+
+
+def _feeds_of_slot(view: View, service: Service, spec: ServiceSpec, slot: SlotCopies) -> list[Feed]:
+    feeds, dumped = list[Feed](), list[VolumeLocation]()
+    for copy in slot.copies:
+        node = view.get(Node, copy.node_id) or Node(id=copy.node_id)
+        mount = mounts_on(spec, slot.place, node)[copy.name]
+        if without := dumped_files(spec, mount.source):
+            dumped.append(copy)
+        if ALL_FILES not in without and _is_marked(copy):
+            source = BackupSource(service.name, slot.place, copy.name, copy.lineage)
+            feeds.append(Feed(source, spec, copy.node_id, slot, (copy,), mount.target, without))
+    if dumped and all(map(_is_marked, dumped)):
+        lineage, node_id = "+".join(each.lineage for each in dumped), dumped[0].node_id
+    elif has_dump(spec) and slot.task is not None and not dumped and not _needs_copies(view, spec, slot):
+        lineage, node_id = _lineage_without_volumes(spec, slot.task), slot.task.node_id
+    else:
+        return feeds
+    source, beside = BackupSource(service.name, slot.place, "", lineage), [each.source for each in feeds]
+    return [*feeds, Feed(source, spec, node_id, slot, dumped, beside=beside)]
+
+
+def _is_marked(copy: VolumeLocation) -> bool:
+    return has_data(copy) and bool(copy.lineage)
+
+
+def generation_of(view: View, feed: Feed) -> str:
+    """Return a text that changes whenever a restore has replaced the data of a feed. It is empty before the first."""
+    if not feed.source.service:
+        epoch = next(iter(view.all(Cluster))).epoch
+        return str(epoch) if epoch > 1 and feed.source == STATE else ""
+    if not feed.copies:
+        services = view.find(Service, BY_NAME, feed.source.service)
+        return next((str(each.dumps_loaded) for each in services if each.dumps_loaded), "")
+    now = (view.get(VolumeLocation, each.id) or each for each in feed.copies)
+    return "-".join(str(at_ns) for each in now if (at_ns := each.restored_ns or each.moved_restored_ns))
+
+
+def was_replaced(view: View, feed: Feed, generation: str) -> bool:
+    """Tell whether the data of a feed has turned out to be other data since its attempt began with this `generation`."""
+    now = filter(None, (view.get(VolumeLocation, each.id) for each in feed.copies))
+    was_emptied = {each.emptied_ns for each in now} - {each.emptied_ns for each in feed.copies}
+    return bool(was_emptied) or generation_of(view, feed) != generation
 
 
 def cluster_feeds(view: View, cluster: Cluster) -> list[Feed]:
@@ -140,13 +179,12 @@ def cluster_feeds(view: View, cluster: Cluster) -> list[Feed]:
 
 
 def _needs_copies(view: View, spec: ServiceSpec, slot: SlotCopies) -> bool:
-    """Tell whether a slot has local volumes, or will. Only its node knows of one that was created for a file server."""
-    node = view.get(Node, slot.task.node_id) if slot.task else None
+    """Tell whether a dump is of local volumes, or will be. Only its node knows of one for a file server."""
+    node, dumped = view.get(Node, slot.task.node_id) if slot.task else None, dumped_mounts(spec)
     if node is None:
-        return bool(saved_mounts(spec))
-    found = (
-        view.get(VolumeLocation, location_id(node.id, name)) for name in mounts_on(spec, slot.place, node)
-    )
+        return bool(dumped)
+    names = (name for name, mount in mounts_on(spec, slot.place, node).items() if mount in dumped)
+    found = (view.get(VolumeLocation, location_id(node.id, name)) for name in names)
     return not all(each is not None and each.shared for each in found)
 
 

@@ -383,7 +383,9 @@ class Dispatcher:
             batch = await self._writes.take()
             # Volumes first, so that who sees a task run finds its volume. But only one commit: statuses are urgent.
             if volumes := self._writes.take_volumes():
-                self._writes.put_back(await self._commit(partial(write_volumes, writes=volumes)))
+                self._writes.put_back(
+                    await self._commit(partial(write_volumes, writes=volumes, now_ns=time.time_ns()))
+                )
                 await asyncio.sleep(0)  # nothing was waited for if nothing has changed
             for part in split_writes(batch):
                 await self._commit(partial(self._write_part, part, time.time_ns()))

@@ -52,13 +52,19 @@ def write_clones(draft: Draft, write: WriteClones) -> None:
         draft.put(replace(node, status=without_newer_fields(status, cluster_level(draft.all(Cluster)))))
 
 
-def write_volumes(draft: Draft, writes: Sequence[WriteVolumes]) -> Sequence[WriteVolumes]:
+def write_volumes(draft: Draft, writes: Sequence[WriteVolumes], now_ns: int = 0) -> Sequence[WriteVolumes]:
     """Write as much of some reports of volumes as one commit takes. Returns those that have to be written again."""
     room = LOCATIONS_PER_COMMIT_MAX
     for at, write in enumerate(writes):
         report = write.report
         room -= write_inventory(
-            draft, write.node_id, report.volumes, report.unreadable, truncated=report.truncated, most=room
+            draft,
+            write.node_id,
+            report.volumes,
+            report.unreadable,
+            truncated=report.truncated,
+            most=room,
+            now_ns=now_ns,
         )
         if room <= 0:
             return writes[at:]

@@ -2,7 +2,7 @@
 
 A problem is told when it has lasted for the delay, once more if it then becomes critical, again every 12 hours, and when
 it has been gone for the delay. Each time that it comes back, it must be gone four times as long, up to an hour. So one
-that flaps stays open, and makes at most two messages an hour.
+that flaps stays open, and makes at most two messages an hour. A backup that has shrunk is told only once.
 """
 
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.objects import SentProblem
-from covey.model.problem import ClusterProblem, ProblemSeverity
+from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.statemachine.backoff import doubled
 
 from .sightings import Sightings
@@ -66,21 +66,22 @@ def _due(
                 begun.append(each.problem)
         elif not told[key].is_critical and each.critical_ms + early_ms >= delay_ms:
             worse.append(each.problem)
-        else:
+        elif not _is_told_once(key):
             lasting.append(each.problem)
     if not any(_is_old(told[each.key], now_ns) for each in lasting):
         lasting = []  # else all of them, so that there is one reminder and not one for each
     ended = (
         each
         for each in told.values()
-        if seen.gone_ms(each.key) + early_ms >= doubled(delay_ms, QUIET_MAX_MS, 2 * each.returns)
+        if not _is_told_once(each.key)
+        and seen.gone_ms(each.key) + early_ms >= doubled(delay_ms, QUIET_MAX_MS, 2 * each.returns)
     )
     return Notice(tuple(begun), tuple(worse), tuple(lasting), tuple(ended))
 
 
 def after_sending(sent: Sequence[SentProblem], news: Notice, now_ns: int) -> tuple[SentProblem, ...]:
     """Return what a receiver has been told once it has the news."""
-    kept = {each.key: each for each in sent if not (each.has_ended and _is_old(each, now_ns))}
+    kept = {each.key: each for each in sent if not _is_forgotten(each, now_ns)}
     for problem in (*news.begun, *news.worse, *news.lasting):
         before = kept.get(problem.key, SentProblem())
         is_critical = _is_critical(problem) or (before.is_critical and not before.has_ended)
@@ -90,6 +91,16 @@ def after_sending(sent: Sequence[SentProblem], news: Notice, now_ns: int) -> tup
         kept[each.key] = replace(each, title="", sent_at_ns=now_ns, has_ended=True)
     ordered = sorted(kept.values(), key=lambda each: (each.has_ended, -each.sent_at_ns))
     return tuple(ordered[: limits.notify_problems_max])
+
+
+def _is_told_once(key: str) -> bool:
+    return key.startswith(f"{ProblemKind.BACKUP_SHRUNK}:")
+
+
+def _is_forgotten(sent: SentProblem, now_ns: int) -> bool:
+    if _is_told_once(sent.key):  # by then, it is no longer listed
+        return abs(now_ns - sent.sent_at_ns) >= limits.problem_event_shown_s * 10**9
+    return sent.has_ended and _is_old(sent, now_ns)
 
 
 def _is_critical(problem: ClusterProblem) -> bool:

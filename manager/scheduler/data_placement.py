@@ -170,8 +170,10 @@ class DataPlacer:
         yield everywhere
 
     def _first_missing(self, data: SlotData) -> VolumeLocation:
-        """Choose the copy for the message: one whose node cannot take the task, else one apart from the rest."""
+        """Choose the copy for the message: one not restored yet, or whose node cannot take the task, or apart."""
         firsts = [copies[0] for copies in data.copies]
+        if any(copy.restored_on for copy in firsts) and (rest := [e for e in firsts if not e.restored_on]):
+            return rest[0]
         if data.nodes:
             return next(copy for copy in data.copies[0] if copy.node_id in data.nodes)
         return next((copy for copy in firsts if self._rejection(copy.node_id) is not None), firsts[-1])

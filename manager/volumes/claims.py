@@ -36,6 +36,7 @@ def assign(
     if missing is not None and (left or draft.get(Node, missing.node_id) is None):
         here = draft.get(VolumeLocation, location_id(node.id, missing.volume))
         missing = replace(missing, state=DataState.OTHER_COPY if here and here.used else DataState.EMPTY)
+        missing = replace(missing, is_restored=bool(left) and all(e.restored_on == node.id for e in left))
     else:
         missing = None
     is_one_off, found_elsewhere = volumes.spec.one_off is not None, set[str]()

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from covey.feature_level import VOLUME_LOCATIONS, cluster_level
+from covey.feature_level import EMPTIED_VOLUMES, VOLUME_LOCATIONS, cluster_level
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
@@ -31,6 +31,7 @@ def write_inventory(
     *,
     truncated: bool = False,
     most: int = sys.maxsize,
+    now_ns: int = 0,
 ) -> int:
     """Bring the locations of a node in line with all the volumes that it has. `VolumeReport` explains the arguments.
 
@@ -39,8 +40,12 @@ def write_inventory(
     node = draft.get(Node, node_id)
     if node is None or cluster_level(draft.all(Cluster)) < VOLUME_LOCATIONS.level:
         return 0
+    if cluster_level(draft.all(Cluster)) < EMPTIED_VOLUMES.level:  # each report would seem to be news
+        volumes = (replace(each, emptied_ns=0) for each in volumes)
     written = 0
-    for count in _write_changes(draft, node, {v.name: v for v in volumes}, set(unreadable), truncated):
+    for count in _write_changes(
+        draft, node, {v.name: v for v in volumes}, set(unreadable), truncated, now_ns
+    ):
         written += count
         if written >= most:
             break
@@ -48,7 +53,12 @@ def write_inventory(
 
 
 def _write_changes(
-    draft: Draft, node: Node, reported: Mapping[str, ReportedVolume], unreadable: set[str], truncated: bool
+    draft: Draft,
+    node: Node,
+    reported: Mapping[str, ReportedVolume],
+    unreadable: set[str],
+    truncated: bool,
+    now_ns: int,
 ) -> Iterator[int]:
     """Write one volume after the other, and yield how many locations each has changed."""
     if next(iter(draft.all(Cluster))).epoch > 1:
@@ -72,7 +82,8 @@ def _write_changes(
             draft.delete(VolumeLocation, location.id)
             yield 1 + _note_restore(draft, location.name, was_on=node.id, now_on="")
         elif location.reported:
-            draft.put(replace(location, reported=False, used=False, lineage=""))
+            emptied_ns = now_ns if location.used and not location.move else location.emptied_ns
+            draft.put(replace(location, reported=False, used=False, lineage="", emptied_ns=emptied_ns))
             yield 1
     for name, volume in reported.items():
         if name not in known:
@@ -86,7 +97,11 @@ def _write_changes(
 
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
     same = (known.shared, known.restored_ns) == (volume.shared, volume.restored_ns)
-    return known.reported and same and known.used >= volume.used
+    return known.reported and same and known.used >= volume.used and not _was_emptied(known, volume)
+
+
+def _was_emptied(known: VolumeLocation, volume: ReportedVolume) -> bool:
+    return volume.emptied_ns not in (0, known.emptied_ns)
 
 
 def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -> int:
@@ -104,6 +119,8 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         borrowed=known.borrowed and not restored,
         unconfirmed=known.unconfirmed and not (volume.shared or (restored and is_gone(known))),
         restored_on="" if restored else known.restored_on,
+        emptied_ns=volume.emptied_ns or known.emptied_ns,
+        lineage="" if _was_emptied(known, volume) and not restored else known.lineage,
     )
     draft.put(location)
     if restored and not location.claims:

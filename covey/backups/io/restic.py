@@ -1,7 +1,8 @@
 """Runs restic (0.14 or newer) on one repository.
 
-Its errors become `Unauthenticated` (the password), `NotFound` (no repository), `Conflict` (locked) or `Unavailable`.
-Version 0.14 has one exit code for them all, so they are told apart by restic's words.
+Its errors become `Unauthenticated` (the password), `NotFound` (no repository), `Conflict` (locked), `Corrupt`
+(damage) or `Unavailable`. Version 0.14 has one exit code for them all, so they are told apart by restic's words.
+All versions exit with 0 when they could not list a snapshot, and some when they could not remove one.
 """
 
 import asyncio
@@ -14,13 +15,14 @@ import subprocess
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import ExitStack, aclosing, asynccontextmanager, suppress
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 import msgspec
 from msgspec import Struct
 
 from covey import limits
 from covey.backups.destination import Repository, sftp_server
-from covey.errors import Conflict, CoveyError, NotFound, Unauthenticated, Unavailable
+from covey.errors import Conflict, Corrupt, CoveyError, NotFound, Unauthenticated, Unavailable
 from covey.io.piped_process import PipedProcess
 from covey.io.process import find_program, require_program
 from covey.io.syscalls import memfd_create
@@ -30,6 +32,22 @@ _UNLOCK_S = 3.0  # for a restic that is interrupted to remove its lock
 _IDS_PER_CALL = 1_000
 _FULL = re.compile(r"no space left|quota|insufficient storage|storage ?full|minimum free", re.IGNORECASE)
 _MISSING = re.compile(r"no such file or directory|does not exist", re.IGNORECASE)
+_DAMAGE = re.compile(
+    r"invalid data returned|ciphertext verification failed|is damaged:|not found in (repository|index)"
+    r"|pack \w+: (does not exist|unexpected file size)|pack \w+ contains \d+ errors|Pack ID does not match"
+    r"|Unmarshal: |already contains (keys|snapshots)|Load\(<data/.*(no such file|does not exist)"
+)
+# A server that fails in the middle of a check makes restic miss all the files that it has not listed yet.
+_SERVER_TROUBLE = re.compile(
+    r"connection (refused|reset|lost|closed)|timeout|timed out|no route to host|unreachable|no such host|broken pipe"
+    r"|unexpected EOF|: EOF|ssh command exited|(HTTP|server) response|response (code|status)|List\(\w+\) returned error"
+    r"|input/output error|stale (NFS )?file handle|permission denied|access denied|service unavailable|slow ?down",
+    re.IGNORECASE,
+)
+_NOT_LISTED = re.compile(r"^(could not load snapshot|Ignoring ).*", re.MULTILINE)
+_NOT_REMOVED = re.compile(r"^unable to remove .*", re.MULTILINE)
+_SAID_BYTES_MAX = 1024 * 1024
+_PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
 
 
 class ResticSnapshot(Struct, frozen=True):
@@ -48,6 +66,18 @@ class ResticSnapshot(Struct, frozen=True):
     def facts(self) -> dict[str, str]:
         """Its tags, each `KEY=VALUE` or only `KEY`."""
         return {key: value for key, _, value in (tag.partition("=") for tag in self.tags or ())}
+
+
+class SnapshotList(NamedTuple):
+    """The snapshots that can be read, the oldest first, and what is wrong with any others."""
+
+    snapshots: list[ResticSnapshot]
+    damage: str = ""
+
+
+class _Printed(NamedTuple):
+    output: bytes
+    errors: str
 
 
 class RepositoryKey(Struct, frozen=True):
@@ -74,13 +104,34 @@ class Restic:
 
     async def create(self) -> None:
         """Create the repository. It must not exist."""
-        await self._run("init")
+        try:
+            await self._run("init")
+        except Unavailable as error:
+            if "exit status" not in str(
+                error
+            ):  # some SFTP servers send none, which restic 0.14 takes for a failure
+                raise
+            await self.snapshots()
 
-    async def snapshots(self) -> list[ResticSnapshot]:
-        """List all snapshots, the oldest first. It takes no lock, so it writes nothing and disturbs nobody."""
-        text = await self._run("snapshots", "--json", "--no-lock")
-        return sorted(
-            msgspec.json.decode(text, type=list[ResticSnapshot] | None) or (), key=lambda each: each.time
+    async def snapshots(self) -> SnapshotList:
+        """List all snapshots. It takes no lock, so it writes nothing and disturbs nobody."""
+        text, errors = await self._run("snapshots", "--json", "--no-lock")
+        damage = ""
+        for line in (each[0] for each in _NOT_LISTED.finditer(errors)):
+            if _DAMAGE.search(line):
+                damage = f"a snapshot cannot be read ({self._reason(line)})"
+            elif (
+                not _MISSING.search(line) or "snapshots:" in line
+            ):  # one that has just been removed is no loss
+                raise self._unavailable(line)
+        found = msgspec.json.decode(text, type=list[ResticSnapshot] | None) or ()
+        return SnapshotList(sorted(found, key=lambda each: each.time), damage)
+
+    async def check(self, read_bytes: int = 0) -> None:
+        """Check the structure, and read some data. Raises `Corrupt`. It takes no lock: nobody may write meanwhile."""
+        data = [f"--read-data-subset={read_bytes // 1024}K"] if read_bytes else []
+        await self._run(
+            "check", "--no-lock", "--quiet", *data, timeout_s=limits.backup_series_check_timeout_s
         )
 
     async def save(self, name: str, data: AsyncIterator[bytes], at_ns: int, tags: Iterable[str] = ()) -> str:
@@ -92,7 +143,7 @@ class Restic:
                 async for piece in data:
                     async with self._answering(restic, limits.backup_stall_s):
                         await restic.write(piece)
-            output = await self._finish(restic, limits.backup_stall_s)
+            output, _ = await self._finish(restic, limits.backup_stall_s)
         with suppress(msgspec.DecodeError, IndexError):
             if id := msgspec.json.decode(output.splitlines()[-1], type=_Summary).snapshot_id:
                 return id
@@ -118,17 +169,25 @@ class Restic:
         """Tag a snapshot, which gives it another id."""
         await self._run_alone("tag", "--add", ",".join(tags), snapshot_id)
 
-    async def forget(self, snapshot_ids: Sequence[str]) -> None:
-        """Remove snapshots, and then the data that no other needs."""
-        while len(snapshot_ids) > _IDS_PER_CALL:
-            await self._run_alone("forget", *snapshot_ids[:_IDS_PER_CALL])
-            snapshot_ids = snapshot_ids[_IDS_PER_CALL:]
-        argv = ("forget", "--prune", *snapshot_ids) if snapshot_ids else ("prune",)
-        await self._run_alone(*argv, timeout_s=limits.backup_prune_timeout_s)
+    async def forget(self, snapshot_ids: Sequence[str], *, prune: bool = True) -> None:
+        """Remove snapshots, and then, with `prune`, the data that no other needs."""
+        for at in range(0, len(snapshot_ids), _IDS_PER_CALL):
+            ids = snapshot_ids[at : at + _IDS_PER_CALL]
+            await self._remove(
+                "forget", *(["--prune"] if prune and ids[-1] == snapshot_ids[-1] else []), *ids
+            )
+        if prune and not snapshot_ids:
+            await self._remove("prune")
+
+    async def _remove(self, *argv: str) -> None:
+        _, errors = await self._run_alone(*argv, timeout_s=limits.backup_prune_timeout_s)
+        if refusal := _NOT_REMOVED.search(errors):
+            raise self._unavailable(refusal[0])
 
     async def keys(self) -> list[RepositoryKey]:
         """List the keys."""
-        return msgspec.json.decode(await self._run("key", "list", "--json"), type=list[RepositoryKey])
+        text, _ = await self._run("key", "list", "--json")
+        return msgspec.json.decode(text, type=list[RepositoryKey])
 
     async def add_key(self, password: str) -> None:
         """Let another password open the repository."""
@@ -146,19 +205,18 @@ class Restic:
         """Remove the locks of this host's dead processes, and all that were not renewed for 30 minutes."""
         await self._run("unlock")
 
-    async def _run_alone(self, *argv: str, timeout_s: float = 0, new_password: str = "") -> None:
+    async def _run_alone(self, *argv: str, timeout_s: float = 0, new_password: str = "") -> _Printed:
         """Run what needs the exclusive lock. A shared one is removed: a node that was lost in a backup has left it."""
-        for unlock in (("unlock",), ("unlock", "--remove-all"), ()):
+        unlocks = [("unlock",), ("unlock", "--remove-all")]
+        while True:
             try:
-                await self._run(*argv, timeout_s=timeout_s, new_password=new_password)
+                return await self._run(*argv, timeout_s=timeout_s, new_password=new_password)
             except Conflict as error:
-                if not unlock or (isinstance(error, _LockedExclusively) and "--remove-all" in unlock):
+                if not unlocks or (isinstance(error, _LockedExclusively) and "--remove-all" in unlocks[0]):
                     raise Conflict(str(error)) from None
-                await self._run(*unlock)
-            else:
-                return
+                await self._run(*unlocks.pop(0))
 
-    async def _run(self, *argv: str, timeout_s: float = 0, new_password: str = "") -> bytes:
+    async def _run(self, *argv: str, timeout_s: float = 0, new_password: str = "") -> _Printed:
         async with self._started(argv, new_password) as restic:
             return await self._finish(restic, timeout_s or self._timeout_s)
 
@@ -180,7 +238,7 @@ class Restic:
             finally:
                 await restic.end(_UNLOCK_S, first=signal.SIGINT)
 
-    async def _finish(self, restic: PipedProcess, timeout_s: float) -> bytes:
+    async def _finish(self, restic: PipedProcess, timeout_s: float) -> _Printed:
         """End the input, and return the rest of the output. Raises restic's error."""
         restic.end_input()
         output = bytearray()
@@ -188,9 +246,10 @@ class Restic:
             while piece := await restic.read():
                 output += piece
             code = await restic.wait()
+        errors = restic.errors(_SAID_BYTES_MAX)
         if code != 0:
-            raise self._error(restic.errors() or f"restic ended with code {code}")
-        return bytes(output)
+            raise self._error(errors or f"restic ended with code {code}")
+        return _Printed(bytes(output), errors)
 
     @asynccontextmanager
     async def _answering(self, restic: PipedProcess, timeout_s: float) -> AsyncIterator[None]:
@@ -214,16 +273,23 @@ class Restic:
             )
         if "unable to open config file" in said and _MISSING.search(said):
             return NotFound(f"there is no repository at {where}; check that all hosts reach the same storage")
+        if (damage := _DAMAGE.search(said)) and not _SERVER_TROUBLE.search(said.replace(where, "")):
+            line = said[said.rfind("\n", 0, damage.start()) + 1 :].partition("\n")[0]
+            return Corrupt(f"{where} is damaged ({self._reason(line)})")
         return self._unavailable(said)
 
+    def _reason(self, said: str) -> str:
+        return _telling_line(self._repository.redacted(said))
+
     def _unavailable(self, said: str) -> Unavailable:
-        where, reason = self._repository.shown, _reason(self._repository.redacted(said))
+        where, reason = self._repository.shown, self._reason(said)
         if _FULL.search(said):
             return Unavailable(
                 f"there is no space left for {where} ({reason}); make room there, or keep fewer backups"
             )
+        proxy = ", and the proxy and NO_PROXY of coveyd" if _proxy_env() and "http" in where else ""
         return Unavailable(
-            f"restic cannot use {where} ({reason}); check the server, and the address and keys in the secret"
+            f"restic cannot use {where} ({reason}); check the server, and the address and keys in the secret{proxy}"
         )
 
 
@@ -235,7 +301,7 @@ def _find_restic() -> str:
     return path
 
 
-def _reason(said: str) -> str:
+def _telling_line(said: str) -> str:
     """Choose the line that says most. restic ends with hints and stack traces, and ssh speaks before it."""
     lines = [line.strip() for line in said.splitlines() if line.strip()]
     # ssh frames its warnings with @, and the first line in the frame says enough.
@@ -246,7 +312,11 @@ def _reason(said: str) -> str:
 
 def _env(repository: Repository) -> Mapping[str, str]:
     own = {"RESTIC_REPOSITORY": repository.address, "RESTIC_PASSWORD": repository.password}
-    return {**repository.env, **own, "PATH": "/usr/local/bin:/usr/bin:/bin", "TZ": "UTC"}
+    return {**_proxy_env(), **repository.env, **own, "PATH": "/usr/local/bin:/usr/bin:/bin", "TZ": "UTC"}
+
+
+def _proxy_env() -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if name.lower() in _PROXY_VARIABLES}
 
 
 def _storage_options(repository: Repository, files: ExitStack) -> list[str]:

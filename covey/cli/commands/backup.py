@@ -1,7 +1,7 @@
 """`covey backup`: the destination of scheduled backups, and the series there."""
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import aclosing
 from typing import BinaryIO
 
@@ -20,7 +20,7 @@ from covey.client.host import Host
 from covey.errors import FailedPrecondition, Interrupted, InvalidArgument, NotFound
 from covey.io.waiting import Poll
 from covey.model.backups import IMAGES, STATE, SeriesEntry, slot_name, source_text
-from covey.model.objects import BackupSeries
+from covey.model.objects import BackupSeries, Cluster
 from covey.model.quantity import counted
 from covey.wording.backups import backups_table, series_table
 
@@ -123,23 +123,28 @@ def list_(host: Host, names: tuple[str, ...], form: str, destination: Destinatio
     cluster.images. Only whole backups are listed.
     """
 
-    async def work() -> tuple[list[SeriesEntry], list[BackupSeries] | None, bool]:
+    async def work() -> tuple[list[SeriesEntry], list[BackupSeries] | None, Cluster]:
         if destination is not None:
             catalog = Catalog(destination.repository)
             await catalog.require()
-            return await catalog.listed(names), None, False
+            found = await catalog.listed(names)
+            print_warnings(filter(None, [catalog.damage]))
+            return found, None, Cluster()
         async with connect(host) as cluster:
             client = BackupClient(cluster.channel)
-            return await client.listed(names), await client.series(), (await cluster.cluster()).is_paused
+            return await client.listed(names), await client.series(), await cluster.cluster()
 
-    listed, written, paused = run(work)
+    listed, written, known = run(work)
+    print_warnings(
+        f"{each.name} may lack its newest backup: {each.unreadable}" for each in listed if each.unreadable
+    )
     if form == "json":
         echo(json_array(listed))
         return
     echo(
         backups_table(listed, time.time_ns())
         if names
-        else series_table(listed, written, time.time_ns(), paused=paused)
+        else series_table(listed, written, time.time_ns(), paused=known.is_paused, cluster_id=known.id)
     )
     shown = {each.name for each in listed}
     print_warnings(
@@ -155,7 +160,8 @@ def list_(host: Host, names: tuple[str, ...], form: str, destination: Destinatio
 def run_(host: Host, services: tuple[str, ...], own: bool, detach: bool) -> None:
     """Make the backups of services now, and wait for them.
 
-    It also saves the volumes of a service that is stopped. The backups go on if this command is interrupted.
+    Each series is checked afterwards. The keep- rules count such backups apart from scheduled ones. It also saves the
+    volumes of a service that is stopped. The backups go on if this command is interrupted.
     """
     if not (services or own):
         raise click.UsageError("name a service, or use --cluster")
@@ -180,6 +186,8 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
         present = {each.id: each for each in await client.series()}
         for before in list(waiting.values()):
             now = present.get(before.id)
+            if now is not None and now.wanted < before.wanted:  # it has ended, and was begun anew
+                now = None
             if now is not None and now.finished < before.wanted:
                 if now.ends_by_ns:  # its own time limit bounds that
                     poll.restart()
@@ -197,7 +205,7 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
                 print_error(f"{source_text(before.source)}: {gone if now is None else now.error}")
             else:
                 echo(f"{now.id}:{now.good_id}")
-                print_warnings(filter(None, [now.error]))
+                print_warnings(_findings(before, now))
         if waiting and not await poll.again():
             raise FailedPrecondition(
                 "the backups have not got their turn; `covey backup ls` shows those that run"
@@ -205,10 +213,23 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
     return failed
 
 
+def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
+    """Say what has gone wrong around a backup that has succeeded."""
+    if now.error:
+        yield now.error
+    if now.damage is not None and now.damage != before.damage:
+        yield f"{now.damage.text}; this backup is whole, but earlier ones may not restore"
+    if now.shrinking is not None and now.shrinking != before.shrinking:
+        yield f"it has shrunk {now.shrinking.text}, so {now.id}:{now.shrinking.backup_id} is kept for a while"
+    if now.check_error:
+        yield f"series {now.id} could not be checked: {now.check_error}"
+
+
 @backup.command(
     epilog=example(
         "covey backup restore shop_files --node w2",
-        "covey backup restore shop_db --command 'psql -q -U postgres'",
+        "covey backup restore shop_db --into staging_db",
+        "covey backup restore shop_mongo --command 'mongorestore --archive'",
         "covey backup restore cluster.images",
         "covey backup restore --force shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab",
     )
@@ -224,19 +245,37 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
     "--command",
     default="",
     metavar="COMMAND",
-    help="For a dump: what reads it from standard input, in the task.",
+    help="For a dump by --backup-command: what reads it from standard input, in the task.",
+)
+@click.option(
+    "--into",
+    metavar="SERVICE[.SLOT]",
+    help="Give the data to this stopped service, and leave the original alone. Volumes are matched by their paths.",
 )
 @click.option("-f", "--force", is_flag=True, help="Replace data that is there. Its service must be stopped.")
+@click.option(
+    "--no-keep", is_flag=True, help="Delete the files that are replaced, and do not set them aside."
+)
 @click.pass_obj
-def restore(host: Host, names: tuple[str, ...], node: str, command: str, force: bool) -> None:
-    """Restore the volumes of one task, or load its dump. Without :BACKUP, the newest backup is taken.
+def restore(
+    host: Host, names: tuple[str, ...], node: str, command: str, into: str | None, force: bool, no_keep: bool
+) -> None:
+    """Restore the volumes of one task, and load its dump. Without :BACKUP, the newest backup is taken.
 
-    A task that waits for its node goes to the restored volumes. For a dump, it starts on empty ones, and gets
-    no clients until the command has succeeded. If a name may mean several series, they are listed, and nothing is done.
+    A task that waits for its node goes to the restored volumes. For a dump, it starts without its database, and gets
+    no clients until the dump is loaded. If a name may mean several series, they are listed, and nothing is done.
+    Files that are replaced are set aside: `covey volume revert` brings them back.
 
     cluster.images brings back the images of the cluster that no node holds any more.
     """
-    _follow(host, lambda client: client.restore(names, node=node, force=force, command=command.strip()))
+    if into is not None and not into.strip():  # as from a variable that is not set
+        raise click.UsageError("--into is empty; name a service, or leave it out to restore the original")
+    _follow(
+        host,
+        lambda client: client.restore(
+            names, node=node, force=force, command=command.strip(), into=into or "", keep=not no_keep
+        ),
+    )
 
 
 @backup.command("rm", epilog=example("covey backup rm shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab"))

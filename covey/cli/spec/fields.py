@@ -34,6 +34,7 @@ _OWN_RULES = (
     "linger",
     "time_limit",
     "backup_command",
+    "backup_database",
     "allow_from",
     "route_login",
 )

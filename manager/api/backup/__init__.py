@@ -11,6 +11,9 @@
 * `backup_server`: `Control.Backup`.
 * `cluster_series`: saves this file, and the images, on a schedule.
 
+Scheduled backups, as `manager.backups` decides them: `backup_loop` begins `attempts` and checks, `series_server` serves
+the commands, `restorer` carries out a restore, and `destination_access` lets one of them at a time work on a series.
+
 A backup has the state at one index, whatever is written meanwhile: objects are immutable, so the rows are copied at
 once, and encoded chunk by chunk. Nothing of a file is used before its checksum was verified. A backup contains the
 cluster's root key, join tokens, secrets and registry credentials, so only root can read it.

@@ -3,7 +3,6 @@
 # shell: reads the store and blobs, and runs restic
 
 import hashlib
-import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
 from functools import partial
@@ -38,7 +37,7 @@ class ClusterData(NamedTuple):
     tag: str = ""
     lacks: str = ""
 
-    async def save(self, restic: Restic) -> pb.SavedBackup:
+    async def save(self, restic: Restic, at_ns: int) -> pb.SavedBackup:
         """Write a snapshot, and name it if it has all."""
         saved = pb.SavedBackup()
 
@@ -48,9 +47,7 @@ class ClusterData(NamedTuple):
                 yield piece
 
         async with aclosing(self.pieces()) as data:
-            saved.snapshot_id = await restic.save(
-                self.file, counted(), time.time_ns(), filter(None, [self.tag])
-            )
+            saved.snapshot_id = await restic.save(self.file, counted(), at_ns, filter(None, [self.tag]))
         return saved
 
 
@@ -85,10 +82,11 @@ class ClusterSeries:
                 note="nodes hold all images of the cluster, so there is nothing to restore"
             )
             return
-        recovery, restic = self._images.recover(images), Restic(await catalog.repository(series.name))
+        recovery = self._images.recover(images)
         for backup in reversed(series.backups):
             if recovery.incomplete and only_id in ("", backup.id):
                 yield pb.BackupProgress(note=f"reading {series.name}:{backup.id}")
+                restic = Restic(await catalog.repository(series, backup.repository))
                 async with aclosing(restic.read(backup.id, IMAGES_FILE)) as archive:
                     await recovery.take(archive)
         for image in images:

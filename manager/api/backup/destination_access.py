@@ -3,6 +3,7 @@
 # shell: runs restic, and waits for turns
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 
@@ -21,7 +22,8 @@ class DestinationAccess:
         self._store = store
         self._catalog: Catalog | None = None
         self._held = set[str]()  # the series that people's commands work on
-        self.attempts = dict[str, tuple[Feed, asyncio.Task[None]]]()
+        self._read = Counter[str]()
+        self.attempts = dict[str, tuple[Feed | None, asyncio.Task[None]]]()  # a check has no feed
         self.as_owner = asyncio.Lock()
 
     def catalog(self) -> Catalog:
@@ -40,9 +42,23 @@ class DestinationAccess:
         """Return the series for which no attempt may begin, with the feeds of those that have one."""
         return dict.fromkeys(self._held) | {name: feed for name, (feed, _) in self.attempts.items()}
 
+    def is_read(self, name: str) -> bool:
+        """Tell whether a command reads a series that it does not hold."""
+        return name in self._read
+
+    @asynccontextmanager
+    async def reading(self, names: Iterable[str]) -> AsyncIterator[None]:
+        """Let the backups of some series go on, but without removing any."""
+        wanted = Counter(names)
+        self._read += wanted
+        try:
+            yield
+        finally:
+            self._read -= wanted
+
     @asynccontextmanager
     async def holding(self, names: Iterable[str]) -> AsyncIterator[None]:
-        """Have some series alone. Attempts give way, and are made again later."""
+        """Get exclusive use of some series. Their attempts and checks are cancelled, and made again later."""
         wanted = set(names)
         if taken := sorted(wanted & self._held):
             raise FailedPrecondition(

@@ -7,24 +7,27 @@ from collections.abc import AsyncGenerator
 from functools import partial
 
 from covey import limits
+from covey.backups.databases import database_of
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup
-from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.feature_level import SET_ASIDE
 from covey.io.waiting import Poll
-from covey.model.backups import slot_name
+from covey.model.backups import time_text
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name
 from covey.model.objects import Service, Task, VolumeLocation, location_id
 from covey.model.quantity import duration_text
 from covey.v1 import backups_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from covey.v1.volumes_pb2 import CreateVolume
+from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, Volume
 from covey.wire.codec import to_message
 from manager.backups.restore_plan import (
     RestoredVolume,
     RestorePlan,
     note_loaded,
     note_written,
+    replace_task,
     set_unloaded,
     task_of,
 )
@@ -33,7 +36,7 @@ from manager.control.services.changes import start_service
 from manager.store.store import Store
 from manager.volumes.inventory import mounted_volumes
 
-from .backup_loop import CallNode, last_response
+from .attempts import CallNode, last_response
 
 TASK_POLL_S = 0.2
 TAKEOVER_WAIT_S = 15.0  # for the node to report the volumes, and the task that waits to be given to it
@@ -44,24 +47,37 @@ class Restorer:
     """One restore. The caller holds its series."""
 
     def __init__(
-        self, store: Store, catalog: Catalog, call_node: CallNode, plan: RestorePlan, *, force: bool
+        self,
+        store: Store,
+        catalog: Catalog,
+        call_node: CallNode,
+        plan: RestorePlan,
+        *,
+        force: bool,
+        keep: bool = True,
     ) -> None:
         self._store = store
         self._catalog = catalog
         self._call_node = call_node
         self._plan = plan
         self._force = force
+        self._keep = keep
+        self._slot = f"{plan.service}.{plan.place[:12]}"
         self._there = f"node {node_name(plan.node)}"
 
     async def restore_volumes(self) -> AsyncGenerator[pb.BackupProgress, None]:
         """Write the volumes, each all or nothing, and say what becomes of the slot."""
-        await self._wait_for_stops()
-        for volume in self._plan.volumes:
-            assert volume.chosen is not None, "it is no dump"
-            yield pb.BackupProgress(note=f"restoring volume {volume.name} on {self._there}")
-            for warning in await self._write(volume):
-                yield pb.BackupProgress(warning=warning)
-            yield pb.BackupProgress(result=f"{volume.chosen.series.name}:{volume.chosen.backup.id}")
+        plan = self._plan
+        for step in await self._prepare():
+            yield step
+        for volume in plan.volumes:
+            yield self._writing(volume)
+            for step in await self._write(volume):
+                yield step
+        if plan.service_id and plan.ends_load:
+            await self._store.update(
+                partial(set_unloaded, plan=plan, unloaded=False)
+            )  # of a dump that has failed
         if (
             service := self._store.get(Service, self._plan.service_id)
         ) is not None and not service.pending_delete:
@@ -69,7 +85,7 @@ class Restorer:
 
     async def _outcome(self, service: Service) -> pb.BackupProgress:
         plan = self._plan
-        slot, poll = f"{service.name}.{plan.place[:12]}", Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
+        slot, poll = self._slot, Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
         switch = f"covey volume use {plan.volumes[0].name} --node {node_name(plan.node)}"
         if service.stopped:
             copy = self._store.get(VolumeLocation, location_id(plan.node.id, plan.volumes[0].name))
@@ -91,91 +107,125 @@ class Restorer:
         return pb.BackupProgress(note=f"{slot} does not use the restored copy; to switch to it: {switch}")
 
     async def load_dump(self, dump: ChosenBackup, command: str) -> AsyncGenerator[pb.BackupProgress, None]:
-        """Give the slot empty volumes, and load the dump into its task. It gets clients only if that succeeds."""
-        plan, slot = self._plan, slot_name(dump.series.source)
-        await self._wait_for_stops()
-        was_unloaded = await self._store.update(partial(set_unloaded, plan=plan, unloaded=True))
-        is_changed = was_unloaded
+        """Give the slot its volumes, and load the dump into its task. It gets clients only if that succeeds."""
+        plan, slot = self._plan, self._slot
+        for step in await self._prepare():
+            yield step
+        is_changed = await self._store.update(partial(set_unloaded, plan=plan, unloaded=True))
         try:
             for volume in plan.volumes:
-                yield pb.BackupProgress(note=f"making an empty volume {volume.name} on {self._there}")
-                await self._write(volume)
-                is_changed = True
+                yield self._writing(volume)
+                steps, is_changed = await self._write(volume), True
+                for step in steps:
+                    yield step
             await self._store.update(lambda draft: start_service(draft, plan.service_id))
             yield pb.BackupProgress(
                 note=f"waiting for {slot} to run on {self._there}; it gets no clients yet"
             )
-            task = await self._wait_for_task(slot)
-            yield pb.BackupProgress(note=f"loading the dump into {slot}")
+            task = await self._wait_for_task()
+            yield pb.BackupProgress(note=f"loading the dump of {time_text(dump.backup)} into {slot}")
             is_changed = True
             answer = await self._load_in_time(task, dump, command)
+            if plan.database and database_of(plan.database)[0].needs_restart and self._has_dumped_volumes():
+                yield pb.BackupProgress(
+                    note=f"starting {slot} again, so that its program reads the data anew"
+                )
+                await self._store.update(partial(replace_task, task_id=task.id))
+                await self._wait_for_task()
         except CoveyError as error:
             if not is_changed:
                 await self._store.update(partial(set_unloaded, plan=plan, unloaded=False))
                 raise
-            name = dump.series.source.service
+            first, newline, said = str(error).partition("\n")
             raise FailedPrecondition(
-                f"{error}. {slot} gets no clients now. To try again: `covey service stop {name}`, then restore with "
-                f"--force; to go on with what it has: `covey service start --empty {name}`"
+                f"{first}. {slot} gets no clients now. To try again: `covey service stop {plan.service}`, then restore "
+                f"with --force; to go on with what it has: `covey service start --empty {plan.service}`{newline}{said}"
             ) from error
         await self._store.update(partial(note_loaded, plan=plan))
         for warning in answer.volumes.warnings:
             yield pb.BackupProgress(warning=warning)
         yield pb.BackupProgress(result=f"{dump.series.name}:{dump.backup.id}")
 
+    def _has_dumped_volumes(self) -> bool:
+        return any(each.is_dumped for each in self._plan.volumes)
+
     async def _load_in_time(self, task: Task, dump: ChosenBackup, command: str) -> NodeCallResponse:
         """Run the command. The node kills it when the call ends."""
         load, limit_ns = await self._load_request(dump), self._plan.load_limit_ns
-        load.command = command
+        load.command, load.database = command, self._plan.database
         try:
             async with asyncio.timeout(limit_ns / 1e9):
-                return await last_response(
-                    self._call_node, NodeCallRequest(task_id=task.id, load_backup=load)
-                )
+                return await self._load(NodeCallRequest(task_id=task.id, load_backup=load), dump)
         except TimeoutError:
             raise Unavailable(
                 f"the command exceeded its time limit of {duration_text(limit_ns)}; if it needs longer, raise "
                 "time-limit= in the service's --backup"
             ) from None
 
-    async def _wait_for_stops(self) -> None:
-        """Wait for the tasks that still have the volumes. If that does not help, the node refuses, and names them."""
-        names, poll = {each.name for each in self._plan.volumes}, Poll(TASK_POLL_S, STOP_WAIT_S)
+    async def _load(self, request: NodeCallRequest, chosen: ChosenBackup) -> NodeCallResponse:
+        try:
+            return await last_response(self._call_node, request)
+        except Corrupt as error:
+            raise FailedPrecondition(
+                f"{error}; name another backup as SERIES:BACKUP (`covey backup ls {chosen.series.name}` lists them)"
+            ) from None
+
+    async def _prepare(self) -> list[pb.BackupProgress]:
+        """Wait for the tasks that still have the volumes, and return the warnings that are due before any is written."""
+        plan, poll = self._plan, Poll(TASK_POLL_S, STOP_WAIT_S)
+        names, warnings = {each.name for each in plan.volumes}, list(plan.warnings)
+        # If waiting does not help, the node refuses, and names them.
         while (
-            any(name in names for name, _ in mounted_volumes(self._store, self._plan.node))
-            and await poll.again()
+            any(name in names for name, _ in mounted_volumes(self._store, plan.node)) and await poll.again()
         ):
             pass
+        for volume in plan.volumes if self._force and self._keep else ():
+            found = await self._on_node(volume.name)
+            if found is not None and (found.options or plan.node.description.feature_level < SET_ASIDE.level):
+                why = "it has options" if found.options else f"{self._there} runs an older release"
+                warnings.append(f"the present files of volume {volume.name} will not be kept, since {why}")
+        return [pb.BackupProgress(warning=each) for each in warnings]
 
-    async def _write(self, volume: RestoredVolume) -> list[str]:
+    async def _on_node(self, name: str) -> Volume | None:
+        request = NodeCallRequest(node_id=self._plan.node.id, list_volumes=ListVolumes(name=name))
+        try:
+            return (await last_response(self._call_node, request)).volumes.volumes[0]
+        except NotFound:
+            return None
+
+    def _writing(self, volume: RestoredVolume) -> pb.BackupProgress:
+        if volume.chosen is None:
+            return pb.BackupProgress(note=f"making an empty volume {volume.name} on {self._there}")
+        made = time_text(volume.chosen.backup)
+        return pb.BackupProgress(note=f"restoring volume {volume.name} on {self._there}, as it was at {made}")
+
+    async def _write(self, volume: RestoredVolume) -> list[pb.BackupProgress]:
         node_id, mount = self._plan.node.id, volume.mount
         chosen = volume.chosen or self._plan.dump
         assert chosen is not None, "a volume is emptied only for a dump"
         load = await self._load_request(chosen)
-        load.only_empty = volume.chosen is None
+        load.only_empty, load.no_keep = volume.chosen is None, not self._keep
         load.volume, load.overwrite = volume.name, self._force
         try:
             if mount is not None:  # as its task would create it
                 create = CreateVolume(name=volume.name, labels=mount.labels, options=mount.volume_options)
                 await last_response(self._call_node, NodeCallRequest(node_id=node_id, create_volume=create))
-            answer = await last_response(self._call_node, NodeCallRequest(node_id=node_id, load_backup=load))
+            answer = await self._load(NodeCallRequest(node_id=node_id, load_backup=load), chosen)
         except CoveyError as error:
             raise type(error)(f"on {self._there}: {error}") from None
-        await self._store.update(
-            partial(note_written, plan=self._plan, volume=volume, is_whole=volume.chosen is not None)
-        )
-        if volume.chosen is not None and self._plan.service_id and volume is self._plan.volumes[-1]:
-            await self._store.update(
-                partial(set_unloaded, plan=self._plan, unloaded=False)
-            )  # of a dump that has failed
-        return list(answer.volumes.warnings)
+        is_whole = volume.chosen is not None and not volume.chosen.backup.partial
+        await self._store.update(partial(note_written, plan=self._plan, volume=volume, is_whole=is_whole))
+        steps = [pb.BackupProgress(warning=each) for each in answer.volumes.warnings]
+        if volume.chosen is not None:
+            steps.append(pb.BackupProgress(result=f"{chosen.series.name}:{chosen.backup.id}"))
+        return steps
 
     async def _load_request(self, chosen: ChosenBackup) -> pb.LoadBackup:
-        repository = to_message(await self._catalog.repository(chosen.series.name), pb.Repository)
-        return pb.LoadBackup(repository=repository, snapshot_id=chosen.backup.id)
+        repository = await self._catalog.repository(chosen.series, chosen.backup.repository)
+        return pb.LoadBackup(repository=to_message(repository, pb.Repository), snapshot_id=chosen.backup.id)
 
-    async def _wait_for_task(self, slot: str) -> Task:
-        poll = Poll(TASK_POLL_S, limits.backup_task_start_s)
+    async def _wait_for_task(self) -> Task:
+        slot, poll = self._slot, Poll(TASK_POLL_S, limits.backup_task_start_s)
         while (task := task_of(self._store, self._plan)) is None or not is_ready(task) or awaited_data(task):
             if not await poll.again():
                 raise Unavailable(f"{slot} has not started within {limits.backup_task_start_s:g} s")

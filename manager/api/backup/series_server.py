@@ -14,9 +14,9 @@ from covey.backups.destination import Repository, with_password
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup, choose_backups, choose_removals
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import BACKUPS
-from covey.model.backups import IMAGES
-from covey.model.objects import BackupSeries, StoredFile
+from covey.feature_level import BACKUPS, RESTORE_INTO
+from covey.model.backups import IMAGES, series_name
+from covey.model.objects import BackupSeries, Cluster, StoredFile
 from covey.model.quantity import counted
 from covey.model.states import FileKind
 from covey.v1 import backups_pb2 as pb
@@ -34,6 +34,7 @@ from manager.backups.destination import (
     secret_data,
     set_destination,
 )
+from manager.backups.known_series import with_losses, without_earlier_series
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import plan_restore
 from manager.control.files.changes import check_unused, update_file
@@ -43,7 +44,8 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_service
 from manager.store.store import Store
 
-from .backup_loop import BackupLoop, CallNode
+from .attempts import Attempts, CallNode
+from .backup_loop import BackupLoop
 from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
 from .restorer import Restorer
@@ -82,7 +84,8 @@ class SeriesServer:
 
     async def make_backups(self) -> None:
         """Make the backups that are due, until cancelled. For the leader."""
-        await BackupLoop(self._store, self._access, self._call_node, self._own, self._rng, self._due).run()
+        attempts = Attempts(self._store, self._access, self._call_node, self._own)
+        await BackupLoop(self._store, self._access, attempts, self._rng, self._due).run()
 
     async def _list_series(
         self, request: pb.ListBackupSeriesRequest, caller: Caller
@@ -109,9 +112,15 @@ class SeriesServer:
             set_destination(draft, secret, destination)
 
         async with self._access.as_owner:
-            existed = await Catalog(destination).open(create=True, hands_off=is_paused(self._store))
+            catalog, paused = Catalog(destination), is_paused(self._store)
+            existed = await catalog.open(create=True, hands_off=paused)
             await self._store.update(change)
+            is_damaged = existed and not paused and await catalog.renew_lost_keys()
         yield pb.BackupProgress(result=destination.shown)
+        if is_damaged:
+            yield pb.BackupProgress(
+                warning="its catalog has damage; each series that it lists has a working key now"
+            )
         if existed:
             yield pb.BackupProgress(note="it has been used before; `covey backup ls` lists what is there")
         yield pb.BackupProgress(
@@ -133,15 +142,20 @@ class SeriesServer:
             except FailedPrecondition:  # an earlier run may have come as far as the secret
                 await new.open(create=False)
                 old = new
-            names = [each.name for each in await old.series(removed=True)]
-            for number, name in enumerate(names, 1):
-                yield pb.BackupProgress(note=f"series {number} of {len(names)}: {name}")
-                async with self._access.holding([name]):
-                    await old.set_password_of(name, request.password)
+            all_series, cluster = await old.series(removed=True), next(iter(self._store.all(Cluster)))
+            if any(each.name != series_name(cluster.id, each.source) for each in await old.series()):
+                yield pb.BackupProgress(
+                    warning="another cluster has series here; if it still makes backups, give it the new password: "
+                    "covey secret update SECRET FILE"
+                )
+            for number, series in enumerate(all_series, 1):
+                yield pb.BackupProgress(note=f"series {number} of {len(all_series)}: {series.name}")
+                async with self._access.holding([series.name]):
+                    await old.set_password_of(series, request.password)
             if old.destination != new.destination:
                 await old.set_password(request.password)
             await self._store.update(partial(self._store_password, secret, data, new.destination))
-        done = f"the catalog, {counted(len(names), 'series', 'series')} and secret {secret.spec.name}"
+        done = f"the catalog, {counted(len(all_series), 'series', 'series')} and secret {secret.spec.name}"
         yield pb.BackupProgress(result=f"{done} have the new password; change your copy of the secret, too")
         if warning := _weak_password(request.password):
             yield pb.BackupProgress(warning=warning)
@@ -155,7 +169,7 @@ class SeriesServer:
     async def _list(
         self, request: pb.ListBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.ListBackupsResponse]:
-        for series in await self._access.listed(request.names):
+        for series in with_losses(self._store, await self._access.listed(request.names), ()):
             yield pb.ListBackupsResponse(series=to_message(series, pb.SeriesEntry))
 
     async def _run(self, request: pb.RunBackupsRequest, caller: Caller) -> pb.RunBackupsResponse:
@@ -172,16 +186,25 @@ class SeriesServer:
     async def _restore(
         self, request: pb.RestoreBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
-        chosen = choose_backups(await self._access.listed(request.names), request.names)
+        if request.into:
+            self._require_feature(*RESTORE_INTO)
+        catalog, names = self._access.catalog(), list(request.names)
+        found = with_losses(self._store, await catalog.listed(names, beside=True), names)
+        if catalog.damage:
+            yield pb.BackupProgress(warning=catalog.damage)
+        chosen = choose_backups(without_earlier_series(self._store, found, names), names)
         if not chosen[0].series.source.service:
             async with aclosing(self._restore_own(chosen[0], request)) as own_steps:
                 async for step in own_steps:
                     yield step
             return
-        plan = plan_restore(self._store, chosen, request.node, request.command, force=request.force)
-        async with self._access.holding(each.series.name for each in chosen):
+        force, keep, into = request.force, not request.no_keep, request.into
+        plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)
+        async with (self._access.reading if into else self._access.holding)(
+            each.series.name for each in chosen
+        ):
             restorer = Restorer(
-                self._store, self._access.catalog(), self._call_node, plan, force=request.force
+                self._store, self._access.catalog(), self._call_node, plan, force=force, keep=keep
             )
             steps = (
                 restorer.restore_volumes()
@@ -201,9 +224,10 @@ class SeriesServer:
                 f"{series.name} has the state of a whole cluster; restore it on a host that is in none: "
                 f"covey cluster recover FILE {series.name}"
             )
-        if request.node or request.command or request.force:
+        if request.node or request.command or request.force or request.into:
             raise InvalidArgument(
-                "images get their nodes from the cluster, and replace nothing; leave out --node, --command and --force"
+                "images get their nodes from the cluster, and replace nothing; "
+                "leave out --node, --command, --into and --force"
             )
         only_id = chosen.backup.id if ":" in request.names[0] else ""
         steps = self._own.restore_images(self._access.catalog(), series, only_id)

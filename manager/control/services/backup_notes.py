@@ -2,12 +2,14 @@
 
 from collections.abc import Iterable, Iterator
 
-from covey.model.backups import policy_text
-from covey.model.names import listed
-from covey.model.objects import VolumeLocation
+from covey.backups.dumped_files import dumped_mounts, saved_mounts
+from covey.errors import FailedPrecondition
+from covey.feature_level import DATABASES
+from covey.model.backups import has_dump, policy_text
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, VolumeLocation
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
-from covey.validation.backups import saved_mounts
 from manager.backups.destination import settings_of
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_VOLUME, View
@@ -21,17 +23,31 @@ def backup_warnings(
         return [] if before is None else ended_backups_warnings(spec, before)
     warnings = list[str]()
     if has_new_backups(spec, before):
-        texts = (
-            _of_dumps(view, spec, image_volumes)
-            if spec.backup_command
-            else _of_volumes(view, spec, image_volumes)
-        )
+        texts = [
+            *(_of_dumps(view, spec, image_volumes) if has_dump(spec) else ()),
+            *(() if spec.backup_command else _of_volumes(view, spec, image_volumes)),
+        ]
         warnings += [f"service {spec.name}: {text}" for text in texts]
     if not settings_of(view).secret_id:
         warnings.append(
             "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
         )
     return warnings
+
+
+def require_able_nodes(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> None:
+    """Refuse to begin a kind of backup that a node cannot make. Its backups would end when a task came to that node."""
+
+    def is_new_kind(each: ServiceSpec | None) -> bool:
+        return each is not None and bool(each.backup_database or (each.backup and each.backup.dump_covers))
+
+    if is_new_kind(spec) and not is_new_kind(before):
+        older = (each for each in view.all(Node) if 0 < each.description.feature_level < DATABASES.level)
+        if names := sorted(map(node_name, older)):
+            raise FailedPrecondition(
+                f"{'backup-database' if spec.backup_database else 'dump-covers'} can be used once all nodes have "
+                f"connected with this release, also those that are down; upgrade or remove {listed(names, 20)} first"
+            )
 
 
 def ended_backups_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
@@ -52,6 +68,7 @@ def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:
             container.image_digest,
             container.mounts,
             bool(each.backup_command),
+            each.backup_database,
             is_external,
         )
 
@@ -63,13 +80,13 @@ def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:
 def _of_dumps(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> Iterator[str]:
     if spec.backup is not None and spec.backup.external_data:
         return
-    if all(_nodes_without_files(view, each) for each in saved_mounts(spec)):
+    if all(_nodes_without_files(view, each) for each in dumped_mounts(spec)):
         yield (
-            "it has no named local volume, so each new task may start empty, and its dumps begin a new series, which "
-            "stays until `covey backup rm`; keep the data in a named volume or, if it is in another service, on a file "
-            "server or in a bind mount, add data=external to --backup"
+            "it has no named local volume for its data, so each new task may start empty, and its dumps begin a new "
+            "series, which stays until `covey backup rm`; keep the data in a named volume or, if it is in another "
+            "service, on a file server or in a bind mount, add data=external to --backup"
         )
-    elif targets := anonymous_targets(spec, image_volumes):
+    elif spec.backup_command and (targets := anonymous_targets(spec, image_volumes)):
         yield (
             f"each new task starts without the files in {listed(targets)}, and its dumps push out the older ones; if "
             "its data is in those files, mount a named volume there"

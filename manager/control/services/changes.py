@@ -31,6 +31,7 @@ from manager.allocator.ports import claimed_ports, services_naming
 from manager.allocator.routes import claim_routes
 from manager.control.feasible import check_feasible
 from manager.control.files.references import with_files
+from manager.control.services.backup_notes import require_able_nodes
 from manager.images.changes import refer_to_image
 from manager.orchestrator import trials
 from manager.orchestrator.holds import after_update
@@ -417,8 +418,9 @@ def _check_joinable(network: Network) -> None:
 def claim_endpoint(
     draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str] = ()
 ) -> None:
-    """Refuse the new ports and routes of a service that it cannot have because of others, or of older nodes."""
+    """Refuse the new ports, routes and backups of a service that it cannot have because of others, or of older nodes."""
     require_upgraded_nodes(draft.all(Node), spec.endpoint, (before or ServiceSpec()).endpoint)
+    require_able_nodes(draft, spec, before)
     check_ports(draft, spec, before, together)
     claim_routes(draft, spec, before, together)
 

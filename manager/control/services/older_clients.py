@@ -5,23 +5,33 @@ everybody, end the backups, and make files of variables. Clients say their level
 """
 
 from collections.abc import Callable, Sequence
+from functools import cache
 from typing import Any, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Service
 from covey.model.secret_variables import follow_secret_label
 from covey.model.specs import FileReference, HttpRoute, ServiceSpec
 from covey.option import DeclaredField, Option, fields_of
-from covey.parse.labelled_options import ALLOW_FROM, BACKUP, BACKUP_COMMAND, ROUTE_LOGIN, TIME_LIMIT
+from covey.parse.labelled_options import (
+    ALLOW_FROM,
+    BACKUP,
+    BACKUP_COMMAND,
+    BACKUP_DATABASE,
+    ROUTE_LOGIN,
+    TIME_LIMIT,
+)
 from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME, View
 
 S = TypeVar("S", bound=Struct)
 
 _FIRST_TOLD_LEVEL = 4
-_NEW_LABELLED = (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT)
+_NEW_LABELLED = {4: (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT), 5: (BACKUP_DATABASE,)}
+"""The options that have labels, by the level that brought them."""
 _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {
     HttpRoute: lambda sent, had: (sent.host, sent.path) == (had.host, had.path),
     FileReference: lambda sent, had: sent.file in (had.file, had.name) and sent.target == had.target,
@@ -31,35 +41,39 @@ _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {
 
 def with_unknown_fields(view: View, sent: ServiceSpec, client_level: int) -> ServiceSpec:
     """Return a spec with what its client cannot have sent: as changed labels say, or else as the service has it."""
-    if client_level >= _FIRST_TOLD_LEVEL:
+    if client_level >= FEATURE_LEVEL:
         return sent
+    known = max(client_level, _FIRST_TOLD_LEVEL - 1)
     services = view.find(Service, BY_NAME, sent.name)
     present = next((current_revision(view, each).spec for each in services), ServiceSpec())
-    spec = _restored(sent, present, fields_of(ServiceSpec, _is_unknown))
-    for option in _NEW_LABELLED:
+    spec = _restored(sent, present, fields_of(ServiceSpec, _newer_than(known)), known)
+    for option in (each for level, some in _NEW_LABELLED.items() if level > known for each in some):
         if option.label in sent.labels and sent.labels[option.label] != present.labels.get(option.label):
             spec = option.put(spec, option.labelled(sent.labels))
-    return follow_secret_label(spec, present.labels)
+    return follow_secret_label(spec, present.labels) if known < _FIRST_TOLD_LEVEL else spec
 
 
-def _is_unknown(option: Option) -> bool:
-    return option.since >= _FIRST_TOLD_LEVEL
+@cache  # `fields_of` remembers its results by this function
+def _newer_than(level: int) -> Callable[[Option], bool]:
+    return lambda option: option.since > level
 
 
-def _restored(sent: S, present: S, fields: Sequence[DeclaredField]) -> S:
+def _restored(sent: S, present: S, fields: Sequence[DeclaredField], known: int) -> S:
     changed = dict[str, object]()
     for field in fields:
         asked, had = getattr(sent, field.name), getattr(present, field.name)
-        if _is_unknown(field.option):
+        if field.option.since > known:
             changed[field.name] = had if asked == field.default else asked
         elif field.container is tuple:
-            changed[field.name] = _restored_entries(asked, list(had), field)
+            changed[field.name] = _restored_entries(asked, list(had), field, known)
         elif asked is not None and had is not None:
-            changed[field.name] = _restored(asked, had, field.fields)
+            changed[field.name] = _restored(asked, had, field.fields, known)
     return replace(sent, **changed)
 
 
-def _restored_entries(sent: Sequence[S], unmatched: list[S], field: DeclaredField) -> tuple[S, ...]:
+def _restored_entries(
+    sent: Sequence[S], unmatched: list[S], field: DeclaredField, known: int
+) -> tuple[S, ...]:
     """Equal entries are matched in their order."""
     if any(getattr(entry, each.name) != each.default for entry in sent for each in field.fields):
         return tuple(sent)  # so the client knows them
@@ -68,5 +82,5 @@ def _restored_entries(sent: Sequence[S], unmatched: list[S], field: DeclaredFiel
         had = next((each for each in unmatched if _IS_SAME_ENTRY[field.element](entry, each)), None)
         if had is not None:
             unmatched.remove(had)
-        entries.append(entry if had is None else _restored(entry, had, field.fields))
+        entries.append(entry if had is None else _restored(entry, had, field.fields, known))
     return tuple(entries)

@@ -1,8 +1,6 @@
 """The real restic on a REST server. Each of its calls takes half a second or more, so these are campaign tests."""
 
 import asyncio
-import base64
-import json
 import os
 import shutil
 import subprocess
@@ -10,86 +8,27 @@ import threading
 import time
 from collections.abc import AsyncIterator, Iterator
 from datetime import UTC
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.backups.destination import Repository, read_destination
+from covey.backups.destination import Repository
 from covey.backups.io.catalog import Catalog
 from covey.backups.io.restic import Restic
-from covey.errors import FailedPrecondition, Unauthenticated, Unavailable
+from covey.backups.retention import expired
+from covey.errors import Corrupt, FailedPrecondition, Unauthenticated, Unavailable
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import BackupSource
 from covey.model.specs import Retention
 from tests.support.data.backups import PASSWORD, plain_restic
+from tests.support.data.rest_server import LOGIN, Handler, RestServer
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.anyio, pytest.mark.programs, pytest.mark.campaign, pytest.mark.timeout(600)]
 ONE = SeriesEntry("db.1.data.1", BackupSource("db", "1", "data", "a"), "w1")
 TWO = SeriesEntry("web.1.dump.2", BackupSource("web", "1"), "w2")
-LOGIN = "the-password-of-the-server"
-
-
-class RestServer(ThreadingHTTPServer):
-    """Version 2 of restic's protocol. It cannot list repositories."""
-
-    root: Path
-    is_full = False
-
-    @property
-    def destination(self) -> Repository:
-        address = f"rest:http://user:{LOGIN}@127.0.0.1:{self.server_port}"
-        return read_destination(f"RESTIC_REPOSITORY={address}\nRESTIC_PASSWORD={PASSWORD}".encode())
-
-
-class Handler(BaseHTTPRequestHandler):
-    def log_message(self, format: str, *args: Any) -> None:
-        """Be silent."""
-
-    def answer(self) -> None:
-        assert isinstance(self.server, RestServer)
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        allowed = (
-            self.headers["Authorization"] == "Basic " + base64.b64encode(f"user:{LOGIN}".encode()).decode()
-        )
-        code, data = self.act(self.server, body) if allowed else (401, b"")
-        self.send_response(code)
-        self.send_header("Content-Type", "application/vnd.x.restic.rest.v2")
-        self.send_header("Content-Length", str(len(data)))
-        self.end_headers()
-        self.wfile.write(b"" if self.command == "HEAD" else data)
-
-    do_GET = do_HEAD = do_POST = do_DELETE = answer  # noqa: N815
-
-    def act(self, server: RestServer, body: bytes) -> tuple[int, bytes]:
-        name = self.path.partition("?")[0]
-        path = server.root / name.strip("/")
-        path = path.parent / path.name[:2] / path.name if path.parent.name == "data" else path
-        if self.command == "POST":
-            if server.is_full:
-                return 507, b""
-            if not name.endswith("/"):
-                path.parent.mkdir(parents=True, exist_ok=True)
-                path.write_bytes(body)
-            return 200, b""
-        if name.endswith("/"):
-            files = [
-                {"name": each.name, "size": each.stat().st_size} for each in path.rglob("*") if each.is_file()
-            ]
-            return 200, json.dumps(files).encode()
-        if not path.exists():
-            return 404, b""
-        if self.command == "DELETE":
-            path.unlink()
-            return 200, b""
-        first, _, last = self.headers.get("Range", "bytes=0-").removeprefix("bytes=").partition("-")
-        return 206 if "Range" in self.headers else 200, path.read_bytes()[
-            int(first) : int(last) + 1 if last else None
-        ]
 
 
 @pytest.fixture(scope="module")
@@ -123,34 +62,38 @@ async def pieces(*data: bytes, fails: bool = False) -> AsyncIterator[bytes]:
 
 
 async def back_up(catalog: Catalog, data: bytes, keep: int = 0) -> Backup:
-    id = await Restic(await catalog.repository(ONE.name)).save("dump", pieces(data), time.time_ns())
-    made, snapshots = await catalog.commit(ONE.name, id, len(data))
-    await catalog.retain(ONE.name, snapshots, Retention(last=keep), UTC, made.id, prune=False)
+    id = await Restic(await catalog.repository(ONE)).save("dump", pieces(data), time.time_ns())
+    made, contents = await catalog.commit(ONE, Backup(id, size_bytes=len(data)))
+    await catalog.forget(contents, expired(contents.series.backups, Retention(last=keep), UTC, made.id))
     return made
+
+
+async def backups(catalog: Catalog) -> list[Backup]:
+    return list((await catalog.contents(ONE)).series.backups)
 
 
 async def test_only_whole_backups_are_listed_and_counted(server: RestServer) -> None:
     catalog = Catalog(server.destination)
-    restic, good = Restic(await catalog.repository(ONE.name)), await back_up(catalog, b"good")
+    restic, good = Restic(await catalog.repository(ONE)), await back_up(catalog, b"good")
     with pytest.raises(FailedPrecondition):
         await restic.save("dump", pieces(bytes(4 << 20), fails=True), time.time_ns())
     await restic.save(
         "dump", pieces(b"half"), time.time_ns()
     )  # as when an agent dies, and so closes the pipe
-    assert len(await restic.snapshots()) == 2
+    assert len((await restic.snapshots()).snapshots) == 2
     fresh = Catalog(server.destination)
-    assert (await fresh.series(), await fresh.backups([ONE.name])) == ([ONE, TWO], {ONE.name: [good]})
+    assert (await fresh.series(), await backups(fresh)) == ([ONE, TWO], [good])
     newer = await back_up(catalog, b"newer", keep=2)
-    assert [each.id[:8] for each in await restic.snapshots()] == [good.id, newer.id]
+    assert [each.id[:8] for each in (await restic.snapshots()).snapshots] == [good.id, newer.id]
     assert plain_restic(server.root / ONE.name, "dump", "--tag", "whole", "latest", "dump").stdout == b"newer"
     await catalog.remove(ONE)
-    assert (await catalog.series(), await restic.snapshots()) == ([TWO], [])
+    assert (await catalog.series(), await restic.snapshots()) == ([TWO], ([], ""))
     await fresh.begin(ONE)
     assert await fresh.series() == [ONE, TWO]
 
 
 async def test_the_key_of_a_series_opens_nothing_else(server: RestServer) -> None:
-    own = await Catalog(server.destination).repository(ONE.name)
+    own = await Catalog(server.destination).repository(ONE)
     assert own.password != PASSWORD
     for name in ("catalog", TWO.name):
         with pytest.raises(Unauthenticated):
@@ -171,17 +114,17 @@ async def test_the_lock_of_a_node_that_was_lost_in_a_backup_blocks_nothing(serve
     catalog = Catalog(server.destination)
     await back_up(catalog, b"one")
     last = await back_up(catalog, b"two", keep=1)
-    assert await catalog.backups([ONE.name]) == {ONE.name: [last]}
+    assert await backups(catalog) == [last]
 
 
 async def test_a_change_of_the_password_can_be_interrupted_and_repeated_with_another(
     server: RestServer,
 ) -> None:
     catalog = Catalog(server.destination)
-    await catalog.set_password_of(ONE.name, "abandoned")
+    await catalog.set_password_of(ONE, "abandoned")
     good = await back_up(catalog, b"meanwhile")
-    assert await catalog.backups([ONE.name]) == {ONE.name: [good]}
-    await catalog.set_password_of(ONE.name, "final")
+    assert await backups(catalog) == [good]
+    await catalog.set_password_of(ONE, "final")
     await catalog.set_password("final")
     opens = [
         plain_restic(server.root / ONE.name, "snapshots", password=each).returncode == 0
@@ -203,8 +146,8 @@ async def test_a_damaged_backup_is_not_read_as_whole(
         key=lambda each: each.stat().st_size,
     )
     pack.write_bytes(bytes(100) + pack.read_bytes()[100:])
-    with pytest.raises(Unavailable, match="restic cannot use"):
-        _ = [each async for each in Restic(await catalog.repository(ONE.name)).read(made.id, "dump")]
+    with pytest.raises(Corrupt, match="is damaged"):
+        _ = [each async for each in Restic(await catalog.repository(ONE)).read(made.id, "dump")]
 
 
 async def test_troubles_of_the_storage_have_a_remedy_and_no_credentials(
@@ -227,3 +170,12 @@ async def test_troubles_of_the_storage_have_a_remedy_and_no_credentials(
     assert "check the server" in await refusal(good)
     monkeypatch.setattr(shutil, "which", lambda name, path: None if name == "restic" else f"/usr/bin/{name}")
     assert "install the package restic" in await refusal(good)
+
+
+async def test_restic_uses_the_proxy_of_its_host(server: RestServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The test's server is the proxy too. restic uses none for loopback, and no name below `.invalid` resolves."""
+    for name in ("no_proxy", "NO_PROXY", "http_proxy"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("HTTP_PROXY", f"http://127.0.0.1:{server.server_port}")
+    behind = replace(server.destination, address=f"rest:http://user:{LOGIN}@storage.invalid")
+    assert await Catalog(behind).series() == [ONE, TWO]

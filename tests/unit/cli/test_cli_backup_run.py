@@ -4,6 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from covey.cli.commands.backup import _wait_for_attempts
 from covey.model.backups import IMAGES, STATE
@@ -15,8 +16,12 @@ ASKED = BackupSeries(id="cluster.images.1", source=IMAGES, wanted=1)
 
 @pytest.mark.parametrize(
     ("present", "failed", "said"),
-    [([SAVED], 0, "last image was removed"), ([], 1, "has no backups any more")],
-    ids=["the last image is removed", "backups are turned off"],
+    [
+        ([SAVED], 0, "last image was removed"),
+        ([], 1, "has no backups any more"),
+        ([replace(ASKED, wanted=0)], 1, "no backups any"),
+    ],
+    ids=["the last image is removed", "backups are turned off", "and on again"],
 )
 def test_images_that_are_gone_need_no_backup(
     present: list[BackupSeries], failed: int, said: str, capsys: pytest.CaptureFixture[str]

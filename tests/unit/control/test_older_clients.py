@@ -1,5 +1,6 @@
 """What a client of release 0.3.0 sends back lacks the fields of level 4. The service keeps them."""
 
+import pytest
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL, without_newer_fields
@@ -33,8 +34,9 @@ SPEC = ServiceSpec(
         route_login="users",
     ),
     time_limit_ns=10**9,
-    backup=backup_policy("0 3 * * * keep-daily=7"),
+    backup=backup_policy("0 3 * * * keep-daily=7 dump-covers=/db shrink-guard=off check-data=off"),
     backup_command="pg_dumpall",
+    backup_database="postgres",
 )
 
 
@@ -45,19 +47,21 @@ def updated(sent: ServiceSpec, level: int = 0) -> ServiceSpec:
     return older_clients.with_unknown_fields(view, sent, level)
 
 
-def unset(values, fields):
+def unset(values, fields, level):
     for field in fields:
-        if field.option.since < 4:
-            yield from unset([part for value in values for part in field.values(value)], field.fields)
+        if field.option.since <= level:
+            yield from unset([part for value in values for part in field.values(value)], field.fields, level)
         elif all(getattr(value, field.name) == field.default for value in values):
             yield field.path
 
 
-def test_every_new_field_is_kept() -> None:
-    assert list(unset([SPEC], fields_of(ServiceSpec, older_clients._is_unknown))) == [], "add it to SPEC"
-    sent = without_newer_fields(SPEC, 3)
+@pytest.mark.parametrize(("level", "told"), [(3, 0), (4, 4)])
+def test_every_new_field_is_kept(level: int, told: int) -> None:
+    fields = fields_of(ServiceSpec, older_clients._newer_than(level))
+    assert list(unset([SPEC], fields, level)) == [], "add it to SPEC"
+    sent = without_newer_fields(SPEC, level)
     assert sent != SPEC
-    assert updated(sent) == SPEC
+    assert updated(sent, told) == SPEC
     assert updated(sent, FEATURE_LEVEL) == sent
 
 

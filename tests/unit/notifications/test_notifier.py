@@ -40,6 +40,13 @@ def test_a_lost_node_is_one_message_when_it_has_lasted_and_one_when_it_is_back()
     assert [each.kind for each in cluster.got[HOOK]] == ["failure", "success"]
 
 
+def test_a_backup_that_has_shrunk_is_one_message_without_a_reminder_or_an_end() -> None:
+    cluster, shrunk = NotifiedCluster(), replace(A, key="backup-shrunk:db.1:0123abcd")
+    assert with_problems(cluster, 120, shrunk) == ["A"]
+    cluster.now_ms += 13 * HOUR_S * 1000
+    assert with_problems(cluster, 120, shrunk) + with_problems(cluster, 300) == []
+
+
 def test_deploys_drains_and_short_outages_are_no_message() -> None:
     cluster = NotifiedCluster()
     web = cluster.create(spec_with(replace(FRESH, name="web"), ["replicas=3"]))

@@ -4,7 +4,6 @@ import asyncio
 import secrets
 import tempfile
 from contextlib import aclosing
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Any
 
@@ -15,7 +14,7 @@ from covey.backups.io.catalog import Catalog
 from covey.backups.io.restic import Restic
 from covey.backups.selection import choose_backups
 from covey.cli.address_options import advertise, data_path
-from covey.cli.app import print_notes, run
+from covey.cli.app import print_notes, print_warnings, run
 from covey.cli.destination_file import DESTINATION_FILE, DestinationFile
 from covey.cli.options import example
 from covey.cli.store_options import etcd_options
@@ -24,7 +23,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.io.encrypted_file import Encryptor
-from covey.model.backups import STATE, STATE_FILE, slot_name, source_text
+from covey.model.backups import STATE, STATE_FILE, slot_name, source_text, time_text
 from covey.model.states import FileKind
 
 from .backup import restore
@@ -74,10 +73,10 @@ async def _fetch_state(destination: DestinationFile, name: str, file: IO[bytes],
         raise InvalidArgument(
             f"{name} has {source_text(series.source)}; name a series that begins with cluster.state"
         )
-    at = datetime.fromtimestamp(backup.at_ns // 10**9, UTC)
-    print_notes([f"restoring {series.name}:{backup.id}, of {at:%Y-%m-%d %H:%M:%S} UTC"])
+    print_warnings(filter(None, [catalog.damage]))
+    print_notes([f"restoring {series.name}:{backup.id}, of {time_text(backup)}"])
     restic, encryptor = (
-        Restic(await catalog.repository(series.name)),
+        Restic(await catalog.repository(series, backup.repository)),
         await asyncio.to_thread(Encryptor, passphrase),
     )
     file.write(encryptor.start())

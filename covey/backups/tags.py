@@ -1,0 +1,58 @@
+"""Writes what is known of a backup as the tags of its snapshot, and reads that. Pure.
+
+restic splits tags at commas, so values are quoted as in a URL. A node can write to its series: no tag is trusted to be
+well-formed, and none is a command.
+"""
+
+import re
+from collections.abc import Sequence
+from urllib.parse import quote, unquote
+
+from covey.model.backups import Backup, Protection
+
+WHOLE = "whole"
+_NUMBER = re.compile(r"[0-9]{1,19}")
+_PROTECTION = re.compile(r"([0-9a-f]+):([0-9]{1,10}):([a-z-]+)")
+
+
+def tags_of(backup: Backup) -> list[str]:
+    """Return the tags of a whole backup."""
+    flags = {WHOLE: True, "by-hand": backup.by_hand, "partial": backup.partial}
+    facts = (
+        ("bytes", str(backup.size_bytes)),
+        ("order", str(backup.order)),
+        ("generation", backup.generation),
+        ("database", backup.database),
+        ("path", backup.path),
+        *(("beside", each) for each in backup.beside),
+        *(("protects", f"{each.id}:{each.until_ns // 10**9}:{each.cause}") for each in backup.protects),
+    )
+    return [
+        *(name for name, is_set in flags.items() if is_set),
+        *(f"{key}={quote(value, safe='/:')}" for key, value in facts if value),
+    ]
+
+
+def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> Backup:
+    """Read the tags of a whole backup."""
+    pairs = [(key, unquote(value)) for key, _, value in (tag.partition("=") for tag in tags)]
+    facts = dict(pairs)
+    protects = filter(None, (_PROTECTION.fullmatch(value) for key, value in pairs if key == "protects"))
+    return Backup(
+        id,
+        at_ns,
+        _number(facts.get("bytes", "")),
+        by_hand="by-hand" in facts,
+        order=_number(facts.get("order", "")),
+        generation=facts.get("generation", ""),
+        protects=tuple(Protection(each[1], _number(f"{each[2]}000000000"), each[3]) for each in protects),
+        database=facts.get("database", ""),
+        path=facts.get("path", ""),
+        partial="partial" in facts,
+        beside=tuple(value for key, value in pairs if key == "beside"),
+        repository=repository,
+    )
+
+
+def _number(text: str) -> int:
+    return int(text) if _NUMBER.fullmatch(text) and int(text) < 2**63 - 1 else 0

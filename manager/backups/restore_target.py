@@ -1,0 +1,129 @@
+"""Finds the slot that gets a restore, and its node."""
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.feature_level import BACKUPS
+from covey.model.backups import slot_name
+from covey.model.missing_data import awaited_data
+from covey.model.names import node_name
+from covey.model.objects import AwaitedBackup, BackupSource, Node, Service, Task, VolumeLocation
+from covey.model.specs import ServiceSpec
+from covey.model.states import NodeState
+from manager.scheduler.feasibility import fits_once_stopped
+from manager.scheduler.task_group import read_group
+from manager.store.lookup import find_service
+from manager.store.revisions import stable_revision
+from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME, View
+from manager.volumes.awaited_backups import awaited_backups
+
+from .sources import SlotCopies, slots_of
+
+
+class RestoreTarget(NamedTuple):
+    """The slot that is to get the data. `service` is None, and `spec` empty, if it is gone."""
+
+    name: str
+    service: Service | None
+    spec: ServiceSpec
+    slot: SlotCopies
+    awaited: Sequence[AwaitedBackup]
+    """What the slot has waited for since the cluster was restored."""
+
+    @property
+    def shown(self) -> str:
+        """The name of the slot."""
+        return slot_name(BackupSource(self.name, self.slot.place)) if self.slot.place else self.name
+
+    @property
+    def waits(self) -> bool:
+        """Whether its task waits for its data."""
+        return self.slot.task is not None and awaited_data(self.slot.task) is not None
+
+    def nodes_in_use(self, view: View) -> list[Node]:
+        """List the nodes that are up, and that the slot stays on."""
+        task = self.slot.task
+        runs_on = [task.node_id] if task and task.desired_state.wants_up else []
+        nodes = (view.get(Node, id) for id in (*runs_on, *(copy.node_id for copy in self.slot.copies)))
+        return [each for each in nodes if each and each.status.state is NodeState.READY and not self.waits]
+
+    def fits(self, view: View, node: Node) -> bool:
+        """Tell whether a node could take the slot's task."""
+        if self.service is None:
+            return False
+        number = int(self.slot.place) if self.slot.place.isdecimal() else 0
+        task = self.slot.task or Task(service_id=self.service.id, slot=number)
+        revision_id = (
+            self.service.revision_id if self.service.stopped or not self.slot.task else task.revision_id
+        )
+        group = read_group(view, (self.service.id, revision_id))
+        return group is not None and fits_once_stopped(group, task, node)
+
+
+def own_target(view: View, source: BackupSource) -> RestoreTarget:
+    """Return the slot that a series is of."""
+    service = next(iter(view.find(Service, BY_NAME, source.service)), None)
+    if service and stable_revision(view, service).spec.mode.kind.everywhere == source.place.isdecimal():
+        service = None  # another service has its name
+    return target_at(view, source.service, service, source.place)
+
+
+def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
+    """Return the slot that `--into` names: `SERVICE.SLOT` or, without that, the one with the number of the original."""
+    name, _, number = into.rpartition(".")
+    if view.find(Service, BY_NAME, into) or not (name and number.isascii() and number.isdecimal()):
+        name, number = into, ""
+    service = find_service(view, name)
+    name, mode = service.name, stable_revision(view, service).spec.mode
+    if name == source.service:
+        raise InvalidArgument(f"--into: {name} is the service that the backup is of; leave out --into")
+    if service.pending_delete:
+        raise NotFound(f"service {name} is being removed; create it again")
+    if not service.stopped:
+        raise FailedPrecondition(f"service {name} runs; stop it first: covey service stop {name}")
+    slots = [] if mode.kind.everywhere else [str(each + 1) for each in range(mode.replicas + mode.kind.job)]
+    if (number or not mode.kind.everywhere) and (number or "1") not in slots:
+        raise InvalidArgument(f"--into: service {name} has no slot {number or 1}; scale it, or name another")
+    return target_at(
+        view, name, service, number or (source.place if source.place in slots else "".join(slots[:1]))
+    )
+
+
+def target_at(view: View, name: str, service: Service | None, place: str) -> RestoreTarget:
+    """Return a slot of a service, or its place on a node."""
+    spec = stable_revision(view, service).spec if service else ServiceSpec()
+    slots = slots_of(view, service, spec) if service else []
+    slot = next((each for each in slots if each.place == place), SlotCopies(place, None, ()))
+    awaited = [each for each in awaited_backups(view) if (each.service, each.place) == (name, place)]
+    return RestoreTarget(name, service, spec, slot, awaited)
+
+
+def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> Node:
+    """Choose the node that the slot has, unless it waits for that; then one that fits its task and lacks such data."""
+    ready = {node.id: node for node in view.all(Node) if node.status.state is NodeState.READY}
+    slot = target.slot
+    had = (*(each.now_on for each in target.awaited), *(copy.node_id for copy in slot.copies))
+    for id in (*had, slot.task.node_id if slot.task else "", slot.place):
+        if id in ready and (target.awaited or not target.waits):  # it may have got its other volumes there
+            return ready[id]
+    if target.service is not None and slot.place.isdecimal():
+        names = {*(copy.name for copy in slot.copies), *volumes}
+        filled = {e.node_id for name in names for e in view.find(VolumeLocation, BY_VOLUME, name) if e.used}
+        for node in sorted(ready.values(), key=lambda each: _load(view, target, each)):
+            is_able = node.description.feature_level >= BACKUPS.level and node.id not in filled
+            if is_able and target.fits(view, node):
+                return node
+    elif len(ready) == 1:
+        return next(iter(ready.values()))
+    raise FailedPrecondition(f"it is not clear which node is to get {target.shown}; name one with --node")
+
+
+def _load(view: View, target: RestoreTarget, node: Node) -> tuple[int, int, int, str]:
+    """Rank nodes as the scheduler spreads: by the service's slots, then by the data and the tasks of all services."""
+    tasks = [each for each in view.find(Task, BY_NODE, node.id) if each.desired_state.wants_up]
+    copies = [
+        each for each in view.find(VolumeLocation, BY_NODE, node.id) if each.used and not each.superseded
+    ]
+    own = sum(claim.service == target.name for copy in copies for claim in copy.claims)
+    return own, sum(not each.shared for each in copies), len(tasks), node_name(node)

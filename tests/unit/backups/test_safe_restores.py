@@ -1,0 +1,299 @@
+"""A restore or a late attempt costs no backup, and one into another service leaves the original alone."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.backups.selection import ChosenBackup
+from covey.errors import CoveyError, FailedPrecondition
+from covey.model.assignments import ReportedVolume
+from covey.model.backups import Backup, SeriesEntry
+from covey.model.objects import AwaitedBackup, BackupFinding, BackupSeries, BackupSource, Service
+from covey.model.specs import Mount
+from covey.model.states import MountKind, NodeState
+from covey.parse.backup import backup_policy
+from manager.backups.known_series import with_losses, without_earlier_series
+from manager.backups.planner import reads_data, record_check, record_damage, request_backups
+from manager.backups.restore_plan import RestorePlan, note_written, plan_restore
+from manager.control.services.backup_notes import require_able_nodes
+from manager.volumes.inventory import write_inventory
+from tests.support.planners.data_cluster import mount, with_mounts
+from tests.support.planners.problems import problems_of
+from tests.unit.backups.test_backup_planning import MINUTE_S, BackupCluster
+
+DAY_S = 86_400
+
+
+@pytest.fixture
+def cluster() -> BackupCluster:
+    return BackupCluster()
+
+
+def newest(series: BackupSeries, **facts: object) -> ChosenBackup:
+    backup = Backup("0123abcd", **facts)
+    return ChosenBackup(SeriesEntry(series.id, series.source, backups=(backup,)), backup)
+
+
+def carry_out(cluster: BackupCluster, plan: RestorePlan) -> None:
+    for volume in plan.volumes:
+        cluster.volume(plan.node.id, volume.name, used=True, restored_ns=cluster.now_ns())
+        cluster.write(lambda draft, volume=volume: note_written(draft, plan, volume, is_whole=True))
+    cluster.run(8)
+
+
+def kinds(cluster: BackupCluster) -> list[str]:
+    return [each.kind for each in problems_of(cluster)]
+
+
+def test_the_end_of_an_attempt_does_not_count_for_a_series_that_was_begun_anew(
+    cluster: BackupCluster,
+) -> None:
+    id = cluster.back_up(cluster.deploy())
+    (late,) = cluster.begun(MINUTE_S)
+    cluster.update(id, lambda spec: replace(spec, backup=None))
+    cluster.begun()
+    cluster.back_up(id, "@yearly")
+    cluster.finish(late)
+    (asked,) = cluster.call(lambda draft: request_backups(draft, cluster.service(id), cluster.rng, 0))
+    assert (asked.finished < asked.wanted, asked.good_id) == (True, "")
+    assert [each.by_hand for each in cluster.begun()] == [True]
+
+
+@pytest.mark.parametrize(
+    ("is_newest", "saved_since", "goes_on"), [(1, 0, True), (1, 1, False), (0, 0, False)]
+)
+def test_a_spare_copy_goes_on_with_a_series_only_while_it_is_as_new(
+    cluster: BackupCluster, is_newest: bool, saved_since: bool, goes_on: bool
+) -> None:
+    cluster.back_up(cluster.deploy_on_c())
+    ((name, _),) = cluster.saved()
+    chosen = newest(cluster.series()[0])
+    chosen = chosen if is_newest else chosen._replace(backup=Backup("00000000"))
+    carry_out(cluster, plan_restore(cluster.tables, [chosen], "a", "", force=False))
+    if saved_since:
+        cluster.saved()
+    cluster.use("a")
+    cluster.run(8)
+    ((after, node),) = cluster.saved()
+    assert (after == name, node) == (goes_on, "a")
+
+
+def test_a_restore_changes_the_generation_and_a_move_does_not(cluster: BackupCluster) -> None:
+    def generation() -> str:
+        (attempt,) = cluster.begun(MINUTE_S)
+        cluster.finish(attempt)
+        return attempt.generation
+
+    cluster.back_up(cluster.deploy_on_c())
+    assert generation() == ""
+    cluster.volume("c", "data", used=True, restored_ns=7)
+    assert generation() == "7"
+    cluster.complete(cluster.begin("a"))
+    assert generation() == "7"
+
+
+def test_a_refused_restore_advises_no_backup_that_would_become_the_newest(cluster: BackupCluster) -> None:
+    cluster.stop(cluster.back_up(cluster.deploy_on_c()))
+    cluster.run(2)
+    with pytest.raises(FailedPrecondition, match="sets the present files aside") as refusal:
+        cluster.restore(cluster.series()[0])
+    assert "backup run" not in str(refusal.value)
+
+
+def test_a_task_that_goes_to_its_restored_data_is_no_problem(cluster: BackupCluster) -> None:
+    cluster.back_up(cluster.deploy_on_c())
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    cluster.restore(cluster.series()[0])
+    assert "data-left" not in kinds(cluster)
+
+
+@pytest.mark.parametrize("only_files", [False, True])
+def test_a_volume_that_has_vanished_is_a_problem_and_ends_its_series(
+    cluster: BackupCluster, only_files: bool
+) -> None:
+    cluster.back_up(cluster.deploy_on_c())
+    before, now_ns = cluster.saved(), cluster.now_ns()
+    emptied = ReportedVolume("data", used=True, emptied_ns=now_ns * only_files)
+    for report in ([emptied] * only_files, [emptied]):
+        cluster.write(lambda draft, report=report: write_inventory(draft, "c", report, now_ns=now_ns))
+    assert "data-left" in kinds(cluster)
+    after = cluster.saved()
+    cluster.write(lambda draft: write_inventory(draft, "c", [emptied]))
+    assert before != after == cluster.saved()
+
+
+def test_restores_are_spread_over_the_nodes(cluster: BackupCluster) -> None:
+    cluster.only("c")
+    for name in ("one", "two"):
+        cluster.back_up(cluster.deploy(name, "", mount(name)))
+    cluster.only("a", "b", "c")
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    assert sorted(cluster.restore(each).node.id for each in cluster.series()) == ["a", "b"]
+
+
+def test_a_backup_of_a_global_service_is_restored_although_a_replicated_one_has_its_name(
+    cluster: BackupCluster,
+) -> None:
+    cluster.deploy()
+    chosen = newest(BackupSeries("old", source=BackupSource("db", "a", "other", "x")))
+    plan = plan_restore(cluster.tables, [chosen], "", "", force=False)
+    assert (plan.node.id, plan.service_id) == ("a", "")
+
+
+# --- a database with other volumes, and another service ---
+
+PG, UPLOADS = Mount(MountKind.VOLUME, "pg", "/var/lib/postgresql/data"), Mount(MountKind.VOLUME, "up", "/up")
+
+
+def database(cluster: BackupCluster) -> list[ChosenBackup]:
+    """Return its dump and its uploads."""
+    id = cluster.deploy("db", "", PG, UPLOADS)
+    cluster.update(
+        id, lambda spec: replace(spec, backup=backup_policy("* * * * *"), backup_database="postgres")
+    )
+    cluster.begun()
+    dump, files = sorted(cluster.begun(MINUTE_S), key=lambda each: each.feed.source.volume)
+    assert (list(dump.feed.beside), files.feed.source.volume, files.feed.path) == (
+        [files.feed.source],
+        "up",
+        "/up",
+    )
+    return [newest(dump.series, database="postgres"), newest(files.series, path="/up")]
+
+
+def stopped(cluster: BackupCluster, *mounts: Mount) -> None:
+    cluster.stop(cluster.deploy("staging", "", *mounts))
+    cluster.run(2)
+
+
+def written(plan: RestorePlan) -> dict[str, bool]:
+    return {each.name: each.chosen is not None for each in plan.volumes}
+
+
+def test_a_dump_empties_only_the_volume_of_its_database(cluster: BackupCluster) -> None:
+    chosen = database(cluster)
+    cluster.stop(next(each.id for each in cluster.tables.all(Service) if each.name == "db"))
+    cluster.run(2)
+    plan = plan_restore(cluster.tables, chosen, "", "", force=True)
+    assert (written(plan), plan.database, plan.warnings) == ({"pg": False, "up": True}, "postgres", [])
+    assert written(plan_restore(cluster.tables, chosen[:1], "", "", force=True)) == {"pg": False}
+
+
+def test_another_service_gets_the_volumes_by_their_paths_and_no_series(cluster: BackupCluster) -> None:
+    chosen = database(cluster)
+    stopped(cluster, replace(PG, source="pg2"), replace(UPLOADS, source="up2"))
+    with pytest.raises(FailedPrecondition, match="--force"):
+        plan_restore(cluster.tables, chosen, "", "", force=False, into="staging")
+    plan = plan_restore(cluster.tables, chosen, "", "", force=True, into="staging.1")
+    assert (written(plan), plan.service) == ({"pg2": False, "up2": True}, "staging")
+    assert {each.lineage for each in plan.volumes} == {""}
+
+
+@pytest.mark.parametrize(
+    ("mounts", "into", "said"),
+    [
+        ((replace(PG, source="pg2"), UPLOADS), "staging", "shares up with db"),
+        ((PG, replace(UPLOADS, source="up2")), "staging", "shares pg with db"),
+        ((replace(PG, source="pg2"),), "staging", "no named local volume at /up"),
+        ((PG,), "staging.2", "has no slot 2"),
+        ((PG,), "db", "leave out --into"),
+        ((PG,), "nothing", "no service"),
+    ],
+)
+def test_a_restore_into_the_wrong_place_is_refused(
+    cluster: BackupCluster, mounts: tuple[Mount, ...], into: str, said: str
+) -> None:
+    chosen = database(cluster)
+    stopped(cluster, *mounts)
+    with pytest.raises(CoveyError, match=said):
+        plan_restore(cluster.tables, chosen, "", "", force=True, into=into)
+
+
+def test_a_database_is_refused_until_all_nodes_know_it(cluster: BackupCluster) -> None:
+    before = with_mounts(cluster.revision(cluster.deploy()).spec, PG)
+    after = replace(before, backup_database="postgres")
+    cluster.describe("b", feature_level=4)
+    with pytest.raises(FailedPrecondition, match="upgrade or remove b"):
+        require_able_nodes(cluster.tables, after, before)
+    require_able_nodes(cluster.tables, after, after)
+
+
+# --- checks ---
+
+
+def test_a_series_is_checked_daily_and_read_weekly_but_not_beside_a_backup_or_in_a_drill(
+    cluster: BackupCluster,
+) -> None:
+    def check(after_s: int, busy: tuple[str, ...] = ()) -> str:
+        cluster.now_ms += after_s * 1000
+        if (
+            due := cluster.planner.begin_check(cluster.tables, busy, cluster.now_ms, cluster.now_ns())
+        ) is None:
+            return ""
+        reads = reads_data(*due, cluster.now_ns())
+        cluster.write(lambda draft: record_check(draft, due[0].id, cluster.now_ns(), has_read=reads))
+        return "data" if reads else "structure"
+
+    id = cluster.back_up(cluster.deploy())
+    assert check(0) == "", "it has no backup"
+    ((name, _),) = cluster.saved()
+    assert [check(0, (name,)), check(0), check(DAY_S - 1), check(1), check(6 * DAY_S)] == [
+        *("", "data", "", "structure", "data")
+    ]
+    cluster.back_up(id, "@yearly check-data=off")
+    assert check(7 * DAY_S) == "structure"
+    cluster.set_cluster(is_paused=True)
+    assert check(DAY_S) == ""
+
+
+def test_damage_is_critical_until_a_whole_backup_is_made_which_is_due_at_once(cluster: BackupCluster) -> None:
+    def severities() -> list[str]:
+        return [each.severity for each in problems_of(cluster) if each.kind == "backup-damaged"]
+
+    cluster.back_up(cluster.deploy(), "@yearly")
+    cluster.write(
+        lambda draft: record_damage(draft, cluster.series()[0].id, "a pack is gone", cluster.now_ns())
+    )
+    (attempt,) = cluster.begun(2 * DAY_S)
+    assert severities() == ["critical"]
+    cluster.finish(attempt)
+    assert severities() == []
+
+
+def test_a_shrinking_and_checks_that_keep_failing_are_problems(cluster: BackupCluster) -> None:
+    cluster.back_up(cluster.deploy(), "@yearly")
+    found = BackupFinding(cluster.now_ns(), "from 9MB to 1kB", "0123abcd")
+    series = replace(
+        cluster.series()[0], shrinking=found, checked_ns=cluster.now_ns(), check_error="no answer"
+    )
+    cluster.write(lambda draft: draft.put(series))
+    assert [each for each in kinds(cluster) if "backup" in each] == ["backup-shrunk"]
+    cluster.now_ms += 3 * DAY_S * 1000
+    assert [each for each in kinds(cluster) if "backup" in each] == ["backup-unchecked"]
+
+
+def test_the_store_knows_that_the_newest_backup_or_a_whole_series_is_missing(cluster: BackupCluster) -> None:
+    cluster.back_up(cluster.deploy())
+    cluster.saved()
+    (known,) = cluster.series()
+
+    def unreadable(*backups: Backup) -> str:
+        listed = [SeriesEntry(known.id, known.source, backups=backups)] if backups else []
+        return with_losses(cluster.tables, listed, ["db"])[0].unreadable
+
+    assert unreadable(Backup(known.good_id)) == unreadable(Backup("later", known.good_at_ns + 1)) == ""
+    assert unreadable(Backup("earlier")) == f"its backup {known.good_id} is missing at the destination"
+    assert unreadable() == "it is missing in the catalog"
+
+
+def test_a_restored_cluster_means_the_series_that_it_waits_for_unless_another_is_newer(
+    cluster: BackupCluster,
+) -> None:
+    cluster.set_cluster(awaited_backups=(AwaitedBackup("db", "1", "data", "data", lineage="b"),))
+    listed = [
+        SeriesEntry(name, BackupSource("db", "1", "data", name), backups=(Backup(name, at),))
+        for at, name in enumerate("abc")
+    ]
+    assert without_earlier_series(cluster.tables, listed, ["db.1"]) == listed[1:]
+    assert without_earlier_series(cluster.tables, listed[:2], ["a"]) == listed[:2]
