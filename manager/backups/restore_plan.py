@@ -82,7 +82,7 @@ def plan_restore(
     )
     node = find_node(view, node_text) if node_text else choose_node(view, target, names)
     place = target.slot.place if target.slot.place.isdecimal() else node.id
-    mounts = mounts_on(target.spec, place, node)
+    mounts = mounts_on(target.spec, place, node) if target.service else {}
     backups = (
         _by_path(view, original, target, files, mounts) if into else _by_name(view, target, files, mounts)
     )
@@ -158,6 +158,8 @@ def _has_data(view: View, node: Node, name: str) -> bool:
 
 def _paths_before(view: View, target: RestoreTarget) -> dict[str, str]:
     """Map the names that the volumes of a slot have had to their paths. A template may have the node in it."""
+    if target.service is None:
+        return {}
     ids = {target.slot.place, *(copy.node_id for copy in target.slot.copies)}
     nodes = [*filter(None, (view.get(Node, id) for id in ids))] or [Node()]
     before = (mounts_on(target.spec, target.slot.place, node) for node in nodes)
