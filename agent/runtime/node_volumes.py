@@ -85,8 +85,11 @@ class NodeVolumes(Protocol):
         """
         ...
 
-    def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
-        """Yield the volume's files as a tar archive. Raises `NotFound`."""
+    def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
+        """Yield the volume's files as a tar archive. Raises `NotFound`.
+
+        `without` are paths from the volume's top, such as `db/app.db-wal`. They are left out, and may change meanwhile.
+        """
         ...
 
     async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> Sequence[str]:

@@ -46,7 +46,7 @@ class Packing:
 
     With `sparse`, holes of files are left out, which some programs cannot read. With `one_mount`, so is what is mounted
     below. Sockets are always left out, the content of /proc and the like, and files that are gone before their turn, and
-    the names in `without` of the folder itself.
+    the paths in `without`, such as `db/app.db-wal` below the folder. Those are never opened.
 
     With `exact`, all extended attributes and holes are kept. Entries are sorted and say nothing of the moment, so the
     same files with the same holes give the same bytes; `digest` compares them whatever their holes. If a file cannot be
@@ -76,9 +76,9 @@ class Packing:
                 if name is None:
                     _close(stack.pop())
                     continue
-                if len(stack) == 1 and name in self.without:
-                    continue
                 path = stack[-1].path + os.fsencode(name)
+                if self.without and os.fsdecode(path.removeprefix(stack[0].path)) in self.without:
+                    continue
                 place = self._open(name, stack[-1].fd, path)
                 if place >= 0:
                     try:

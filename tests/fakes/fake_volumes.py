@@ -30,6 +30,7 @@ class FakeVolumes:
         self.stored = stored
         self.used = Counter[str]()
         self.warnings: Sequence[str] = ()  # of each restore
+        self.left_out = dict[str, Sequence[str]]()  # of the last backup of each volume
         self.changed = asyncio.Event()
 
     async def report(self) -> VolumeReport:
@@ -86,10 +87,11 @@ class FakeVolumes:
             raise NotFound(f"there is no volume {name} on this node")
         self.changed.set()
 
-    async def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
+    async def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
         """Yield the archive."""
         if name not in self.stored:
             raise NotFound(f"there is no volume {name} on this node")
+        self.left_out[name] = tuple(without)
         yield self.stored[name].archive
 
     async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> Sequence[str]:

@@ -166,9 +166,9 @@ class StoredVolumes:
         self._deleting.add(task)
         task.add_done_callback(self._deleting.discard)
 
-    def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
+    def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
         """See `NodeVolumes.back_up`."""
-        return self._read(name, "backed up", pack)
+        return self._read(name, "backed up", partial(pack, without=without))
 
     def digest(self, name: str) -> AsyncGenerator[tuple[int, str], None]:
         """See `NodeVolumes.digest`."""

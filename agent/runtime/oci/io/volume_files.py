@@ -4,7 +4,8 @@ A file server that does not answer blocks system calls for ever. A thread could 
 imports only the standard library and `covey.archives`, and so starts fast. If something fails, it exits with 1 and
 says why on stderr. What it says there before it exits with 0 is a warning.
 
-* `pack DIRECTORY` writes a tar archive to stdout. The same files give the same bytes, if they have the same holes.
+* `pack DIRECTORY [WITHOUT...]` writes a tar archive to stdout, without those paths below the directory. The same files
+  give the same bytes, if they have the same holes.
 * `digest DIRECTORY` writes lines to stdout: how many bytes it has read and, in the last one, their `ArchiveDigest`.
 * `unpack STAGE` reads one from stdin into `STAGE/new`, and ends once all of it is on the disk.
 * `exchange DIRECTORY STAGE` replaces the directory's files by those in `STAGE/new`. If it fails, the directory has the
@@ -20,7 +21,7 @@ import os
 import resource
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import BinaryIO, TextIO
 
@@ -48,10 +49,11 @@ _REMEDIES = {
 }
 
 
-def pack(directory: str, out: BinaryIO) -> None:
+def pack(directory: str, out: BinaryIO, without: Iterable[str] = ()) -> None:
     """Write the files below `directory` to an archive. If that fails, the archive has no end, so no restore takes it."""
+    left_out = {STAGE, *map(os.path.normpath, without)}
     with _opened(directory) as place:
-        written = sum(map(out.write, Packing(place, b".", exact=True, without=(STAGE,)).pieces()))
+        written = sum(map(out.write, Packing(place, b".", exact=True, without=left_out).pieces()))
     out.write(bytes(-written % _RECORD_BYTES))
     out.flush()
 
@@ -184,7 +186,7 @@ def main(work: str, *paths: str) -> int:
     try:
         match work:
             case "pack":
-                pack(paths[0], sys.stdout.buffer)
+                pack(paths[0], sys.stdout.buffer, paths[1:])
             case "digest":
                 digest(paths[0], sys.stdout)
             case "unpack":

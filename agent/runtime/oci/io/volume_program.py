@@ -3,7 +3,7 @@
 import asyncio
 import subprocess
 import sys
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Collection
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
@@ -32,9 +32,9 @@ async def work_on_files(work: str, *paths: Path) -> None:
         raise VolumeFault(done.stderr_tail or f"exit code {done.code}")
 
 
-async def pack(directory: Path) -> AsyncGenerator[bytes, None]:
-    """Yield a tar archive of the files below a directory. Raises `VolumeFault`."""
-    program = _Program("pack", directory, has_output=True)
+async def pack(directory: Path, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
+    """Yield a tar archive of the files below a directory, `without` some paths there. Raises `VolumeFault`."""
+    program = _Program("pack", directory, *without, has_output=True)
     try:
         while piece := await program.read():
             yield piece
@@ -69,18 +69,18 @@ async def unpack(stage: Path, archive: AsyncIterator[bytes]) -> list[str]:
         await program.end()
 
 
-def _argv(work: str, *paths: Path) -> list[str]:
+def _argv(work: str, *paths: Path | str) -> list[str]:
     return [sys.executable, "-I", "-S", "-X", "utf8", volume_files.__file__, work, *map(str, paths)]
 
 
 class _Program:
     """The program with a pipe from or to it. Raises `VolumeFault` if nothing happens for too long."""
 
-    def __init__(self, work: str, directory: Path, *, has_output: bool) -> None:
+    def __init__(self, work: str, *paths: Path | str, has_output: bool) -> None:
         stdin, stdout = (
             (subprocess.DEVNULL, subprocess.PIPE) if has_output else (subprocess.PIPE, subprocess.DEVNULL)
         )
-        self._process = PipedProcess(_argv(work, directory), stdin=stdin, stdout=stdout)
+        self._process = PipedProcess(_argv(work, *paths), stdin=stdin, stdout=stdout)
 
     async def read(self) -> bytes:
         """Return what it writes next; nothing at the end."""
