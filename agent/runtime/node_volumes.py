@@ -19,6 +19,7 @@ class VolumeRecord(Struct, frozen=True):
 
     `used`: a container could write to it, or a backup was restored to it; None if an earlier release made it.
     `restored_ns` is of the last restore that was completed. While it is `restoring`, its files are being exchanged.
+    `emptied_ns` is when its directory was last found to have vanished. It was no longer `used` then.
     """
 
     name: str
@@ -28,6 +29,7 @@ class VolumeRecord(Struct, frozen=True):
     used: bool | None = None
     restored_ns: int = 0
     restoring: bool = False
+    emptied_ns: int = 0
 
     @property
     def anonymous(self) -> bool:

@@ -37,7 +37,9 @@ class FakeVolumes:
         """All volumes. Directories that are bound count as local."""
         return VolumeReport(
             tuple(
-                ReportedVolume(v.name, bool(v.used), is_shared(v.options.get("type", "")), v.restored_ns)
+                ReportedVolume(
+                    v.name, bool(v.used), is_shared(v.options.get("type", "")), v.restored_ns, v.emptied_ns
+                )
                 for v in await self.list()
             )
         )

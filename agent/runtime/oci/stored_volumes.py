@@ -181,6 +181,11 @@ class StoredVolumes:
             volume = await asyncio.to_thread(self._records.read, name)
             if volume is None:
                 raise NotFound(f"there is no volume {name} on this node")
+            if not volume.options and await self._make_directory(name):
+                # The managers do not know it yet, and would take an empty archive for a backup of the data.
+                raise Unavailable(
+                    f"the files of volume {name} have vanished from the node's disk; restore a backup of it"
+                )
             try:
                 async with self._mounted(volume) as directory, aclosing(read(directory)) as pieces:
                     async for piece in pieces:
@@ -273,13 +278,16 @@ class StoredVolumes:
         finally:
             del self._busy[name]
 
+    async def _make_directory(self, name: str) -> bool:
+        with _disk_errors(name, "opened"):
+            return await self._change(partial(self._records.make_directory, name))
+
     @asynccontextmanager
     async def _mounted(self, volume: VolumeRecord) -> AsyncIterator[Path]:
         """Yield the directory with the volume's files. If it has options, it stays mounted for the block."""
         if not volume.options:
-            directory = self._volumes.named(volume.name)
-            directory.mkdir(exist_ok=True)
-            yield directory
+            await self._make_directory(volume.name)
+            yield self._volumes.named(volume.name)
             return
         mount = _mount_of(volume)
         user = Container(id=f"volume-{uuid4().hex}", layers=(), args=(), mounts=(mount,))

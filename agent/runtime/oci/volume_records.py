@@ -32,7 +32,7 @@ from covey.model.volumes import is_shared, is_volume_name, mounted_type
 from .bundle import Bundle
 from .io.volume_files import STAGE
 from .mounts import file_system_of, mount_table, mounted_types
-from .volumes import Volumes
+from .volumes import UNFILLED, Volumes
 
 _FILE = "volume.json"
 _log = logging.getLogger(__name__)
@@ -67,6 +67,7 @@ class VolumeRecords:
             try:
                 with self._lock:  # so that no restore begins between reading the record and the files
                     if (volume := self.read(name)) is not None:
+                        volume = self._note_vanished(name, volume)
                         found.append((volume.anonymous, self._reported(name, volume, types)))
             except (Unavailable, OSError) as error:
                 unreadable[name] = f"the managers keep what they knew of volume {name}: {error}"
@@ -98,7 +99,29 @@ class VolumeRecords:
             used = volume.used is None  # its files cannot be seen from here
         else:
             used = self._volumes.has_own_files(name, directory, without=STAGE)
-        return ReportedVolume(name, used, is_shared(kind), volume.restored_ns)
+        return ReportedVolume(name, used, is_shared(kind), volume.restored_ns, volume.emptied_ns)
+
+    def _note_vanished(self, name: str, volume: VolumeRecord) -> VolumeRecord:
+        """Note it, once, if the directory of a volume has vanished. This comes before all that makes it anew.
+
+        It does not depend on `used`: a volume that was moved here has data without that.
+        """
+        if volume.options or not self._volumes.has_vanished(name):
+            return volume
+        emptied = replace(volume, used=False, emptied_ns=max(time.time_ns(), volume.emptied_ns + 1))
+        self._write(self._place(name), emptied)
+        (self._place(name) / UNFILLED).touch()
+        _log.warning("volume %s is empty now: %s has vanished", name, self._volumes.named(name))
+        return emptied
+
+    def make_directory(self, name: str) -> bool:
+        """See to it that a volume without options has its directory. Returns whether that was found to have vanished."""
+        with self._lock:
+            volume, data = self.read(name), self._volumes.named(name)
+            vanished = volume is not None and self._note_vanished(name, volume) != volume
+            data.mkdir(exist_ok=True)
+            data.with_name(UNFILLED).unlink(missing_ok=True)
+            return vanished
 
     def begin_restore(self, name: str) -> None:
         """Note that the files of a volume are about to be exchanged. Until `end_restore`, they say nothing of it."""
@@ -175,6 +198,7 @@ class VolumeRecords:
             # Without `data`: a container's first files appear there all at once (`Volumes.fill`).
             self._make(VolumeRecord(name, mount.labels, options, used=not mount.read_only), with_data=False)
             return mount
+        found = self._note_vanished(name, found)
         now = replace(found, options=options or found.options, used=found.used if mount.read_only else True)
         if now != found:
             self._write(self._place(name), now)
@@ -212,7 +236,8 @@ class VolumeRecords:
         if below:
             raise FailedPrecondition(f"something is mounted at {below[0]}; unmount it first")
         hidden = self._directory / f".removed-{uuid4().hex}"
-        place.rename(hidden)
+        with self._lock:  # or a report could take it for a volume whose directory has vanished
+            place.rename(hidden)
         self.changes += 1
         sync_directory(self._directory)
         return hidden
@@ -231,6 +256,8 @@ class VolumeRecords:
         if with_data:
             (fresh / "data").mkdir()
             (fresh / "data").chmod(0o755)
+        elif not volume.options:
+            (fresh / UNFILLED).touch()
         self._write(fresh, made)
         os.rename(fresh, self._place(made.name))
         sync_directory(self._directory)

@@ -3,6 +3,8 @@
 As with Docker, a volume that is empty when a container uses it is filled with the files that the image has at this
 path, with their owners and modes. So an image's data directory works as its author intended. Such files are
 nobody's data. To tell them from others, `filled.json` has the names and times of those at the top of the volume.
+
+A volume's `data` may be yet to be made. Then there is a file `unfilled` beside it. If both are missing, it has vanished.
 """
 
 import errno
@@ -14,12 +16,13 @@ from pathlib import Path
 
 import msgspec
 
-from covey.errors import InvalidArgument
+from covey.errors import InvalidArgument, Unavailable
 from covey.io.files import write_atomic
 from covey.model.volumes import is_volume_name
 
 from .open_in_root import directory_in_root
 
+UNFILLED = "unfilled"
 _FILLED = "filled.json"
 
 
@@ -40,8 +43,21 @@ class Volumes:
         """Create volume `name` if it is new, and fill it from the image if it is empty. Returns its directory."""
         data = self.named(name)
         with self._locks[name]:
+            if self.has_vanished(name):  # since `VolumeRecords.use`, which has to note it first
+                raise Unavailable(f"the directory of volume {name} has just vanished; try again")
             self.fill(data, rootfs, target, copy=copy, name=name)
+            data.with_name(UNFILLED).unlink(missing_ok=True)
         return data
+
+    def has_vanished(self, name: str) -> bool:
+        """Whether a volume without options has had a directory for its files, and has none now."""
+        data = self.named(name)
+        unfilled = _exists(data.with_name(UNFILLED))  # first, as it is deleted after `data` is made
+        if not _exists(data):
+            return not unfilled and _exists(data.parent)
+        if unfilled:
+            data.with_name(UNFILLED).unlink(missing_ok=True)
+        return False
 
     def prepare_mounted(self, name: str, mounted: Path, rootfs: Path, target: str) -> None:
         """Copy the image's `target` into a mounted volume if that is empty.
@@ -104,6 +120,15 @@ class Volumes:
         for each in list(fresh.iterdir()):
             each.rename(data / each.name)
         fresh.rmdir()
+
+
+def _exists(path: Path) -> bool:
+    """Raises `OSError` if the disk does not tell."""
+    try:
+        path.lstat()
+    except FileNotFoundError:
+        return False
+    return True
 
 
 def _stamp(entry: os.DirEntry[str]) -> tuple[bytes, int]:
