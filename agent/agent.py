@@ -41,6 +41,7 @@ from agent.metrics.agent_metrics import agent_families, read_agent
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.proxy.route_watcher import RouteWatcher
+from agent.runtime.node_volumes import SpacePolicy
 from agent.runtime.runtime import Runtime
 from agent.session.events import RouteFaultsChanged
 from agent.session.manager_session import ManagerSession, SessionPhase
@@ -166,6 +167,8 @@ class Agent:
         self.collector = ImageCollector(parts.images, parts.collection, lambda: known().images)
         parts.images.make_room = self._make_room
         self._events = NodeEvents()
+        high_percent = parts.collection.policy.high_percent
+        parts.runtime.volumes.space_policy = SpacePolicy(high_percent, self._events.set_aside_removed)
         self._observer = ContainerObserver(tasks, self._events)
         self._health_ports, self._active_tasks = HealthPortServer(), ActiveTasks(tasks.node.node_id)
         self._session_errors, self._logged_session = RepeatFilter(), 0
@@ -183,7 +186,10 @@ class Agent:
             self._parts.local.answer_audit = self._audit_for_host
             self._parts.local.calls.operations = self._operations()
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
-            self._spawn(self.collector.run(self.session.rng), "collection of images")
+            volumes = self._parts.runtime.volumes
+            self._spawn(
+                self.collector.run(self.session.rng, volumes.collect_set_aside), "collection of images"
+            )
             if self._cluster_blobs:
                 self._spawn(self._cluster_blobs.run(self._is_connected), "blobs of the cluster's images")
             self._spawn(self._report_remarks(), "remarks")
@@ -203,7 +209,6 @@ class Agent:
                 told = self.session.description.resources
                 self._spawn(report_resources(told, read, self._inbox.put_nowait), "resources")
             self._spawn(self._report_tunnel_keys(), "keys of tunnels")
-            volumes = self._parts.runtime.volumes
             self._spawn(
                 report_volumes(volumes, self._inbox.put_nowait, lambda: self.session.epoch), "volumes"
             )
@@ -215,7 +220,7 @@ class Agent:
 
     async def _make_room(self) -> bool:
         """Remove images because there is no space for another one. Returns whether there is more now."""
-        freed = await self.collector.make_room()
+        freed = await self.collector.make_room() or await self._parts.runtime.volumes.collect_set_aside()
         if not freed and self._parts.disks is not None:
             self._parts.disks.note_image_did_not_fit()
         return freed

@@ -31,6 +31,7 @@ from covey.wire.codec import from_message
 
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
+from .volume_operations import measure_volumes
 from .volume_users import kept_volumes, volume_users
 
 IMAGE_CONFIGURATIONS_KEPT = 1_000  # in memory, for lists
@@ -226,7 +227,7 @@ async def measure(node: NodeParts) -> DiskUsage:
     unused = count_unused(contents, used)
     containers = await node.runtime.list()
     volumes = [each.name for each in await node.runtime.volumes.list()]
-    volume_sizes = await node.runtime.volumes.sizes(volumes)
+    volume_sizes, aside = await measure_volumes(node.runtime.volumes, volumes)
     users = await volume_users(node)
     in_use = {*users, *kept_volumes(node, volumes)}
     folders = [node.runtime.log_path(each.id).parent for each in containers]
@@ -249,6 +250,8 @@ async def measure(node: NodeParts) -> DiskUsage:
         volumes_in_use=sum(each in in_use for each in volumes),
         volume_bytes=sum(volume_sizes.values()),
         volume_reclaimable_bytes=sum(size for each, size in volume_sizes.items() if each not in in_use),
+        set_aside=len(aside),
+        set_aside_bytes=sum(max(each.bytes, 0) for each in aside),
         log_bytes=sum(sizes.get(each, 0) for each in logs),
         free_bytes=disk.free,
         disk_bytes=disk.total,

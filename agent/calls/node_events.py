@@ -7,6 +7,7 @@ import time
 from collections import deque
 from collections.abc import AsyncGenerator, Mapping
 
+from agent.runtime.node_volumes import SetAside
 from covey import limits
 from covey.errors import ResourceExhausted
 from covey.v1.containers_pb2 import ContainerEvent
@@ -36,6 +37,11 @@ class NodeEvents:
         """Tell that a container was removed. That is told once, however often it is tried."""
         self.tell(container_id, "destroy")
         self._containers.pop(container_id, None)
+
+    def set_aside_removed(self, copy: SetAside, reason: str) -> None:
+        """Tell that files which were set aside have been removed before their time."""
+        attributes = {"driver": "local", "cause": copy.cause, "reason": reason}
+        self.publish("volume", "remove-set-aside", copy.volume, attributes)
 
     def publish(self, kind: str, action: str, id: str, attributes: Mapping[str, str]) -> None:
         """Tell what has just happened, in Docker's words: `container`, `die`."""

@@ -1,17 +1,19 @@
-"""Lists, creates, removes, backs up, restores and verifies the volumes of this node."""
+"""Lists, creates, removes, backs up, restores, reverts and verifies the volumes of this node."""
 
 # shell: asks the runtime for its volumes and containers
 
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
 from contextlib import aclosing
 from uuid import uuid4
 
 from agent.images.selection import has_labels
-from agent.runtime.node_volumes import VolumeRecord, check_receives
+from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.names import listed
 from covey.model.quantity import plural
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
+from covey.v1 import volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, VolumeList, VolumeUser
 
@@ -39,6 +41,7 @@ class VolumeOperations:
             "remove_volumes": self.remove,
             "back_up_volume": self.back_up,
             "restore_volume": self.restore,
+            "revert_volume": self.revert,
             "digest_volume": self.digest,
         }
         return BackupOperations(self._node).operations(own)
@@ -49,12 +52,15 @@ class VolumeOperations:
         found = [each for each in await self._volumes.list() if request.name in ("", each.name)]
         if request.name and not found:
             raise NotFound(f"there is no volume {request.name} on this node")
+        names = [each.name for each in found]
         sizes: Mapping[str, int] = {}
         if request.sizes:
-            sizes = await self._volumes.sizes([each.name for each in found])
+            sizes, aside = await measure_volumes(self._volumes, names)
+        else:
+            aside = await self._volumes.set_aside(names)
         users = await volume_users(self._node)
-        volumes = [self._message(each, users, sizes.get(each.name, -1)) for each in found]
-        kept = kept_volumes(self._node, [each.name for each in found])
+        volumes = [self._message(each, users, aside, sizes.get(each.name, -1)) for each in found]
+        kept = kept_volumes(self._node, names)
         for each in volumes:
             each.kept_because = kept.get(each.name, "")
         answer = VolumeList(volumes=volumes, free_bytes=await self._volumes.free_bytes())
@@ -78,9 +84,7 @@ class VolumeOperations:
         if request.move_id:
             check_receives(name, made)
             self._moves[name] = request.move_id, self._volumes.uses(name)
-        yield NodeCallResponse(
-            volumes=VolumeList(volumes=[self._message(made, await volume_users(self._node))])
-        )
+        yield await self._answer(made)
 
     async def remove(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Remove the volumes that the request names or, if it names none, those that nobody uses or needs."""
@@ -104,16 +108,16 @@ class VolumeOperations:
 
     async def _prune(self, request: RemoveVolumes) -> Removed:
         users = await volume_users(self._node)
+        chosen = [each for each in await self._volumes.list() if has_labels(each.labels, request.labels)]
         unused = [
-            each.name
-            for each in await self._volumes.list()
-            if each.name not in users
-            and (request.named or each.anonymous)
-            and has_labels(each.labels, request.labels)
+            each.name for each in chosen if each.name not in users and (request.named or each.anonymous)
         ]
         removed = Removed(kept=kept_volumes(self._node, unused))
         unused = [name for name in unused if name not in removed.kept]
-        sizes = await self._volumes.sizes(unused)
+        with_aside = [each.name for each in chosen] if request.set_aside else unused
+        sizes, aside = await asyncio.gather(
+            self._volumes.sizes(unused), self._volumes.set_aside(with_aside, sizes=True)
+        )
         for name in unused:
             if kept := kept_volumes(self._node, [name]):  # since the prune began
                 removed.kept.update(kept)
@@ -128,6 +132,13 @@ class VolumeOperations:
                 continue
             removed.names.append(name)
             removed.bytes += sizes.get(name, 0)
+        for copy in aside:
+            if copy.volume not in removed.names:
+                if not (request.set_aside and await self._volumes.remove_set_aside(copy)):
+                    continue
+                if copy.volume not in removed.set_aside:
+                    removed.set_aside.append(copy.volume)
+            removed.bytes += max(copy.bytes, 0)
         return removed
 
     async def _remove(self, name: str, *, ended_count: bool) -> None:
@@ -150,23 +161,44 @@ class VolumeOperations:
     async def restore(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Replace a volume's files."""
         request = call.request.restore_volume
-        uses = self._volumes.uses(request.name)
-        users = [each for each in (await volume_users(self._node)).get(request.name, ()) if not each.ended]
-        if users and not request.force:
-            raise FailedPrecondition(
-                f"volume {request.name} is in use by {_named(users)}; stop the service until the volume is restored "
-                "(`covey service stop`), or force it"
-            )
+        uses = await self._check_unused(request.name, force=request.force)
         if request.move_id:
             warnings = await self._receive(call)
         else:
+            cause = IMPORT if request.is_import else "restore"
             warnings = await self._volumes.restore(
-                request.name, _archive(call), None if request.force else uses
+                request.name, _archive(call), uses, cause=cause, keep=not request.no_keep
             )
-        found = {each.name: each for each in await self._volumes.list()}
-        restored = found.get(request.name, VolumeRecord(request.name))
-        message = self._message(restored, await volume_users(self._node))
-        yield NodeCallResponse(volumes=VolumeList(volumes=[message], warnings=warnings))
+        yield await self._answer(await self._record(request.name), warnings)
+
+    async def revert(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Replace a volume's files by some that were set aside."""
+        request = call.request.revert_volume
+        uses = await self._check_unused(request.name, force=request.force)
+        warnings = await self._volumes.revert(
+            request.name, request.set_aside_id, uses, keep=not request.no_keep
+        )
+        yield await self._answer(await self._record(request.name), warnings)
+
+    async def _check_unused(self, name: str, *, force: bool) -> int | None:
+        """Refuse to replace the files of a volume that tasks use. Returns its `uses`, or None if they do not matter."""
+        if force:
+            return None
+        uses = self._volumes.uses(name)
+        if users := [each for each in (await volume_users(self._node)).get(name, ()) if not each.ended]:
+            raise FailedPrecondition(
+                f"volume {name} is in use by {_named(users)}; stop the service until the volume is restored "
+                "(`covey service stop`), or force it"
+            )
+        return uses
+
+    async def _record(self, name: str) -> VolumeRecord:
+        return next((each for each in await self._volumes.list() if each.name == name), VolumeRecord(name))
+
+    async def _answer(self, volume: VolumeRecord, warnings: Sequence[str] = ()) -> NodeCallResponse:
+        aside = await self._volumes.set_aside([volume.name])
+        message = self._message(volume, await volume_users(self._node), aside)
+        return NodeCallResponse(volumes=VolumeList(volumes=[message], warnings=warnings))
 
     async def _receive(self, call: ReceivedCall) -> Sequence[str]:
         request = call.request.restore_volume
@@ -184,7 +216,9 @@ class VolumeOperations:
             async for read, digest in steps:
                 yield NodeCallResponse(volume_digest=VolumeDigest(bytes=read, digest=digest))
 
-    def _message(self, volume: VolumeRecord, users: Users, size: int = -1) -> Volume:
+    def _message(
+        self, volume: VolumeRecord, users: Users, aside: Sequence[SetAside], size: int = -1
+    ) -> Volume:
         return Volume(
             name=volume.name,
             driver="local",
@@ -195,7 +229,19 @@ class VolumeOperations:
             bytes=size,
             users=users.get(volume.name, ()),
             anonymous=volume.anonymous,
+            set_aside=[
+                volumes_pb2.SetAside(id=each.id, at_ns=each.at_ns, cause=each.cause, bytes=each.bytes)
+                for each in aside
+                if each.volume == volume.name
+            ],
         )
+
+
+async def measure_volumes(
+    volumes: NodeVolumes, names: Collection[str]
+) -> tuple[Mapping[str, int], Sequence[SetAside]]:
+    """Measure volumes and what is set aside of them. Both at once, as callers wait for one timeout only."""
+    return await asyncio.gather(volumes.sizes(names), volumes.set_aside(names, sizes=True))
 
 
 def _named(users: Sequence[VolumeUser]) -> str:

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import os
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from pathlib import Path
 from random import Random
 
@@ -69,14 +69,16 @@ class ImageCollector:
         """When each image was last seen in use, or first seen, by its id."""
         return self._last_used_ns
 
-    async def run(self, rng: Random) -> None:
-        """Collect from time to time, until cancelled."""
+    async def run(self, rng: Random, then: Callable[[], Awaitable[object]] | None = None) -> None:
+        """Collect from time to time, until cancelled. `then` removes what is worth more than unused images."""
         while True:
             await asyncio.sleep(limits.image_collection_period_s * rng.uniform(0.5, 1.5))
             try:
                 await self.collect()
             except (CoveyError, OSError) as error:
                 log.warning("unused images cannot be removed now: %s", error)
+            if then is not None:
+                await then()
 
     async def make_room(self) -> bool:
         """Remove images because there is no space for another one. Returns whether there is more space now."""

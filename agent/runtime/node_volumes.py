@@ -1,17 +1,21 @@
 """The interface to the volumes of a node: `VolumeRecord` and `NodeVolumes`."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
 from msgspec import Struct
 
+from covey import limits
 from covey.errors import AlreadyExists, NotFound
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import ANONYMOUS_LABEL
+
+IMPORT = "import"
+"""The cause of a restore whose files come from a swarm."""
 
 
 class VolumeRecord(Struct, frozen=True):
@@ -37,6 +41,23 @@ class VolumeRecord(Struct, frozen=True):
         return ANONYMOUS_LABEL in self.labels
 
 
+class SetAside(Struct, frozen=True):
+    """Files that a volume had until `cause` replaced them. A later copy has a higher `id`. `bytes` -1: not known."""
+
+    volume: str
+    id: int
+    at_ns: int
+    cause: str
+    bytes: int = -1
+
+
+class SpacePolicy(Struct, frozen=True):
+    """Nothing stays set aside on a disk above `high_percent`. `tell` gets each copy that goes for space, and why."""
+
+    high_percent: int = limits.image_disk_high_percent
+    tell: Callable[[SetAside, str], None] = lambda _copy, _reason: None
+
+
 class NodeVolumes(Protocol):
     """The volumes of this node that have names. Those without belong to their containers.
 
@@ -48,6 +69,9 @@ class NodeVolumes(Protocol):
 
     changed: asyncio.Event
     """Set when a volume was created, first used, restored or removed, or to ask for a report. The reporter clears it."""
+
+    space_policy: SpacePolicy
+    """Set by the agent."""
 
     async def report(self) -> VolumeReport:
         """All volumes, as the managers are told of them. No file server is asked."""
@@ -94,11 +118,45 @@ class NodeVolumes(Protocol):
         """
         ...
 
-    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> Sequence[str]:
+    async def restore(
+        self,
+        name: str,
+        archive: AsyncIterator[bytes],
+        uses: int | None,
+        *,
+        cause: str = "restore",
+        keep: bool = True,
+    ) -> Sequence[str]:
         """Replace the volume's files by those of a tar archive, or leave them as they are if that fails.
 
         The volume is created if it is not there. With `uses` None, containers may use it meanwhile. Returns warnings.
+
+        With `keep`, the old files are set aside with the `cause`, unless there are none or the volume has options. Of
+        its copies, the oldest and the newest stay. Room is made as by `with_room`.
         """
+        ...
+
+    async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
+        """Do as `restore` with files that were set aside. If it fails, they still are. Raises `NotFound`."""
+        ...
+
+    async def set_aside(self, names: Collection[str], *, sizes: bool = False) -> Sequence[SetAside]:
+        """What is set aside of these volumes, the oldest first."""
+        ...
+
+    async def remove_set_aside(self, copy: SetAside) -> bool:
+        """Delete a copy, in the background. Returns whether it was still there."""
+        ...
+
+    async def collect_set_aside(self) -> bool:
+        """Delete the copies that have expired, then the oldest while the disk is too full. Returns whether any has gone.
+
+        It raises nothing. Unused images should be removed first.
+        """
+        ...
+
+    def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+        """Pass on what is written to volumes. If their disk is about to be full, first delete the oldest copy."""
         ...
 
     async def receive(

@@ -27,7 +27,7 @@ class VolumeList(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ..., used: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because")
+    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -52,6 +52,7 @@ class Volume(_message.Message):
     USERS_FIELD_NUMBER: _ClassVar[int]
     ANONYMOUS_FIELD_NUMBER: _ClassVar[int]
     KEPT_BECAUSE_FIELD_NUMBER: _ClassVar[int]
+    SET_ASIDE_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
@@ -62,7 +63,20 @@ class Volume(_message.Message):
     users: _containers.RepeatedCompositeFieldContainer[VolumeUser]
     anonymous: bool
     kept_because: str
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ...) -> None: ...
+    set_aside: _containers.RepeatedCompositeFieldContainer[SetAside]
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ...) -> None: ...
+
+class SetAside(_message.Message):
+    __slots__ = ("id", "at_ns", "cause", "bytes")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    AT_NS_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    at_ns: int
+    cause: str
+    bytes: int
+    def __init__(self, id: _Optional[int] = ..., at_ns: _Optional[int] = ..., cause: _Optional[str] = ..., bytes: _Optional[int] = ...) -> None: ...
 
 class VolumeUser(_message.Message):
     __slots__ = ("task_id", "task_name", "ended")
@@ -103,19 +117,21 @@ class CreateVolume(_message.Message):
     def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., move_id: _Optional[str] = ...) -> None: ...
 
 class RemoveVolumes(_message.Message):
-    __slots__ = ("names", "named", "labels", "force")
+    __slots__ = ("names", "named", "labels", "force", "set_aside")
     NAMES_FIELD_NUMBER: _ClassVar[int]
     NAMED_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    SET_ASIDE_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     named: bool
     labels: _containers.RepeatedScalarFieldContainer[str]
     force: bool
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., named: _Optional[bool] = ..., labels: _Optional[_Iterable[str]] = ..., force: _Optional[bool] = ...) -> None: ...
+    set_aside: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., named: _Optional[bool] = ..., labels: _Optional[_Iterable[str]] = ..., force: _Optional[bool] = ..., set_aside: _Optional[bool] = ...) -> None: ...
 
 class Removed(_message.Message):
-    __slots__ = ("names", "bytes", "kept")
+    __slots__ = ("names", "bytes", "kept", "set_aside")
     class KeptEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -126,10 +142,12 @@ class Removed(_message.Message):
     NAMES_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
+    SET_ASIDE_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     bytes: int
     kept: _containers.ScalarMap[str, str]
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., bytes: _Optional[int] = ..., kept: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    set_aside: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., bytes: _Optional[int] = ..., kept: _Optional[_Mapping[str, str]] = ..., set_aside: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class BackUpVolume(_message.Message):
     __slots__ = ("name",)
@@ -138,7 +156,7 @@ class BackUpVolume(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class RestoreVolume(_message.Message):
-    __slots__ = ("name", "force", "move_id", "labels")
+    __slots__ = ("name", "force", "move_id", "labels", "no_keep", "is_import")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -150,11 +168,27 @@ class RestoreVolume(_message.Message):
     FORCE_FIELD_NUMBER: _ClassVar[int]
     MOVE_ID_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
+    NO_KEEP_FIELD_NUMBER: _ClassVar[int]
+    IS_IMPORT_FIELD_NUMBER: _ClassVar[int]
     name: str
     force: bool
     move_id: str
     labels: _containers.ScalarMap[str, str]
-    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ..., move_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    no_keep: bool
+    is_import: bool
+    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ..., move_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., no_keep: _Optional[bool] = ..., is_import: _Optional[bool] = ...) -> None: ...
+
+class RevertVolume(_message.Message):
+    __slots__ = ("name", "set_aside_id", "force", "no_keep")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SET_ASIDE_ID_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    NO_KEEP_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    set_aside_id: int
+    force: bool
+    no_keep: bool
+    def __init__(self, name: _Optional[str] = ..., set_aside_id: _Optional[int] = ..., force: _Optional[bool] = ..., no_keep: _Optional[bool] = ...) -> None: ...
 
 class DigestVolume(_message.Message):
     __slots__ = ("name",)

@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import VolumeRecord, check_receives, is_named
+from agent.runtime.node_volumes import SetAside, SpacePolicy, VolumeRecord, check_receives, is_named
 from agent.runtime.runtime import Container
 from covey.errors import AlreadyExists, Conflict, NotFound
 from covey.model.assignments import ReportedVolume, VolumeReport
@@ -21,6 +21,7 @@ class FakeVolume(Struct):
 
     record: VolumeRecord
     archive: bytes = b""
+    aside: dict[SetAside, bytes] = {}  # the oldest first
 
 
 class FakeVolumes:
@@ -32,6 +33,7 @@ class FakeVolumes:
         self.warnings: Sequence[str] = ()  # of each restore
         self.left_out = dict[str, Sequence[str]]()  # of the last backup of each volume
         self.changed = asyncio.Event()
+        self.space_policy = SpacePolicy()
 
     async def report(self) -> VolumeReport:
         """All volumes. Directories that are bound count as local."""
@@ -96,15 +98,57 @@ class FakeVolumes:
         self.left_out[name] = tuple(without)
         yield self.stored[name].archive
 
-    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> Sequence[str]:
+    async def restore(
+        self,
+        name: str,
+        archive: AsyncIterator[bytes],
+        uses: int | None,
+        *,
+        cause: str = "restore",
+        keep: bool = True,
+    ) -> Sequence[str]:
         """Keep the archive."""
         received = b"".join([piece async for piece in archive])
         self._check(name, uses)
-        volume = self.stored.setdefault(name, FakeVolume(VolumeRecord(name)))
-        volume.archive = received
-        volume.record = replace(volume.record, used=True, restored_ns=volume.record.restored_ns + 1)
-        self.changed.set()
+        self._replace(self.stored.setdefault(name, FakeVolume(VolumeRecord(name))), received, cause, keep)
         return self.warnings
+
+    def _replace(self, volume: FakeVolume, archive: bytes, cause: str, keep: bool) -> None:
+        now_ns = volume.record.restored_ns + 1
+        if keep and volume.archive and not volume.record.options:
+            newest = SetAside(volume.record.name, now_ns, now_ns, cause)
+            volume.aside = dict([*list(volume.aside.items())[:1], (newest, volume.archive)])
+        volume.archive = archive
+        volume.record = replace(volume.record, used=True, restored_ns=now_ns)
+        self.changed.set()
+
+    async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
+        """Take an earlier archive."""
+        copy = next((each for each in await self.set_aside([name]) if each.id == id), None)
+        if copy is None:
+            raise NotFound(f"these files of volume {name} are no longer set aside")
+        self._check(name, uses)
+        self._replace(self.stored[name], self.stored[name].aside.pop(copy), "revert", keep)
+        return ()
+
+    async def set_aside(self, names: Collection[str], *, sizes: bool = False) -> Sequence[SetAside]:
+        """The earlier archives."""
+        found = [each for name in names if name in self.stored for each in self.stored[name].aside.items()]
+        return [replace(copy, bytes=len(archive) if sizes else -1) for copy, archive in found]
+
+    async def remove_set_aside(self, copy: SetAside) -> bool:
+        """Forget an earlier archive."""
+        volume = self.stored.get(copy.volume)
+        return volume is not None and volume.aside.pop(replace(copy, bytes=-1), None) is not None
+
+    async def collect_set_aside(self) -> bool:
+        """Nothing expires, and the disk is never full."""
+        return False
+
+    async def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+        """Pass the pieces on."""
+        async for piece in pieces:
+            yield piece
 
     async def receive(
         self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]

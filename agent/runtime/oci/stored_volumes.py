@@ -7,6 +7,7 @@ import logging
 from collections.abc import (
     AsyncGenerator,
     AsyncIterator,
+    Awaitable,
     Callable,
     Collection,
     Coroutine,
@@ -14,13 +15,15 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from contextlib import aclosing, asynccontextmanager, contextmanager
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 from uuid import uuid4
 
-from agent.runtime.node_volumes import VolumeRecord, check_receives
+from msgspec.structs import replace
+
+from agent.runtime.node_volumes import IMPORT, SetAside, SpacePolicy, VolumeRecord, check_receives
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
@@ -36,6 +39,7 @@ from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import VolumeFault, digest, pack, unpack, work_on_files
 from .mounts import is_mounted
+from .set_aside import SetAsideFiles
 from .volume_records import VolumeRecords
 from .volumes import Volumes
 
@@ -50,9 +54,12 @@ class StoredVolumes:
         self._volumes = volumes
         self._records = records
         self._mounts = mounts
+        self._aside = SetAsideFiles(volumes)
         self._busy = dict[str, str]()
         self._deleting = set[asyncio.Task[None]]()
+        self._making_room = asyncio.Lock()
         self.changed = asyncio.Event()
+        self.space_policy = SpacePolicy()
 
     async def open(self) -> None:
         """Complete what the previous agent had begun: restores now, and removals in the background."""
@@ -65,6 +72,7 @@ class StoredVolumes:
                 )
         for left in await asyncio.to_thread(self._records.leftovers):
             self._delete(left)
+        await self._remove_expired()
 
     async def _resume_restore(self, name: str) -> None:
         volume, directory = self._records.read(name), self._volumes.named(name)
@@ -75,8 +83,8 @@ class StoredVolumes:
             except CoveyError:  # It is tried only now: later, tasks will have written newer files.
                 await self._change(partial(self._records.end_restore, name, completed=False))
                 raise
-        elif volume is not None and (volume.restoring or directory.with_name("restore").exists()):
-            await self._tidy(name, directory, directory.with_name("restore"))
+        elif volume is not None and (volume.restoring or self._aside.stage(name).exists()):
+            await self._tidy(name, directory, self._aside.stage(name))
 
     async def close(self) -> None:
         """Stop deleting files. The next agent goes on."""
@@ -118,21 +126,8 @@ class StoredVolumes:
 
     async def sizes(self, names: Collection[str]) -> Mapping[str, int]:
         """See `NodeVolumes.sizes`."""
-        paths = {
-            str(self._volumes.named(each.name)): each.name for each in await self.list() if not each.options
-        }
-        wanted = [path for path, name in paths.items() if name in names]
-        if not wanted:
-            return {}
-        program = require_program("du", "coreutils")
-        argv = [program, "--summarize", "--one-file-system", "--block-size=1", "--", *wanted]
-        try:
-            done = await run(argv, timeout_s=limits.volume_size_timeout_s)
-        except ProcessTimeout as error:
-            _log.warning("the sizes of volumes are not known: %s", error)
-            return {}
-        lines = [line.partition("\t") for line in done.stdout.decode().splitlines()]
-        return {paths[path]: int(size) for size, _, path in lines}
+        plain = (each.name for each in await self.list() if not each.options and each.name in names)
+        return await _measure({str(self._volumes.named(name)): name for name in plain})
 
     async def free_bytes(self) -> int:
         """See `NodeVolumes.free_bytes`."""
@@ -160,7 +155,7 @@ class StoredVolumes:
             try:
                 await work_on_files("delete", directory)
             except CoveyError as error:  # the next agent tries again
-                _log.warning("%s is left of a removed volume: %s", directory, error)
+                _log.warning("%s is left of files that were removed: %s", directory, error)
 
         task = asyncio.create_task(work())
         self._deleting.add(task)
@@ -193,7 +188,15 @@ class StoredVolumes:
             except VolumeFault as error:
                 raise Unavailable(f"volume {name} cannot be read: {error}") from error
 
-    async def restore(self, name: str, archive: AsyncIterator[bytes], uses: int | None) -> Sequence[str]:
+    async def restore(
+        self,
+        name: str,
+        archive: AsyncIterator[bytes],
+        uses: int | None,
+        *,
+        cause: str = "restore",
+        keep: bool = True,
+    ) -> Sequence[str]:
         """See `NodeVolumes.restore`."""
         with self._alone(name, "restored"):
             known = await asyncio.to_thread(self._records.read, name)
@@ -201,9 +204,11 @@ class StoredVolumes:
             volume = known or await self.create(VolumeRecord(name))
             restored = False
             try:
-                async with self._mounted(volume) as directory:
-                    warnings = await self._replace_files(volume, directory, archive, uses)
+                fill = partial(self._unpack, volume, archive)
+                warnings = await self._replace_files(volume, fill, uses, cause if keep else None)
                 restored = True
+                if keep and cause != IMPORT:  # to which any warning means that the copy differs
+                    warnings = [*warnings, *await self._space_warnings(name)]
                 for warning in warnings:
                     _log.warning("volume %s: %s", name, warning)
                 return warnings
@@ -217,39 +222,78 @@ class StoredVolumes:
         """See `NodeVolumes.receive`."""
         with self._alone(name, "copied"):
             volume = check_receives(name, await asyncio.to_thread(self._records.read, name))
-            async with self._mounted(volume) as directory:
-                warnings = await self._replace_files(volume, directory, archive, uses, is_backup=False)
+            fill = partial(self._unpack, volume, archive)
+            warnings = await self._replace_files(volume, fill, uses, "move", is_backup=False)
             with _disk_errors(name, "labelled"):
                 await self._change(partial(self._records.set_labels, name, labels))
             return warnings
 
+    async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
+        """See `NodeVolumes.revert`."""
+
+        async def take_back(_stage: Path) -> Sequence[str]:
+            with _disk_errors(name, "reverted"):
+                try:
+                    await self._change(partial(self._aside.take_back, name, id))
+                except FileNotFoundError:
+                    raise NotFound(
+                        f"these files of volume {name} are no longer set aside; `covey volume ls` shows those that are"
+                    ) from None
+            return ()
+
+        with self._alone(name, "reverted"):
+            volume = await asyncio.to_thread(self._records.read, name)
+            if volume is None:
+                raise NotFound(f"there is no volume {name} on this node")
+            if volume.options:
+                raise FailedPrecondition(f"volume {name} has options, so no files can be brought back to it")
+            await self._replace_files(volume, take_back, uses, "revert" if keep else None)
+            return await self._space_warnings(name)
+
+    async def _unpack(
+        self, volume: VolumeRecord, archive: AsyncIterator[bytes], stage: Path
+    ) -> Sequence[str]:
+        if volume.options:  # its files are elsewhere
+            return await unpack(stage, archive)
+        async with aclosing(self.with_room(archive)) as pieces:
+            return await unpack(stage, pieces)
+
     async def _replace_files(
         self,
         volume: VolumeRecord,
-        directory: Path,
-        archive: AsyncIterator[bytes],
+        fill: Callable[[Path], Awaitable[Sequence[str]]],
         uses: int | None,
+        cause: str | None,
         *,
         is_backup: bool = True,
     ) -> Sequence[str]:
-        # On the same file system, so that the files can be renamed.
-        stage = directory / STAGE if volume.options else directory.with_name("restore")
-        await self._tidy(volume.name, directory, stage)
-        try:
-            warnings = await unpack(stage, archive)
-            with self._records.closed(volume.name, uses):
-                if is_backup:
-                    with _disk_errors(volume.name, "restored"):
-                        await self._change(partial(self._records.begin_restore, volume.name))
-                await _to_the_end(work_on_files("exchange", directory, stage))
-            return warnings
-        except VolumeFault as error:
-            raise InvalidArgument(f"volume {volume.name} stays as it was: {error}") from error
-        finally:
-            await _to_the_end(self._tidy(volume.name, directory, stage))
+        """Give a volume the files that `fill` puts in a stage. Its old ones are set aside if there is a `cause`."""
+        name = volume.name
+        async with self._mounted(volume) as directory:
+            # On the same file system, so that the files can be renamed.
+            stage = directory / STAGE if volume.options else self._aside.stage(name)
+            if (left := await self._tidy(name, directory, stage)) and not volume.options:
+                raise Unavailable(f"volume {name} stays as it was: {left}; check the disk of the node")
+            try:
+                warnings = await fill(stage)
+                with self._records.closed(name, uses):
+                    with _disk_errors(name, "restored"):
+                        if cause is not None and not volume.options:
+                            await self._change(partial(self._aside.plan_to_keep, name, cause))
+                        if is_backup:
+                            await self._change(partial(self._records.begin_restore, name))
+                    await _to_the_end(work_on_files("exchange", directory, stage))
+                return warnings
+            except VolumeFault as error:
+                raise InvalidArgument(f"volume {name} stays as it was: {error}") from error
+            finally:
+                await _to_the_end(self._tidy(name, directory, stage))
 
-    async def _tidy(self, name: str, directory: Path, stage: Path) -> None:
-        """Complete an exchange that was interrupted, note how it has ended, and only then remove its stage."""
+    async def _tidy(self, name: str, directory: Path, stage: Path) -> str:
+        """Complete an exchange that was interrupted, note how it has ended, and only then remove its stage.
+
+        Returns why the stage is still there, or nothing.
+        """
         volume = await asyncio.to_thread(self._records.read, name)
         if volume is not None and volume.restoring:
             completed = True
@@ -261,9 +305,117 @@ class StoredVolumes:
             with _disk_errors(name, "noted as restored"):
                 await self._change(partial(self._records.end_restore, name, completed=completed))
         try:
+            if stage == self._aside.stage(name):
+                await self._rescue(name, directory, stage)
             await work_on_files("tidy", directory, stage)
-        except VolumeFault as error:
-            _log.warning("volume %s: %s is left of a restore: %s", name, stage, error)
+        except (Unavailable, OSError) as error:
+            left = f"{stage} is left of a restore: {error}"
+            _log.warning("volume %s: %s", name, left)
+            return left
+        return ""
+
+    async def _rescue(self, name: str, directory: Path, stage: Path) -> None:
+        """Set aside what the stage has to be kept, and let only the oldest and the newest copy stay."""
+        if (stage / "ready").exists():
+            with suppress(VolumeFault):  # `rescue` sees how it has ended
+                await work_on_files("confirm", directory, stage)
+        await self._change(partial(self._aside.rescue, name))
+        for copy in (await self.set_aside([name]))[1:-1]:
+            await self._discard(copy, "there are an older and a newer copy")
+
+    async def set_aside(self, names: Collection[str], *, sizes: bool = False) -> Sequence[SetAside]:
+        """See `NodeVolumes.set_aside`."""
+        try:
+            copies = await asyncio.to_thread(self._aside.list, names)
+        except OSError as error:
+            raise Unavailable(
+                f"what is set aside is not known: {error}; check the disk of the node"
+            ) from error
+        measured = await _measure({str(self._aside.files(each)): each for each in copies if sizes})
+        return [replace(each, bytes=measured.get(each, -1)) for each in copies]
+
+    async def remove_set_aside(self, copy: SetAside) -> bool:
+        """See `NodeVolumes.remove_set_aside`."""
+        return await self._discard(copy, "somebody asked for it")
+
+    async def _discard(self, copy: SetAside, reason: str) -> bool:
+        async def discard() -> bool:
+            with _disk_errors(copy.volume, "rid of what was set aside"):
+                hidden = await asyncio.to_thread(self._aside.hide, copy)
+            if hidden is not None:
+                self._delete(hidden)
+                _log.info(
+                    "volume %s: removed the files that were set aside as %d: %s", copy.volume, copy.id, reason
+                )
+            return hidden is not None
+
+        return await _to_the_end(discard())
+
+    async def collect_set_aside(self) -> bool:
+        """See `NodeVolumes.collect_set_aside`."""
+        expired, most = await self._remove_expired(), self.space_policy.high_percent
+        reason = f"the disk is more than {most} % full"
+        return await self._make_room(lambda: self._records.used_percent() <= most, reason) or expired
+
+    async def _remove_expired(self) -> bool:
+        removed = False
+        for copy in await self._all_set_aside():
+            try:
+                if await asyncio.to_thread(self._aside.is_expired, copy):
+                    removed |= await self._discard(copy, "they have expired")
+            except (Unavailable, OSError) as error:
+                _log.warning("volume %s: what is set aside cannot expire now: %s", copy.volume, error)
+        return removed
+
+    async def _all_set_aside(self) -> Sequence[SetAside]:
+        try:
+            return await self.set_aside(await asyncio.to_thread(self._records.names))
+        except (Unavailable, OSError) as error:
+            _log.warning("files that were set aside cannot be removed now: %s", error)
+            return ()
+
+    async def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+        """See `NodeVolumes.with_room`. A stream cannot be read again, so the disk must not become full at all."""
+        may_help = True
+        async for piece in pieces:
+            has_room = partial(self._records.has_room, len(piece))
+            if may_help and not has_room():
+                await self._make_room(has_room, "a restore needs their room")
+                may_help = (
+                    has_room()
+                )  # else no copy is left, and all volumes would be searched for each piece
+            yield piece
+
+    async def _make_room(self, is_enough: Callable[[], bool], reason: str) -> bool:
+        """Delete the oldest copies until there is enough room. Returns whether any has gone."""
+
+        async def lacks_room() -> bool:
+            while self._deleting and not is_enough():  # what is being deleted may suffice
+                await asyncio.wait(self._deleting, return_when=asyncio.FIRST_COMPLETED)
+            return not is_enough()
+
+        removed = False
+        async with self._making_room:
+            for copy in await self._all_set_aside():
+                try:
+                    if not await lacks_room():
+                        break
+                    if await self._discard(copy, reason):
+                        removed = True
+                        self.space_policy.tell(copy, reason)
+                        await lacks_room()
+                except (Unavailable, OSError) as error:
+                    _log.warning("no room is made now: %s", error)
+        return removed
+
+    async def _space_warnings(self, name: str) -> Sequence[str]:
+        used, most = await asyncio.to_thread(self._records.used_percent), self.space_policy.high_percent
+        if used <= most or not (copies := await self.set_aside([name])):
+            return ()
+        return [
+            f"the node's disk is {used} % full, so the files of volume {name} that are set aside will be deleted within "
+            f"minutes; to keep them, bring it to {most} %, or copy {self._aside.files(copies[-1])} elsewhere"
+        ]
 
     @contextmanager
     def _alone(self, name: str, what: str) -> Iterator[None]:
@@ -301,6 +453,21 @@ class StoredVolumes:
             yield directory
         finally:
             await _to_the_end(asyncio.to_thread(self._mounts.release, user.id))
+
+
+async def _measure(directories: Mapping[str, T]) -> Mapping[T, int]:
+    """Return the bytes that directories take, each by what it stands for. If that takes too long, none is known."""
+    if not directories:
+        return {}
+    program = require_program("du", "coreutils")
+    argv = [program, "--summarize", "--one-file-system", "--block-size=1", "--", *directories]
+    try:
+        done = await run(argv, timeout_s=limits.volume_size_timeout_s)
+    except ProcessTimeout as error:
+        _log.warning("the sizes of volumes are not known: %s", error)
+        return {}
+    lines = [line.partition("\t") for line in done.stdout.decode().splitlines()]
+    return {directories[path]: int(size) for size, _, path in lines}
 
 
 async def _begun(archive: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

@@ -35,6 +35,8 @@ from .mounts import file_system_of, mount_table, mounted_types
 from .volumes import UNFILLED, Volumes
 
 _FILE = "volume.json"
+_MARGIN_BYTES = 256 * 1024 * 1024  # of `has_room`
+_MARGIN_SHARE = 16  # or this part of a small disk
 _log = logging.getLogger(__name__)
 
 
@@ -151,6 +153,16 @@ class VolumeRecords:
     def free_bytes(self) -> int:
         """The space that is left for volumes without options."""
         return shutil.disk_usage(self._directory).free
+
+    def used_percent(self) -> int:
+        """How full their disk is, as it is counted for images."""
+        disk = shutil.disk_usage(self._directory)
+        return 100 - disk.free * 100 // disk.total if disk.total else 0
+
+    def has_room(self, size: int) -> bool:
+        """Whether so many bytes can be written there, with a margin for what is on its way and for other writers."""
+        disk = shutil.disk_usage(self._directory)
+        return not disk.total or disk.free - size >= min(_MARGIN_BYTES, disk.total // _MARGIN_SHARE)
 
     def read(self, name: str) -> VolumeRecord | None:
         """The record of a volume; None if there is no such volume."""

@@ -143,7 +143,9 @@ class VolumeCopier:
         await self._note(volume, CopyReceipt(node.id, digests=before.digests if before else ()))
         wanted = CreateVolume(name=volume.name, labels=volume.labels)
         await _ask(channel, NodeCallRequest(node_id=node.id, create_volume=wanted))
-        request = NodeCallRequest(node_id=node.id, restore_volume=RestoreVolume(name=volume.name))
+        request = NodeCallRequest(
+            node_id=node.id, restore_volume=RestoreVolume(name=volume.name, is_import=True)
+        )
         async with (
             call_node(channel, request) as call,
             aclosing(self._pieces(transfer, survey, text)) as pieces,

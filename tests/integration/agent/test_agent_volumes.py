@@ -1,14 +1,16 @@
 """What the whole agent tells the managers of its volumes, and what it keeps for them. The host is a fake."""
 
 import sqlite3
-from contextlib import closing
+from contextlib import aclosing, closing
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
 import covey.wire  # noqa: F401  before grpc
-from agent.runtime.node_volumes import VolumeRecord
+from agent.calls.node_events import NodeEvents
+from agent.images.image_collector import ImageCollector
+from agent.runtime.node_volumes import SetAside, VolumeRecord
 from agent.tasks.io.database import KEPT_VOLUMES
 from covey import docker_json, limits
 from covey.client.volumes import NodeVolume, volume_from
@@ -17,9 +19,11 @@ from covey.model.assignments import KeptVolumes, NamedVolumes, ReportedVolume, V
 from covey.model.objects import ClusterVersion
 from covey.model.specs import Mount
 from covey.model.states import MountKind
+from covey.v1.containers_pb2 import ContainerEvent
 from covey.v1.images_pb2 import ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
+from gateway.docker_api.events import node_event
 from tests.fakes.fake_volumes import FakeVolume, FakeVolumes
 from tests.support.agents.agent_node import Node, play, registered
 from tests.support.agents.fake_manager import FakeManager
@@ -103,3 +107,37 @@ def test_a_prune_keeps_what_the_managers_have_named_also_when_they_are_away(tmp_
         assert database.execute("SELECT kind FROM rows WHERE id = ?", KEPT_VOLUMES[1:]).fetchall() == [
             ("meta",)
         ]
+
+
+def test_what_is_set_aside_is_collected_after_images_and_dockers_clients_are_told(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def collect_images(_: ImageCollector) -> bool:
+        order.append("images")
+        return False
+
+    async def collect_set_aside(volumes: FakeVolumes) -> bool:
+        order.append("set aside")
+        volumes.space_policy.tell(SetAside("data", 1, 1, "restore"), "the disk is full")
+        return True
+
+    async def first(events: NodeEvents) -> ContainerEvent:
+        async with aclosing(events.watch(since_ns=1)) as watched:
+            return await anext(watched)
+
+    async def story(node: Node, _: FakeManager) -> None:
+        async with node.agent() as agent:
+            await until(lambda: "set aside" in order)
+            assert order[:2] == ["images", "set aside"]
+            event = node_event(await first(agent._events), {"type": ["volume"], "volume": ["data"]})
+            assert event is not None
+            assert (event.Action, event.Actor.Attributes["reason"]) == (
+                "remove-set-aside",
+                "the disk is full",
+            )
+
+    order = list[str]()
+    monkeypatch.setattr(limits, "image_collection_period_s", 0.05)
+    monkeypatch.setattr(ImageCollector, "collect", collect_images)
+    monkeypatch.setattr(FakeVolumes, "collect_set_aside", collect_set_aside)
+    play(tmp_path, story)

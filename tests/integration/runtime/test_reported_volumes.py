@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -22,7 +23,7 @@ from devcluster.images.oci_layout import LayerEntry
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.agents.container_bed import ContainerBed
 
-from .test_stored_volumes import END, TMPFS, member, pieces
+from .test_stored_volumes import DATA, END, TMPFS, backed_up, member, pieces
 
 pytestmark = pytest.mark.root
 ARCHIVE = member("restored", b"x") + END
@@ -187,4 +188,55 @@ def test_a_restore_counts_after_a_crash_if_its_files_were_exchanged(
         await bed.runtime.close()
 
     crashed = False
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("first", ["report", "boot", "container", "backup", "restore"])
+def test_a_directory_that_has_vanished_is_told_once_whatever_comes_first(
+    bed: ContainerBed, first: str
+) -> None:
+    async def run_container() -> None:
+        await bed.runtime.create(bed.container("c", "true", mounts=DATA))
+        await bed.runtime.remove("c")
+
+    async def main() -> None:
+        await bed.runtime.open()
+        emptied_ns = 0
+        for _ in range(2):
+            await run_container()
+            shutil.rmtree(bed.runtime.volumes.mountpoint(VolumeRecord("data")))
+            if first == "boot":
+                await bed.restart()
+            elif first == "container":
+                await run_container()
+            elif first == "backup":
+                with pytest.raises(Unavailable, match="have vanished"):
+                    await backed_up(bed.runtime.volumes, "data")
+            elif first == "restore":
+                await bed.runtime.volumes.restore("data", pieces(ARCHIVE), None)
+            found = await reported(bed.runtime.volumes)
+            assert found.emptied_ns > emptied_ns
+            assert found.used == (first in ("container", "restore"))
+            emptied_ns = found.emptied_ns
+            await bed.restart()
+            await run_container()
+            assert (await reported(bed.runtime.volumes)).emptied_ns == emptied_ns
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_a_directory_that_is_yet_to_be_made_has_not_vanished(bed: ContainerBed) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        with pytest.raises(CoveyError):
+            await bed.runtime.create(bed.container("c", "true", mounts=DATA, layers=("/nowhere",)))
+        assert not bed.runtime.volumes.mountpoint(VolumeRecord("data")).exists()
+        assert await reported(bed.runtime.volumes) == ReportedVolume("data", used=True)
+        await bed.restart()
+        await bed.runtime.create(bed.container("c", "true", mounts=DATA))
+        assert await reported(bed.runtime.volumes) == ReportedVolume("data", used=True)
+        await bed.runtime.remove("c")
+        await bed.runtime.close()
+
     asyncio.run(main())

@@ -23,6 +23,7 @@ from covey.v1.volumes_pb2 import (
     ListVolumes,
     RemoveVolumes,
     RestoreVolume,
+    RevertVolume,
     Volume,
 )
 from tests.fakes.fake_runtime import FakeRuntime
@@ -230,3 +231,48 @@ def test_files_of_a_move_only_go_to_a_volume_that_is_still_its_target() -> None:
     node.call(NodeCallRequest(restore_volume=RestoreVolume(name="data")), END)
     with pytest.raises(AlreadyExists, match="has a volume data already"):
         node.create("data", move_id="third")
+
+
+def restored_twice(node: VolumesOfNode, name: str, **settings: Any) -> Volume:
+    restore = NodeCallRequest(restore_volume=RestoreVolume(name=name, **settings))
+    node.call(restore, NodeCallRequest(data=b"old"), END)
+    (answer,) = node.call(restore, NodeCallRequest(data=b"newer"), END)
+    return answer.volumes.volumes[0]
+
+
+def test_a_restore_says_what_it_has_set_aside() -> None:
+    node = VolumesOfNode()
+    assert [each.cause for each in restored_twice(node, "a").set_aside] == ["restore"]
+    assert [each.cause for each in restored_twice(node, "b", is_import=True).set_aside] == ["import"]
+    assert not restored_twice(node, "c", no_keep=True).set_aside
+    (answer,) = node.call(NodeCallRequest(list_volumes=ListVolumes(sizes=True)))
+    assert [[copy.bytes for copy in each.set_aside] for each in answer.volumes.volumes] == [[3], [3], []]
+
+
+def test_a_volume_in_use_is_reverted_only_by_force() -> None:
+    node = VolumesOfNode()
+    (copy,) = restored_twice(node, "data-1").set_aside
+    node.run_container(OF_SLOT_1)
+    revert = NodeCallRequest(revert_volume=RevertVolume(name="data-1", set_aside_id=copy.id))
+    with pytest.raises(FailedPrecondition, match="in use by task"):
+        node.call(revert)
+    revert.revert_volume.force = True
+    (answer,) = node.call(revert)
+    assert [each.cause for each in answer.volumes.volumes[0].set_aside] == ["revert"]
+    assert node.runtime.volumes.stored["data-1"].archive == b"old"
+
+
+def test_a_prune_removes_what_is_set_aside_of_volumes_in_use_if_it_is_asked_to() -> None:
+    def prune(**settings: Any) -> tuple[list[str], list[str], int]:
+        (answer,) = node.call(NodeCallRequest(remove_volumes=RemoveVolumes(named=True, **settings)))
+        return list(answer.removed.names), list(answer.removed.set_aside), answer.removed.bytes
+
+    node = VolumesOfNode()
+    node.create("data-1", labels={"keep": ""})
+    for name in ("data-1", "unused"):
+        restored_twice(node, name)
+    node.run_container(OF_SLOT_1)
+    assert prune(set_aside=True, labels=["!keep"]) == (["unused"], [], len("old") + len("newer"))
+    assert prune() == ([], [], 0)
+    assert prune(set_aside=True) == ([], ["data-1"], len("old"))
+    assert prune(set_aside=True) == ([], [], 0)

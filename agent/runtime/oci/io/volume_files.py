@@ -11,6 +11,7 @@ says why on stderr. What it says there before it exits with 0 is a warning.
 * `exchange DIRECTORY STAGE` replaces the directory's files by those in `STAGE/new`. If it fails, the directory has the
   files that it had.
 * `confirm DIRECTORY STAGE` completes an exchange that was interrupted, and fails unless the directory has the new files.
+  The old ones are in `STAGE/away` then. After an exchange that has failed, the new ones are in `STAGE/refused`.
 * `tidy DIRECTORY STAGE` completes an exchange that was interrupted, if there was one, and deletes the stage.
 * `delete DIRECTORY` deletes a directory.
 """
