@@ -15,6 +15,15 @@ from covey.wire.channel import Channel
 from . import all_nodes
 
 
+class SetAsideCopy(Struct, frozen=True):
+    """Files that a volume had until `cause` replaced them. `size_bytes` is -1 if it is not known."""
+
+    id: str
+    at_ns: int = 0
+    cause: str = ""
+    size_bytes: int = -1
+
+
 class NodeVolume(Struct, frozen=True):
     """A volume of one node. `size_bytes` is -1 if it is not known.
 
@@ -25,6 +34,7 @@ class NodeVolume(Struct, frozen=True):
     copy, that it is old, and the node to which it is being moved. If its node is `unreachable`, nothing else is known.
     An `unconfirmed` copy may be newer than the backup from which the cluster was restored.
     `last_backup_at_ns` is of its last good scheduled backup or dump, or 0; only `covey volume ls` sets it.
+    `set_aside` is what `covey volume revert` can bring back, the oldest first.
     """
 
     name: str
@@ -45,6 +55,7 @@ class NodeVolume(Struct, frozen=True):
     unreachable: bool = False
     unconfirmed: bool = False
     last_backup_at_ns: int = 0
+    set_aside: tuple[SetAsideCopy, ...] = ()
 
     @property
     def dangling(self) -> bool:
@@ -85,6 +96,9 @@ def volume_from(message: Volume, node: Node | None = None) -> NodeVolume:
         tuple(each.task_name for each in message.users if not each.ended),
         tuple(each.task_name for each in message.users if each.ended),
         message.kept_because,
+        set_aside=tuple(
+            SetAsideCopy(str(each.id), each.at_ns, each.cause, each.bytes) for each in message.set_aside
+        ),
     )
 
 

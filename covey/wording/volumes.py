@@ -3,9 +3,12 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from covey.client.volumes import NodeVolume
+from covey import limits
+from covey.client.volumes import NodeVolume, SetAsideCopy
+from covey.feature_level import SET_ASIDE
 from covey.gotemplate import Fields
-from covey.model.objects import BackupSeries, VolumeLocation, location_id
+from covey.model.names import node_name
+from covey.model.objects import BackupSeries, Node, VolumeLocation, location_id
 from covey.model.quantity import data_size
 
 from . import text
@@ -47,6 +50,10 @@ def table(
     if any(ages):
         headers = (*headers, "LAST BACKUP")
         rows = [(*row, each) for row, each in zip(rows, ages, strict=True)]
+    if any(each.set_aside for each in items):
+        headers = (*headers, "SET ASIDE")
+        aside = ["; ".join(set_aside_text(copy, now_ns) for copy in each.set_aside) for each in items]
+        rows = [(*row, each) for row, each in zip(rows, aside, strict=True)]
     if any(map(status, items)):
         headers = (*headers, "STATUS")
         rows = [(*row, status(each)) for row, each in zip(rows, items, strict=True)]
@@ -64,6 +71,36 @@ def status(item: NodeVolume) -> str:
         item.unreachable and "node is down or does not answer",
     )
     return "; ".join(part for part in parts if part)
+
+
+def set_aside_text(copy: SetAsideCopy, now_ns: int) -> str:
+    """Say when files were set aside and by what, and their size if it is known."""
+    known = (copy.cause, data_size(copy.size_bytes, 4) if copy.size_bytes >= 0 else "")
+    about = ", ".join(each for each in known if each)
+    return text.ago(copy.at_ns, now_ns) + (f" ({about})" if about else "")
+
+
+def set_aside_notes(before: NodeVolume | None, after: NodeVolume) -> list[str]:
+    """Say how to get back the files that a command has just replaced, if it has set them aside."""
+    earlier = {each.id for each in before.set_aside} if before else set[str]()
+    if all(each.id in earlier for each in after.set_aside):
+        return []
+    choice = " --newest" if len(after.set_aside) > 1 else ""
+    return [
+        f"the files that it had are set aside for up to {limits.volume_set_aside_s // 86_400} days; "
+        f"to get them back: covey volume revert --node {after.node}{choice} {after.name}"
+    ]
+
+
+def not_kept_warnings(item: NodeVolume, node: Node) -> list[str]:
+    """Warn, before the files of a volume are replaced, if they cannot be set aside."""
+    if item.options:
+        why = "it has options"
+    elif node.description.feature_level < SET_ASIDE.level:
+        why = f"node {node_name(node)} runs an earlier release"
+    else:
+        return []
+    return [f"the files that volume {item.name} has now will be deleted, not set aside: {why}"]
 
 
 def where(item: NodeVolume) -> str:

@@ -198,6 +198,7 @@ def usage_fields(name: str, usage: DiskUsage) -> list[Fields]:
         ("Containers", usage.containers, usage.containers_running, usage.container_bytes, 0),
         ("Volumes", usage.volumes, usage.volumes_in_use, usage.volume_bytes, usage.volume_reclaimable_bytes),
         ("Logs", usage.containers, usage.containers_running, usage.log_bytes, 0),
+        *([("Set aside", usage.set_aside, 0, usage.set_aside_bytes, 0)] if usage.set_aside else []),
     )
     return [
         Fields(
@@ -230,7 +231,11 @@ def usage_table(nodes: Sequence[tuple[str, DiskUsage]]) -> str:
         )
         for name, usage in nodes
     ]
-    return text.table(("NODE", "IMAGES", "CONTAINERS", "VOLUMES", "LOGS", "RECLAIMABLE", "FREE"), rows)
+    headers = ("NODE", "IMAGES", "CONTAINERS", "VOLUMES", "LOGS", "RECLAIMABLE", "FREE")
+    if not any(usage.set_aside for _, usage in nodes):
+        return text.table(headers, rows)
+    aside = [_counted(usage.set_aside, usage.set_aside_bytes) for _, usage in nodes]
+    return text.table((*headers, "SET ASIDE"), [(*row, each) for row, each in zip(rows, aside, strict=True)])
 
 
 def _counted(number: int, size: int) -> str:

@@ -47,6 +47,24 @@ def test_a_volume_has_its_options_and_is_kept_while_tasks_use_it(dev: DevCluster
     assert places(dev) == set()
 
 
+def test_a_restore_is_undone(dev: DevCluster, tmp_path: Path) -> None:
+    archive = str(tmp_path / "empty.tar")
+    dev.covey("volume", "create", "--node", "w1", "data")
+    dev.covey("volume", "backup", "data", "-o", archive)
+    file = dev.paths.state("w1") / "volumes/data/data/rows"
+    file.write_text("precious")
+    dev.covey("volume", "restore", "data", archive)
+    assert not file.exists()
+    assert "ago (restore, " in dev.covey("volume", "ls", "--size")
+    assert "SET ASIDE" in dev.covey("system", "df")
+    dev.covey("volume", "revert", "data")
+    assert file.read_text() == "precious"
+    assert "no files of volume data are set aside" in dev.refused("volume", "revert", "data")
+    dev.covey("volume", "restore", "--no-keep", "data", archive)
+    assert [row["set_aside"] for row in dev.rows("volume", "ls")] == [[]]
+    dev.covey("volume", "rm", "data")
+
+
 def test_docker_clients_manage_the_volumes_of_their_node(dev: DevCluster) -> None:
     api = dev.paths.docker_socket("w1")
     assert shown(api, "volume", "create", "--label", "a=b", *TMPFS, "cache") == ["cache"]

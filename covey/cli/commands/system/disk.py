@@ -31,7 +31,8 @@ from ..network import remove_unused_networks
 def df(host: Host, form: str | ListTemplate, nodes: Sequence[str]) -> None:
     """Show what images, containers, volumes and logs take on the disks of all nodes.
 
-    Images and volumes that no task needs are reclaimable: `covey system prune` removes them.
+    Images and volumes that no task needs are reclaimable: `covey system prune` removes them. SET ASIDE are the files
+    that restores have replaced: `covey volume prune --all` removes those.
     """
     answers = those_that_answered(
         run(lambda: ask(host, nodes, NodeCallRequest(read_disk_usage=ReadDiskUsage())))

@@ -1,7 +1,8 @@
-"""`covey volume backup` and `restore`, which also says what a restored volume means for the slots that use it."""
+"""`covey volume backup`, `restore` and `revert`. The last two also say what that means for the slots of the volume."""
 
 import asyncio
 import sys
+import time
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,20 +18,29 @@ from covey.cli.output_file import output_file
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.node_calls import call_node
-from covey.client.volumes import NodeVolume
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
+from covey.client.volumes import NodeVolume, SetAsideCopy, volume_from
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.feature_level import SET_ASIDE
 from covey.io.file_pieces import read_pieces
 from covey.io.waiting import Poll
 from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Task
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.volumes_pb2 import BackUpVolume, RestoreVolume
+from covey.v1.volumes_pb2 import BackUpVolume, RestoreVolume, RevertVolume, VolumeList
 from covey.wording.volume_copies import VolumeCopies, claimants
-from covey.wording.volumes import where
+from covey.wording.volumes import not_kept_warnings, set_aside_notes, set_aside_text, where
 
 on_node = click.option(
     "--node", default="", metavar="NODE", help="The node. [default: that of the copy which tasks use]"
+)
+despite_tasks = click.option(
+    "-f", "--force", is_flag=True, help="Also while tasks use the volume. They see its files change at once."
+)
+without_keeping = click.option(
+    "--no-keep",
+    is_flag=True,
+    help="Delete the files that the volume has now, in place of setting them aside.",
 )
 
 TAKEOVER_WAIT_S = 10.0  # for the node to report the restore, and the leader to give it a task that waits
@@ -82,16 +92,17 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
 )
 @click.argument("name", metavar="VOLUME")
 @click.argument("file", required=False, type=click.Path(path_type=Path))
-@click.option(
-    "-f", "--force", is_flag=True, help="Also while tasks use the volume. They see its files change at once."
-)
+@despite_tasks
+@without_keeping
 @on_node
 @click.pass_obj
-def restore(host: Host, name: str, file: Path | None, force: bool, node: str) -> None:
+def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool, node: str) -> None:
     """Replace all files of a volume by those of a tar archive: FILE, or standard input.
 
     The volume is created if it does not exist. Until the archive has come whole, its files stay as they are. One that is
     cut or damaged is refused. It may be compressed with gzip, bzip2, xz or zstd.
+
+    The files that it had are set aside, unless it has options: `covey volume revert` brings them back.
     """
     if file is None and sys.stdin.isatty():
         raise click.UsageError("standard input is a terminal; name a file, or use a pipe")
@@ -101,20 +112,73 @@ def restore(host: Host, name: str, file: Path | None, force: bool, node: str) ->
             async with choose_nodes(host, [node] if node else []) as chosen:
                 copies, found = await _find(chosen, name)
                 target = _restore_target(chosen, name, found)
-                wanted = RestoreVolume(name=name, force=force)
+                if found is not None and not no_keep:
+                    print_warnings(not_kept_warnings(found, target))
+                wanted = RestoreVolume(name=name, force=force, no_keep=no_keep)
                 request = NodeCallRequest(node_id=target.id, restore_volume=wanted)
                 async with call_node(chosen.channel, request) as call:
                     restored = (await call.upload(read_pieces(fd, limits.node_call_data_bytes))).volumes
-                echo(name)
-                print_warnings(restored.warnings)
-                await _tell_outcome(chosen, copies, name, target)
-        users = [user.task_name for volume in restored.volumes for user in volume.users if not user.ended]
-        if force and users:  # without it, they came after the restore
-            print_notes(
-                [f"{listed(users)} may still know the old files; `covey service restart` replaces tasks"]
-            )
+                await _tell_outcome(chosen, copies, target, restored, force=force)
 
     run(work)
+
+
+@click.command(epilog=example("covey volume revert data", "covey volume revert --node w1 --oldest data"))
+@click.argument("name", metavar="VOLUME")
+@click.option("--oldest", is_flag=True, help="Of two copies, take the one that was set aside first.")
+@click.option("--newest", is_flag=True, help="Of two copies, take the one that was set aside last.")
+@despite_tasks
+@without_keeping
+@on_node
+@click.pass_obj
+def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_keep: bool, node: str) -> None:
+    """Undo a restore: bring back the files that it has set aside.
+
+    The files that the volume has now are set aside in turn. Nothing is copied. `covey volume ls` shows what is set aside.
+    """
+    if oldest and newest:
+        raise click.UsageError("--oldest and --newest cannot be combined; choose one")
+
+    async def work() -> None:
+        async with choose_nodes(host, [node] if node else []) as chosen:
+            copies, found = await _find(chosen, name)
+            if found is None:
+                raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+            target = _restore_target(chosen, name, found)
+            copy = choose_set_aside(copies, found, target, oldest=oldest, newest=newest)
+            wanted = RevertVolume(name=name, set_aside_id=int(copy.id), force=force, no_keep=no_keep)
+            async with call_node(
+                chosen.channel, NodeCallRequest(node_id=target.id, revert_volume=wanted)
+            ) as call:
+                response = await anext(call.responses, None)
+            if response is None:
+                raise Unavailable("the node ended the call without an answer; see `covey volume ls`")
+            await _tell_outcome(chosen, copies, target, response.volumes, force=force)
+
+    run(work)
+
+
+def choose_set_aside(
+    copies: VolumeCopies, found: NodeVolume, node: Node, *, oldest: bool, newest: bool
+) -> SetAsideCopy:
+    """Choose the files to bring back to the volume `found`. Raises an error if there are none, or it is not clear."""
+    name, aside = found.name, found.set_aside
+    if node.description.feature_level < SET_ASIDE.level:
+        raise FailedPrecondition(
+            f"node {found.node} runs an earlier release, which sets nothing aside; restore a backup of volume {name}"
+        )
+    if not aside:
+        others = [each.node for each in copies.named(name) if each.set_aside]
+        remedy = (
+            f"there are some on {listed(others)}: choose with --node" if others else "restore a backup of it"
+        )
+        raise NotFound(f"no files of volume {name} are set aside on node {found.node}; {remedy}")
+    if len(aside) > 1 and not (oldest or newest):
+        first, last = (set_aside_text(each, time.time_ns()) for each in (aside[0], aside[-1]))
+        raise FailedPrecondition(
+            f"volume {name} has two copies; choose --oldest, set aside {first}, or --newest, set aside {last}"
+        )
+    return aside[0] if oldest else aside[-1]
 
 
 @contextmanager
@@ -157,11 +221,22 @@ def _restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) ->
     return next(node for node in chosen.nodes if node.id == found.node_id)
 
 
-async def _tell_outcome(chosen: ChosenNodes, before: VolumeCopies, name: str, node: Node) -> None:
+async def _tell_outcome(
+    chosen: ChosenNodes, before: VolumeCopies, node: Node, answer: VolumeList, *, force: bool
+) -> None:
+    now = volume_from(answer.volumes[0], node)
+    echo(now.name)
+    earlier = next((each for each in before.named(now.name) if each.node_id == node.id), None)
+    print_notes(set_aside_notes(earlier, now))
+    print_warnings(answer.warnings)
     try:
-        print_notes(await restore_notes(ClusterClient(chosen.channel), before, name, node))
+        print_notes(await restore_notes(ClusterClient(chosen.channel), before, now.name, node))
     except CoveyError as error:
         print_warnings([f"the volume is restored, but it is not known whether tasks use it: {error}"])
+    if force and now.used_by:  # without it, they came after the restore
+        print_notes(
+            [f"{listed(now.used_by)} may still know the old files; `covey service restart` replaces tasks"]
+        )
 
 
 async def restore_notes(cluster: ClusterClient, before: VolumeCopies, name: str, node: Node) -> list[str]:

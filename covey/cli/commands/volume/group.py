@@ -59,6 +59,7 @@ _LAZY = {
         "volume.archives",
         "Replace all files of a volume by those of a tar archive: FILE, or standard input.",
     ),
+    "revert": LazyCommand("volume.archives", "Undo a restore: bring back the files that it has set aside."),
 }
 
 
@@ -153,6 +154,7 @@ def ls(
 
     STATUS says which slots return to a copy, and that a copy is old or being moved. The table and JSON also have the
     volumes that the managers remember of nodes that are down. LAST BACKUP is the age of the last good scheduled one.
+    SET ASIDE are the files that restores have replaced, which `covey volume revert` brings back.
     """
 
     async def work() -> None:
@@ -319,7 +321,13 @@ def _sure(name: str, copies: Sequence[NodeVolume]) -> bool:
 
 
 @volume.command(epilog=example("covey volume prune", "covey volume prune --all --filter label!=keep"))
-@click.option("-a", "--all", "named", is_flag=True, help="Also remove volumes that have names.")
+@click.option(
+    "-a",
+    "--all",
+    "named",
+    is_flag=True,
+    help="Also remove volumes that have names, and the files that restores have set aside.",
+)
 @click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
 @filters("label label!", short=False, all_values=True)
 @of_nodes
@@ -337,10 +345,12 @@ def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequenc
             f"This removes all {kind}volumes that no task or service uses, with their files, on {where}.",
             err=True,
         )
+        if named:
+            echo("It also removes the files that restores have set aside, even of volumes in use.", err=True)
         if not click.confirm("Continue?", err=True):
             return
     labels = [f"{'!' if key == 'label!' else ''}{value}" for key, value in filters]
-    removal = NodeCallRequest(remove_volumes=RemoveVolumes(named=named, labels=labels))
+    removal = NodeCallRequest(remove_volumes=RemoveVolumes(named=named, labels=labels, set_aside=named))
 
     async def work() -> None:
         async with choose_nodes(host, nodes) as chosen:
@@ -348,6 +358,9 @@ def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequenc
         rows = [(node_name(node), name) for node, answer in done.answers for name in answer.removed.names]
         if rows:
             echo(text.table(("NODE", "REMOVED VOLUME"), sorted(rows)))
+        rows = [(node_name(node), name) for node, answer in done.answers for name in answer.removed.set_aside]
+        if rows:
+            echo(text.table(("NODE", "REMOVED WHAT WAS SET ASIDE OF"), sorted(rows)))
         for node, answer in done.answers:
             print_notes(show.kept_notes(node_name(node), answer.removed.kept))
         total = sum(answer.removed.bytes for _, answer in done.answers)
