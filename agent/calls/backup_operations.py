@@ -26,7 +26,7 @@ from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
 from .volume_users import volume_users
 
-_PEOPLES_CALLS = ("back_up_volume", "restore_volume", "digest_volume", "remove_volumes")
+_PEOPLES_CALLS = ("back_up_volume", "restore_volume", "revert_volume", "digest_volume", "remove_volumes")
 
 
 class BackupOperations:
@@ -79,7 +79,7 @@ class BackupOperations:
         if self._wanted[name] or name in self._saving:
             raise gave_way
         saving = self._saving[name] = asyncio.create_task(
-            _save(request, VOLUME_FILE, self._volumes.back_up(name))
+            _save(request, VOLUME_FILE, self._volumes.back_up(name, list(request.without)))
         )
         saving.add_done_callback(lambda _: self._saving.pop(name))
         try:
@@ -131,7 +131,7 @@ class BackupOperations:
                     await anext(dump, b"")
             archive = _empty_archive() if request.only_empty else _read(request, VOLUME_FILE)
             async with aclosing(archive):
-                return list(await self._volumes.restore(name, archive, uses))
+                return list(await self._volumes.restore(name, archive, uses, keep=not request.no_keep))
 
     async def _load_dump(self, call: ReceivedCall, request: LoadBackup) -> list[str]:
         errors, argv = bytearray(), command_argv(request.command)

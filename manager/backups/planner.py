@@ -162,7 +162,9 @@ def reads_data(series: BackupSeries, policy: BackupPolicy, now_ns: int) -> bool:
 
 
 def _has_passed(since_ns: int, period_s: int, now_ns: int) -> bool:
-    return not since_ns or abs(now_ns - since_ns) >= period_s * 10**9  # the last leader's clock may have been far ahead
+    return (
+        not since_ns or abs(now_ns - since_ns) >= period_s * 10**9
+    )  # the last leader's clock may have been far ahead
 
 
 def _unmark_other_copies(draft: Draft, feed: Feed) -> None:

@@ -1,7 +1,7 @@
 """Records what agents report of volumes: which ones a node has, and that a task has used one.
 
-A report of volumes may be older than the statuses of tasks that came before it. So it never clears
-`used`, and it only proves that a used volume is gone if an earlier report had it.
+A report of volumes may be older than the statuses of tasks that came before it. So it clears `used` only
+if the node has seen the files vanish, and it only proves that a used volume is gone if an earlier report had it.
 """
 
 import sys
@@ -110,7 +110,7 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         known,
         claims=() if volume.shared else known.claims,
         reported=True,
-        used=known.used or volume.used,
+        used=volume.used or (known.used and not _was_emptied(known, volume)),
         shared=volume.shared,
         restored_ns=volume.restored_ns,
         superseded=known.superseded and not restored,

@@ -10,8 +10,8 @@ from covey import limits
 from covey.backups.databases import database_of
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup
+from covey.client.volumes import NodeVolume, volume_from
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
-from covey.feature_level import SET_ASIDE
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
 from covey.model.missing_data import awaited_data
@@ -20,8 +20,9 @@ from covey.model.objects import Service, Task, VolumeLocation, location_id
 from covey.model.quantity import duration_text
 from covey.v1 import backups_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, Volume
+from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
 from covey.wire.codec import to_message
+from covey.wording.volumes import not_kept_warnings, set_aside_notes
 from manager.backups.restore_plan import (
     RestoredVolume,
     RestorePlan,
@@ -62,6 +63,7 @@ class Restorer:
         self._plan = plan
         self._force = force
         self._keep = keep
+        self._before = dict[str, NodeVolume]()  # the volumes whose files may be set aside
         self._slot = f"{plan.service}.{plan.place[:12]}"
         self._there = f"node {node_name(plan.node)}"
 
@@ -179,19 +181,19 @@ class Restorer:
             any(name in names for name, _ in mounted_volumes(self._store, plan.node)) and await poll.again()
         ):
             pass
-        for volume in plan.volumes if self._force and self._keep else ():
-            found = await self._on_node(volume.name)
-            if found is not None and (found.options or plan.node.description.feature_level < SET_ASIDE.level):
-                why = "it has options" if found.options else f"{self._there} runs an older release"
-                warnings.append(f"the present files of volume {volume.name} will not be kept, since {why}")
+        for name in sorted(names) if self._force and self._keep else ():
+            if (found := await self._on_node(name)) is not None:
+                self._before[name] = found
+                warnings += not_kept_warnings(found, plan.node)
         return [pb.BackupProgress(warning=each) for each in warnings]
 
-    async def _on_node(self, name: str) -> Volume | None:
+    async def _on_node(self, name: str) -> NodeVolume | None:
         request = NodeCallRequest(node_id=self._plan.node.id, list_volumes=ListVolumes(name=name))
         try:
-            return (await last_response(self._call_node, request)).volumes.volumes[0]
+            answer = await last_response(self._call_node, request)
         except NotFound:
             return None
+        return volume_from(answer.volumes.volumes[0], self._plan.node)
 
     def _writing(self, volume: RestoredVolume) -> pb.BackupProgress:
         if volume.chosen is None:
@@ -216,6 +218,10 @@ class Restorer:
         is_whole = volume.chosen is not None and not volume.chosen.backup.partial
         await self._store.update(partial(note_written, plan=self._plan, volume=volume, is_whole=is_whole))
         steps = [pb.BackupProgress(warning=each) for each in answer.volumes.warnings]
+        if volume.name in self._before and (after := await self._on_node(volume.name)) is not None:
+            steps += [
+                pb.BackupProgress(note=each) for each in set_aside_notes(self._before[volume.name], after)
+            ]
         if volume.chosen is not None:
             steps.append(pb.BackupProgress(result=f"{chosen.series.name}:{chosen.backup.id}"))
         return steps

@@ -96,6 +96,16 @@ class _Witness(logging.Handler):
 
         smtp.sendmail = watched
 
+    def watch_recipients(self, plugin: Any) -> None:
+        """Newer releases of Apprise call `mark_delivered` for each recipient, channel or topic that has the message."""
+        if mark := getattr(plugin, "mark_delivered", None):
+
+            def marked(*arguments: Any, **options: Any) -> None:
+                self.has_arrived |= not self.refusal
+                mark(*arguments, **options)
+
+            plugin.mark_delivered = marked
+
     def confine(self) -> None:
         readable = (*(os.path.join(each, "") for each in sys.path if each), *_SYSTEM_FILES)
 
@@ -201,18 +211,8 @@ def _use(apprise: Any, witness: _Witness, url: str, request: dict[str, Any]) -> 
         plugin.overflow_mode = apprise.OverflowMode.TRUNCATE
     service = apprise.Apprise(asset=asset)
     service.add(plugin)
-    return _send(service, plugin, witness, request["message"])
-
-
-def _send(service: Any, plugin: Any, witness: _Witness, message: dict[str, str]) -> str:
-    """Newer releases of Apprise call `mark_delivered` for each recipient, channel or topic that has the message."""
-    if mark := getattr(plugin, "mark_delivered", None):
-
-        def marked(*arguments: Any, **options: Any) -> None:
-            witness.has_arrived |= not witness.refusal
-            mark(*arguments, **options)
-
-        plugin.mark_delivered = marked
+    witness.watch_recipients(plugin)
+    message = request["message"]
     is_sent = service.notify(message["body"], message["title"], message["kind"], body_format="text")
     if is_sent and not witness.refusal:
         return ""

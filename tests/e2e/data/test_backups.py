@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -57,6 +58,58 @@ def test_a_volume_is_saved_on_its_schedule_and_restored_on_another_node(dev: Dev
     assert (done.error, dev.running("app")) == ("", tasks)
     assert dev.covey("backup", "restore", "app", "--node", "w2").startswith(f"{done.id}:")
     assert (files(dev, "w2") / "rows").read_text() == "1 2 3"
+
+
+def test_a_dump_and_the_files_beside_it_are_restored_into_another_service(
+    dev: DevCluster, root: Path
+) -> None:
+    def mounts(prefix: str) -> list[str]:
+        return [f"--mount=source={prefix}{each},target=/{each}" for each in ("db", "up")]
+
+    def held(volume: str) -> dict[str, str]:
+        return {
+            each.name: each.read_text()
+            for each in (dev.paths.state("w1") / f"volumes/{volume}/data").iterdir()
+        }
+
+    dump = ("--backup", f"{RARELY} dump-covers=/db", "--backup-command", "cat /db/rows")
+    dev.create("app", *mounts("app-"), *ON_W1, *dump, dev.tools)
+    dev.create("staging", *mounts("staging-"), *ON_W1, dev.tools)
+    dev.covey("exec", "app", "sh", "-c", "echo 1 > /db/rows; echo 2 > /up/photo")
+    dev.covey("exec", "staging", "sh", "-c", "echo 3 > /up/own")
+    tasks, made = dev.running("app"), dev.covey("backup", "run", "app").split()
+    dev.covey("service", "stop", "staging")
+    load = ("backup", "restore", "app", "--into", "staging", "--command", "cat > /db/loaded")
+    assert sorted(dev.covey(*load, "--force").split()) == sorted(made)
+    assert (held("staging-db"), held("staging-up")) == ({"loaded": "1\n"}, {"photo": "2\n"})
+    assert (held("app-db"), dev.running("app")) == ({"rows": "1\n"}, tasks)
+    dev.covey("volume", "revert", "--force", "staging-up")
+    assert held("staging-up") == {"own": "3\n"}
+
+
+@pytest.mark.campaign
+def test_the_last_backup_before_a_restore_stays_and_vanished_files_push_out_none(
+    dev: DevCluster, root: Path
+) -> None:
+    def save(text: str) -> str:
+        (files(dev, "w1") / "rows").write_text(text)
+        return dev.covey("backup", "run", "app").strip()
+
+    def listed() -> list[str]:
+        return [f"{each['name']}:{one['id']}" for each in dev.rows("backup", "ls") for one in each["backups"]]
+
+    dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, dev.tools)
+    first, last = save("old"), save("new")
+    dev.covey("service", "stop", "app")
+    dev.covey("backup", "restore", "--force", first)
+    after = [save("old"), save("old")]
+    assert listed() == [last, *after]
+    assert "last before a restore" in dev.covey("backup", "ls", "app")
+    shutil.rmtree(files(dev, "w1"))
+    dev.covey("service", "start", "app")
+    dev.until("the problem", lambda: "have vanished from node w1" in dev.covey("cluster", "status"))
+    assert set(listed()) == {last, *after}
+    assert save("").partition(":")[0] != last.partition(":")[0]
 
 
 @pytest.mark.campaign

@@ -133,7 +133,7 @@ def test_a_receiver_that_hangs_is_given_up_and_its_url_is_in_no_process_list(inb
         ]
 
     async def send() -> None:
-        sending = asyncio.create_task(deliver(Receiver("", f"{inbox.hook}/hang"), MESSAGE, timeout_s=2))
+        sending = asyncio.create_task(deliver(Receiver("", f"{inbox.hook}/drip"), MESSAGE, timeout_s=2))
         await asyncio.wait([sending], timeout=0.5)
         (shown,) = senders()
         assert TOKEN.encode() not in shown

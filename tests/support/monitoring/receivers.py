@@ -95,6 +95,9 @@ async def _serve(host: str, file: Path) -> None:
     async def hook(request: web.BaseRequest) -> web.Response:
         if "/hang" in request.path:
             await asyncio.Event().wait()
+        while "/drip" in request.path:  # its answer never ends, and no single read times out
+            request.transport.write(b"H")
+            await asyncio.sleep(0.2)
         if code := request.path.partition("/status/")[2]:
             return web.Response(status=int(code), text=f"no {request.path}")
         if moved := re.search(r"/(moved|slash)/(\d+)$", request.path):
