@@ -38,9 +38,6 @@ from covey.parse import (
 from covey.parse.labelled_options import (
     ALLOW_FROM,
     AUTOSCALE,
-    BACKUP,
-    BACKUP_COMMAND,
-    BACKUP_DATABASE,
     CANARY,
     DATA_WAIT,
     LINGER,
@@ -50,6 +47,7 @@ from covey.parse.labelled_options import (
     TIME_LIMIT,
 )
 
+from .backup_options import BACKUP_OPTIONS
 from .device_options import REPEATED_DEVICE_OPTIONS, SINGLE_DEVICE_OPTIONS
 from .option_rows import RepeatedOption, SingleOption
 from .options import BoundedInt, EnumChoice, ParsedType
@@ -190,26 +188,7 @@ SINGLE_OPTIONS = (
         "How long a run of a job may take, with all its tasks and restarts. Then it is stopped, and has failed. "
         "[default: none]",
     ),
-    SingleOption(
-        "--backup",
-        ParsedType("settings", BACKUP.checked),
-        "Save the named local volumes at these times, as in '30 2 * * * keep-daily=7 keep-weekly=4'. Also: keep-last, "
-        "-hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h, shrink-guard=off, check-data=off, "
-        "dump-covers=/PATH for the volumes that a dump stands for, and data=external for dumps of data that outlives the "
-        "task without a named volume. none ends it.",
-    ),
-    SingleOption(
-        "--backup-database",
-        ParsedType("kind", BACKUP_DATABASE.checked),
-        "Save a dump of the task's database in place of its files, whose copy may not open: postgres, mariadb, redis or "
-        "sqlite:PATH. Other files in its volumes are saved too. none saves only files.",
-    ),
-    SingleOption(
-        "--backup-command",
-        ParsedType("command", BACKUP_COMMAND.checked),
-        "For other databases: save what this command prints in the running task, and not the volumes: "
-        "'mongodump --archive'. none saves the volumes again.",
-    ),
+    *BACKUP_OPTIONS,
     SingleOption(
         "--linger",
         ParsedType("duration", LINGER.checked),

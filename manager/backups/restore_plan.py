@@ -75,39 +75,24 @@ def plan_restore(
     _check_command(chosen[0], command)
     original = own_target(view, source)
     target = other_target(view, source, into) if into else original
-    names = (
-        [each.source for each in saved_mounts(target.spec)]
-        if into
-        else [e.series.source.volume for e in files]
-    )
+    names = [e.source for e in saved_mounts(target.spec)] if into else [e.series.source.volume for e in files]
     node = find_node(view, node_text) if node_text else choose_node(view, target, names)
     place = target.slot.place if target.slot.place.isdecimal() else node.id
     mounts = mounts_on(target.spec, place, node) if target.service else {}
-    backups = (
-        _by_path(view, original, target, files, mounts) if into else _by_name(view, target, files, mounts)
-    )
+    found = _by_path(view, original, target, files, mounts) if into else _by_name(view, target, files, mounts)
     there, spec = target_at(view, target.name, target.service, place), _as_dumped(target.spec, dump)
     dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
-    # A spare copy of an earlier backup must not go on with the series: nobody has chosen its rows for the slot.
     is_spare = any(each.id != node.id for each in there.nodes_in_use(view))
     volumes = [
-        RestoredVolume(
-            name,
-            each,
-            ""
-            if into or (is_spare and each.series.backups[-1:] != (each.backup,))
-            else each.series.source.lineage,
-            mounts.get(name),
-            name in dumped,
-        )
-        for name, each in backups.items()
+        RestoredVolume(name, each, "" if into else _lineage(each, is_spare), mounts.get(name), name in dumped)
+        for name, each in found.items()
     ]
-    absent = [name for name in mounts if name not in backups and not _has_data(view, node, name)]
+    absent = [name for name in mounts if name not in found and not _has_data(view, node, name)]
     if dump is not None:
         _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
         lineages = source.lineage.split("+")
         marks = dict(zip(dumped, lineages, strict=True)) if len(lineages) == len(dumped) and not into else {}
-        emptied = sorted({*dumped, *absent} - set(backups))
+        emptied = sorted({*dumped, *absent} - set(found))
         volumes += [RestoredVolume(n, None, marks.get(n, ""), mounts[n], n in dumped) for n in emptied]
     if into:
         _check_apart(view, original, target, node, volumes, loads_outside=dump is not None and not dumped)
@@ -126,6 +111,11 @@ def plan_restore(
     _check_volumes(plan)
     _check_node(view, plan, force=force)
     return plan._replace(warnings=_warnings(plan, spec, absent))
+
+
+def _lineage(chosen: ChosenBackup, is_spare: bool) -> str:
+    """A spare copy of an earlier backup must not go on with the series: nobody has chosen its rows for the slot."""
+    return "" if is_spare and chosen.series.backups[-1:] != (chosen.backup,) else chosen.series.source.lineage
 
 
 def _check_command(first: ChosenBackup, command: str) -> None:

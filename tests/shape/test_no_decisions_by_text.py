@@ -22,6 +22,7 @@ ALLOWED = {
     # These shorten or split a message that is then shown, and decide nothing:
     "agent/device_watcher.py": '.rpartition("; ")',
     "covey/problems/backups.py": '.partition("\\n")',
+    "manager/api/backup/restorer.py": '.partition("\\n")',
     "manager/certificates/io/acme_client.py": ".partition(';')[0]",
     "manager/control/diagnostics/task_summary.py": ".removeprefix('stopped: ')",
     "manager/orchestrator/rebalancer.py": ".removeprefix(CALLED_OFF)",

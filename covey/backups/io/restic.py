@@ -104,14 +104,7 @@ class Restic:
 
     async def create(self) -> None:
         """Create the repository. It must not exist."""
-        try:
-            await self._run("init")
-        except Unavailable as error:
-            if "exit status" not in str(
-                error
-            ):  # some SFTP servers send none, which restic 0.14 takes for a failure
-                raise
-            await self.snapshots()
+        await self._run("init")
 
     async def snapshots(self) -> SnapshotList:
         """List all snapshots. It takes no lock, so it writes nothing and disturbs nobody."""
@@ -224,7 +217,7 @@ class Restic:
     async def _started(self, argv: Sequence[str], new_password: str = "") -> AsyncIterator[PipedProcess]:
         repository = self._repository
         with ExitStack() as files:
-            options = ["--no-cache", *_storage_options(repository, files)]
+            options = ["--no-cache", *_storage_options(repository, files, is_init=argv[0] == "init")]
             if new_password:
                 options += ["--new-password-file", _in_memory(new_password, files)]
             # It must not outlive us, with the keys and a lock. And tasks and Raft need the processor more.
@@ -319,7 +312,7 @@ def _proxy_env() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name.lower() in _PROXY_VARIABLES}
 
 
-def _storage_options(repository: Repository, files: ExitStack) -> list[str]:
+def _storage_options(repository: Repository, files: ExitStack, *, is_init: bool) -> list[str]:
     if (server := sftp_server(repository.address)) is None:
         return ["--cacert", _in_memory(repository.ca_pem, files)] if repository.ca_pem else []
     user, host, port = server
@@ -336,6 +329,10 @@ def _storage_options(repository: Repository, files: ExitStack) -> list[str]:
     }
     ssh = [require_program("ssh", "openssh-client"), "-F", os.devnull, "-p", port, "-l", user]
     ssh += [f"-o{name}={value}" for name, value in settings.items()]
+    if (
+        is_init
+    ):  # some servers send no exit status, and restic 0.14 creates nothing unless ssh has ended with 0
+        ssh = ["/bin/sh", "-c", "$0 $@ || :", *ssh]  # restic takes no double quotes, and no word has a space
     return ["--option", f"sftp.command={shlex.join([*ssh, host, '-s', 'sftp'])}"]
 
 

@@ -179,3 +179,15 @@ async def test_restic_uses_the_proxy_of_its_host(server: RestServer, monkeypatch
     monkeypatch.setenv("HTTP_PROXY", f"http://127.0.0.1:{server.server_port}")
     behind = replace(server.destination, address=f"rest:http://user:{LOGIN}@storage.invalid")
     assert await Catalog(behind).series() == [ONE, TWO]
+
+
+def test_a_repository_is_created_although_ssh_ends_without_an_exit_status(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """What stands in for ssh runs OpenSSH's server directly, and ends as ssh does then."""
+    (ssh := tmp_path / "ssh").write_text("#!/bin/sh\n/usr/lib/openssh/sftp-server\nexit 255\n")
+    ssh.chmod(0o755)
+    which = shutil.which
+    monkeypatch.setattr(shutil, "which", lambda name, path: str(ssh) if name == "ssh" else which(name, path=path))
+    catalog = Catalog(Repository(f"sftp:user@storage.invalid:{tmp_path}/root", PASSWORD))
+    assert [asyncio.run(catalog.open(create=True)) for _ in range(2)] == [False, True]

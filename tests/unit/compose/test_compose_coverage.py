@@ -75,6 +75,9 @@ services:
     x-schedule: "@daily zone=UTC overlap=wait"
     x-time-limit: 30m
     deploy: {mode: replicated-job}
+  db:
+    image: db
+    x-backup-database: postgres
   scaled:
     image: web:1
     x-autoscale: max=3,cpu=50%,memory=50%
@@ -84,7 +87,8 @@ services:
     x-allow-from: [192.0.2.0/24]
     x-route-login: staff
     x-backup: "@daily keep-last=1 keep-hourly=1 keep-daily=1
-      keep-weekly=1 keep-monthly=1 keep-yearly=1 time-limit=1h zone=UTC data=external"
+      keep-weekly=1 keep-monthly=1 keep-yearly=1 time-limit=1h zone=UTC data=external
+      dump-covers=none shrink-guard=off check-data=off"
     x-backup-command: dump
     x-place: pack,near=a,away=b
     x-update-canary: 2,preview=next,promote=1m

@@ -487,7 +487,11 @@ BAD: dict[str, object] = {
     "backup.zone": "Mars/Olympus",
     "backup.time_limit_ns": -1,
     "backup.external_data": None,
+    "backup.dump_covers": ("/nowhere",),
+    "backup.no_shrink_guard": None,
+    "backup.no_data_check": None,
     "backup_command": "a\0b",
+    "backup_database": "oracle",
     **{f"task.placement.rules.{name}": ("a b",) for name in ("near", "away")},
     "task.placement.rules.pack": True,  # without reservations
     "endpoint.routes[].host": "a;b",

@@ -1,0 +1,29 @@
+"""The flags of a service's scheduled backups."""
+
+from covey.parse.labelled_options import BACKUP, BACKUP_COMMAND, BACKUP_DATABASE
+
+from .option_rows import SingleOption
+from .options import ParsedType
+
+BACKUP_OPTIONS = (
+    SingleOption(
+        "--backup",
+        ParsedType("settings", BACKUP.checked),
+        "Save the named local volumes at these times, as in '30 2 * * * keep-daily=7 keep-weekly=4'. Also: keep-last, "
+        "-hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h, shrink-guard=off, check-data=off, "
+        "dump-covers=/PATH for the volumes that a dump stands for, and data=external for dumps of data that outlives the "
+        "task without a named volume. none ends it.",
+    ),
+    SingleOption(
+        "--backup-database",
+        ParsedType("kind", BACKUP_DATABASE.checked),
+        "Save a dump of the task's database in place of its files, whose copy may not open: postgres, mariadb, redis or "
+        "sqlite:PATH. Other files in its volumes are saved too. none saves only files.",
+    ),
+    SingleOption(
+        "--backup-command",
+        ParsedType("command", BACKUP_COMMAND.checked),
+        "For other databases: save what this command prints in the running task, and not the volumes: "
+        "'mongodump --archive'. none saves the volumes again.",
+    ),
+)
