@@ -50,6 +50,7 @@ dev=(
     gnupg=gpg                                    # signs images in tests
     strace=strace                                # records disk writes for the power-loss test
     "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
+    mariadb-server-core=/usr/sbin/mariadbd mariadb-client=mariadb-dump sqlite3=sqlite3  # for the tests of their dumps
 )
 daemons=(rsyslog haproxy docker-registry etcd-server prometheus postgresql)
 declare -A units=([etcd-server]=etcd) # where the unit's name is not the package's
