@@ -8,20 +8,17 @@ from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
 
-from agent.runtime.runtime import CommandSession
-from covey import limits
 from covey.backups.destination import Repository
 from covey.backups.io.restic import Restic
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.waiting import cancel_and_wait
-from covey.model.backups import DUMP_FILE, VOLUME_FILE, command_argv
+from covey.model.backups import DUMP_FILE, VOLUME_FILE
 from covey.v1.backups_pb2 import LoadBackup, SaveBackup, SavedBackup
-from covey.v1.exec_pb2 import Exec
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import VolumeList
 from covey.wire.codec import from_message
 
-from .exec_operations import command_in, known_task_id
+from .dumps import load_dump, make_dump
 from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
 from .volume_users import volume_users
@@ -69,10 +66,8 @@ class BackupOperations:
     async def save(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Write a snapshot, and name it if it has all that its producer had to give."""
         request = call.request.save_backup
-        if request.command:
-            yield NodeCallResponse(
-                saved_backup=await _save(request, DUMP_FILE, self._dump(call, request.command))
-            )
+        if request.command or request.database:
+            yield NodeCallResponse(saved_backup=await _save(request, DUMP_FILE, make_dump(self._node, call)))
             return
         name = request.volume
         gave_way = Unavailable(f"another command needs volume {name}, and the backup has given way")
@@ -90,28 +85,13 @@ class BackupOperations:
             raise gave_way
         yield NodeCallResponse(saved_backup=saving.result())
 
-    async def _dump(self, call: ReceivedCall, command: str) -> AsyncGenerator[bytes, None]:
-        """Yield what a command prints, and then raise an error unless that is a dump."""
-        errors, is_empty = bytearray(), True
-        wanted = command_in(self._node, known_task_id(self._node, call), Exec(argv=command_argv(command)))
-        async with self._node.runtime.open_command(call.task_id, wanted) as session:
-            async with aclosing(_output(session, errors)) as pieces:
-                async for piece in pieces:
-                    is_empty = is_empty and not piece
-                    yield piece
-            code = (await session.wait()).code
-        check = "try it with `covey exec`, and mend --backup-command"
-        if code != 0:
-            raise FailedPrecondition(f"the backup command ended with code {code}; {check}{_said(errors)}")
-        if is_empty:
-            raise FailedPrecondition(
-                f"the backup command printed nothing, but must write the dump to standard output; {check}{_said(errors)}"
-            )
-
     async def load(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Replace the files of a volume, or pass a dump to a command."""
         request = call.request.load_backup
-        warnings = await (self._load_dump(call, request) if request.command else self._load_volume(request))
+        if request.command or request.database:
+            warnings = await load_dump(self._node, call, _read(request, DUMP_FILE))
+        else:
+            warnings = await self._load_volume(request)
         yield NodeCallResponse(volumes=VolumeList(warnings=warnings))
 
     async def _load_volume(self, request: LoadBackup) -> list[str]:
@@ -132,35 +112,6 @@ class BackupOperations:
             archive = _empty_archive() if request.only_empty else _read(request, VOLUME_FILE)
             async with aclosing(archive):
                 return list(await self._volumes.restore(name, archive, uses, keep=not request.no_keep))
-
-    async def _load_dump(self, call: ReceivedCall, request: LoadBackup) -> list[str]:
-        errors, argv = bytearray(), command_argv(request.command)
-        wanted = command_in(self._node, known_task_id(self._node, call), Exec(argv=argv, interactive=True))
-        async with self._node.runtime.open_command(call.task_id, wanted) as session:
-
-            async def listen() -> int | None:
-                async for _ in _output(session, errors):
-                    pass
-                return (await session.wait()).code
-
-            listening = asyncio.create_task(listen())
-            try:
-                async with aclosing(_read(request, DUMP_FILE)) as pieces:
-                    async for (
-                        piece
-                    ) in pieces:  # if this raises, the command is killed with its input still open
-                        if listening.done():
-                            raise FailedPrecondition(
-                                f"the command ended early, with code {listening.result()}{_said(errors)}"
-                            )
-                        await session.write(piece)
-                session.end_input()
-                code = await listening
-            finally:
-                await cancel_and_wait(listening)
-        if code != 0:
-            raise FailedPrecondition(f"the command ended with code {code}{_said(errors)}")
-        return [f"the command has succeeded{_said(errors)}"] if errors.strip() else []
 
 
 async def _save(request: SaveBackup, name: str, data: AsyncGenerator[bytes, None]) -> SavedBackup:
@@ -187,18 +138,3 @@ async def _empty_archive() -> AsyncGenerator[bytes, None]:
     top = tarfile.TarInfo(".")
     top.type, top.mode = tarfile.DIRTYPE, 0o755
     yield top.tobuf() + bytes(2 * tarfile.BLOCKSIZE)
-
-
-async def _output(session: CommandSession, errors: bytearray) -> AsyncGenerator[bytes, None]:
-    """Yield the standard output of a command, and keep the end of its standard error."""
-    async for data, is_error in session.output():
-        if is_error:
-            errors[:] = (errors + data)[-limits.backup_reason_chars_max :]
-        else:
-            yield data
-
-
-def _said(errors: bytearray) -> str:
-    """Quote a command. That stands on a line of its own, which is left out of notifications: it may hold data."""
-    text = " ".join(errors.decode(errors="replace").split())
-    return f"\nit said: {text}" if text else ""

@@ -1,34 +1,160 @@
-"""The databases that Covey knows: where their files are, and how they are dumped and loaded. Pure."""
+"""The databases that Covey knows: where their files are, and how they are dumped and loaded. Pure.
+
+To add one: a row in `DATABASES`, and a script in `scripts/`, whose `common.sh` says how it is called.
+"""
 
 import posixpath
-from collections.abc import Mapping
+import re
+import shlex
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from enum import IntEnum
+from itertools import pairwise
 from typing import NamedTuple
 
 from covey.errors import InvalidArgument
 
+DUMP_EDGE_BYTES = 256  # of each end of a dump, by which a whole one is recognised
 
-class Database(NamedTuple):
+
+class ScriptExit(IntEnum):
+    """The exit codes by which a script says what is wrong, as in `scripts/common.sh`."""
+
+    NO_PROGRAM = 90
+    NOT_READY = 91
+    NO_LOGIN = 92
+    NO_PASSWORD_FILE = 93
+    NO_DIRECTORY = 94
+    NO_FILE = 95
+    DAMAGED = 96
+    NOT_LOADABLE = 97
+
+
+class DatabaseKind(NamedTuple):
     """A kind of database.
 
     Its files are in or below `paths`, and where the `path_variables` of its official image say. In a kind whose
     `paths` have `{}`, people name the file. `needs_restart`: its program does not notice that a dump was loaded.
+
+    - `script`: the file in `scripts/` that dumps and loads it. It must `clean` after `untidy` actions that are killed.
+    - `options`: the script gets the values of these options of the task's command, in these variables.
+    - `begins`, `ends`: patterns for the ends of a whole dump. `size` reads its length from its beginning.
+    - `harmless`: a pattern for the errors that a good load may have.
+    - `failures`: what exit codes of the script mean, with the remedy. `{}` is the path.
     """
 
     paths: tuple[str, ...]
     path_variables: tuple[str, ...] = ()
     needs_restart: bool = False
+    title: str = ""
+    script: str = ""
+    untidy: tuple[str, ...] = ()
+    options: Mapping[str, str] = {}
+    begins: bytes = b""
+    ends: bytes = b""
+    size: Callable[[bytes], int] | None = None
+    harmless: str = ""
+    failures: Mapping[int, str] = {}
 
     @property
     def takes_path(self) -> bool:
         """Whether it is written `KIND:PATH`."""
         return "{}" in self.paths
 
+    def is_beginning(self, head: bytes) -> bool:
+        """Whether a dump can begin with these `DUMP_EDGE_BYTES`."""
+        return re.match(self.begins, head, re.DOTALL) is not None
 
-DATABASES: Mapping[str, Database] = {
-    "postgres": Database(("/var/lib/postgresql",), ("PGDATA", "POSTGRES_INITDB_WALDIR")),
-    "mariadb": Database(("/var/lib/mysql",)),
-    "redis": Database(("/data",)),
-    "sqlite": Database(("{}", "{}-wal", "{}-shm", "{}-journal"), needs_restart=True),
+    def is_whole(self, head: bytes, tail: bytes, size_bytes: int) -> bool:
+        """Whether this is a whole dump, by its first and last `DUMP_EDGE_BYTES` and its length."""
+        has_ends = self.is_beginning(head) and re.search(self.ends + rb"\Z", tail, re.DOTALL) is not None
+        return has_ends and (self.size is None or self.size(head) == size_bytes)
+
+    def is_harmless(self, line: str) -> bool:
+        """Whether a good load may print this line."""
+        return bool(self.harmless and re.fullmatch(self.harmless, line))
+
+    def variables(self, args: Sequence[str]) -> list[str]:
+        """Find the `options` in a task's command, also in that of `sh -c`. Returns `NAME=VALUE`."""
+        words = list[str]()
+        for each in args:
+            if words and words[-1] in self.options:
+                words.append(each)
+            else:
+                with suppress(ValueError):
+                    words += shlex.split(each)
+        found = {self.options[name]: value for name, value in pairwise(words) if name in self.options}
+        return [f"{name}={value}" for name, value in found.items()]
+
+
+def _sqlite_size(head: bytes) -> int:
+    """Multiply the page size by the number of pages (https://www.sqlite.org/fileformat.html, 1.3)."""
+    page_bytes = int.from_bytes(head[16:18])
+    return (65_536 if page_bytes == 1 else page_bytes) * int.from_bytes(head[28:32])
+
+
+_ANOTHER_WAY = "or dump it with --backup-command"
+DATABASES: Mapping[str, DatabaseKind] = {
+    "postgres": DatabaseKind(
+        ("/var/lib/postgresql",),
+        ("PGDATA", "POSTGRES_INITDB_WALDIR"),
+        title="PostgreSQL",
+        script="postgres.sh",
+        begins=rb"--\n-- PostgreSQL database cluster dump\n",
+        ends=rb"\n-- PostgreSQL database dump complete\n--\s+(\\unrestrict \w+\s+)?-- End of the databases\n",
+        harmless=r'(psql:\S+ )?ERROR:  (role|tablespace) ".*" already exists',
+        failures={
+            ScriptExit.NO_PROGRAM: "the image lacks psql, pg_isready, pg_dump or pg_dumpall; add them to it, "
+            + _ANOTHER_WAY,
+            ScriptExit.NO_LOGIN: "PostgreSQL refuses the login; set POSTGRES_USER and POSTGRES_PASSWORD, or their "
+            "_FILE forms, to those of a superuser",
+        },
+    ),
+    "mariadb": DatabaseKind(
+        ("/var/lib/mysql",),
+        title="MariaDB",
+        script="mariadb.sh",
+        begins=rb"(/\*[^\n]*\n)?-- (MariaDB|MySQL) dump ",
+        ends=rb"\n-- Dump completed\n(FLUSH PRIVILEGES;\n)?-- End of the databases\n",
+        failures={
+            ScriptExit.NO_PROGRAM: f"the image lacks mariadb or mariadb-dump; add them to it, {_ANOTHER_WAY}",
+            ScriptExit.NO_LOGIN: "MariaDB refuses the login; set MARIADB_ROOT_PASSWORD or its _FILE form to the "
+            "password that root has now, or with a random one, MARIADB_USER and MARIADB_PASSWORD",
+            ScriptExit.NOT_LOADABLE: "MARIADB_USER could not load this dump, as another user has defined views, "
+            "triggers, routines or events; set MARIADB_ROOT_PASSWORD in place of a random password",
+        },
+    ),
+    "redis": DatabaseKind(
+        ("/data",),
+        title="Redis",
+        script="redis.sh",
+        untidy=("load",),
+        options={"--requirepass": "COVEY_REQUIREPASS", "--port": "COVEY_PORT"},
+        begins=rb"REDIS\d{4}|VALKEY\d{3}",
+        ends=rb"\xff.{8}([0-9a-f]{40})?",  # the end, the checksum, and the mark of a transfer without a file
+        failures={
+            ScriptExit.NO_PROGRAM: f"the image lacks redis-cli or redis-server; add them to it, {_ANOTHER_WAY}",
+            ScriptExit.NO_LOGIN: "Redis refuses the login; set REDIS_PASSWORD or REDIS_PASSWORD_FILE to its password",
+            ScriptExit.NOT_LOADABLE: "Redis takes a dump only as a primary that allows CONFIG and REPLICAOF; start it "
+            "so, and restore again",
+        },
+    ),
+    "sqlite": DatabaseKind(
+        ("{}", "{}-wal", "{}-shm", "{}-journal", "{}-covey-tmp"),  # the last is the script's own directory
+        needs_restart=True,
+        title="SQLite",
+        script="sqlite.sh",
+        untidy=("dump", "load"),
+        begins=rb"SQLite format 3\x00",
+        size=_sqlite_size,
+        failures={
+            ScriptExit.NO_PROGRAM: "the image lacks the program sqlite3; add it (`apt-get install sqlite3`, `apk add "
+            "sqlite`), or leave out --backup-database and save the volume while the service is stopped",
+            ScriptExit.NO_FILE: "the task has no database at {}; look for it with `covey exec`, and mend the path in "
+            "--backup-database",
+            ScriptExit.DAMAGED: "the database {} is damaged; see `PRAGMA integrity_check`, or restore an earlier backup",
+        },
+    ),
 }
 _OTHER_NAMES = {"postgresql": "postgres", "pg": "postgres", "sqlite3": "sqlite"}
 
@@ -55,7 +181,7 @@ def database_setting(text: str) -> str:
     return f"{kind}:{posixpath.normpath('/' + path.lstrip('/'))}"
 
 
-def database_of(setting: str) -> tuple[Database, str]:
+def database_of(setting: str) -> tuple[DatabaseKind, str]:
     """Return the kind that a setting names, and its path if it has one. Raises `InvalidArgument`."""
     kind, _, path = database_setting(setting).partition(":")
     if not kind:
