@@ -2,21 +2,22 @@
 
 Its entry point locks the data directory for as long as any process of the server lives. PostgreSQL's own lock file does
 not help here: it has a process id, and the server of each container has the id 1.
+
+`like_official` imitates the public image more closely: its variables, and the temporary server of its first start.
 """
 
 import shutil
-import tempfile
 from pathlib import Path
 
-from devcluster import namespaces
-from devcluster.images import oci_layout, samples
+from devcluster.images import oci_layout
 from devcluster.images.oci_layout import LayerEntry
-from devcluster.paths import REGISTRY, ClusterPaths
+from devcluster.paths import ClusterPaths
+from tests.support.data import database_image
 
 SECOND_SERVER = "second-server"  # a server that finds the data directory locked leaves this file there
 _DATA = "/var/lib/postgresql/data"
 _USER = 999
-_PROGRAMS = ("postgres", "initdb", "psql", "pg_isready", "pg_dump", "pg_dumpall")
+_PROGRAMS = ("postgres", "initdb", "psql", "pg_isready", "pg_dump", "pg_dumpall", "pg_ctl")
 _NOT_NEEDED = ("man", "contrib", "extension")
 _ENTRY_POINT = f"""#!/bin/sh
 set -eu
@@ -34,16 +35,32 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
 fi
 exec "$@"
 """
+_OFFICIAL_ENTRY_POINT = f"""{database_image.START}
+become {_USER} "$PGDATA" "$@"
+if [ ! -s "$PGDATA/PG_VERSION" ]; then
+    user=$(setting POSTGRES_USER postgres)
+    database=$(setting POSTGRES_DB "$user")
+    export PGPASSWORD="$(setting POSTGRES_PASSWORD)"
+    printf '%s\\n' "$PGPASSWORD" >/dev/shm/password
+    initdb --username="$user" --pwfile=/dev/shm/password --no-sync --wal-segsize=1 ${{POSTGRES_INITDB_ARGS:-}}
+    rm /dev/shm/password
+    printf '%s\\n' "listen_addresses = '*'" 'fsync = off' >>"$PGDATA/postgresql.conf"
+    echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"
+    pg_ctl --wait --options="-c listen_addresses=''" start
+    sql() {{ PGHOST= psql -v ON_ERROR_STOP=1 -U "$user" "$@"; }}
+    [ "$database" = postgres ] || echo 'CREATE DATABASE :"name"' | sql -d postgres -v name="$database"
+    sleep "${{FIRST_START_S:-0}}"
+    sql -d "$database" -c "${{FIRST_START:-}}"
+    pg_ctl --wait --mode=fast stop
+    unset PGPASSWORD
+fi
+exec "$@"
+"""
 
 
 def push(place: ClusterPaths) -> str:
     """Put the image into a dev cluster's registry; returns its name."""
-    sample = samples.Sample("test/postgres", "1", image())
-    with tempfile.TemporaryDirectory() as made:
-        oci_layout.write(sample.image, Path(made) / sample.folder, sample.tag, compression=0)
-        enter = namespaces.command(place.netns(REGISTRY), [])
-        samples.push(sample.reference, Path(made), place.registry, enter)
-    return f"{place.registry}/{sample.reference}"
+    return database_image.push(place, "test/postgres", image())
 
 
 def image() -> oci_layout.Image:
@@ -71,6 +88,13 @@ def image() -> oci_layout.Image:
         oci_layout.text("bin/entry-point", _ENTRY_POINT, 0o755),
     )
     return oci_layout.Image((oci_layout.busybox_layer(), _installed_files(home), own), config)
+
+
+def like_official() -> oci_layout.Image:
+    """The image that begins as root, and runs the SQL in `FIRST_START` on a temporary server."""
+    plain = image()
+    layers = (*plain.layers, database_image.entry_point(_OFFICIAL_ENTRY_POINT), database_image.dash())
+    return oci_layout.Image(layers, {**plain.config, "User": "", "StopSignal": "SIGINT"})
 
 
 def _installed_files(home: Path) -> tuple[LayerEntry, ...]:

@@ -1,0 +1,110 @@
+"""PostgreSQL, MariaDB, Redis and SQLite come back from `--backup-database` when their node is lost.
+
+The programs are this machine's, in images that imitate the official ones.
+"""
+
+import shutil
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from devcluster import nodes
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.managers import several_managers
+from tests.support.data import database_image
+from tests.support.data.backups import PASSWORD
+from tests.support.data.sample_databases import SAMPLES
+
+pytestmark = [
+    pytest.mark.root,
+    pytest.mark.campaign,
+    pytest.mark.timeout(1800),
+    pytest.mark.usefixtures("quick_commands"),
+]
+FILES = {"postgres": "/uploads/photo", "sqlite": "/data/settings"}  # which no dump has
+
+
+@pytest.fixture
+def dev(tmp_path: Path) -> Iterator[DevCluster]:
+    with several_managers("dumps", managers=1, workers=1) as made:
+        made.until_agents_answer()
+        (tmp_path / "secret").write_text(f"RESTIC_REPOSITORY={tmp_path}/root\nRESTIC_PASSWORD={PASSWORD}\n")
+        made.covey("secret", "create", "backups", str(tmp_path / "secret"))
+        made.covey("backup", "destination", "backups")
+        yield made
+
+
+def create(dev: DevCluster, name: str) -> None:
+    sample = SAMPLES[name]
+    image = database_image.push(dev.paths, f"test/{name}", sample.image())
+    options = [f"--env={key}={value}" for key, value in {**sample.env, "FIRST_START_S": "1"}.items()]
+    if name == "postgres":
+        options += ["--mount", "source=uploads,target=/uploads"]
+    if name != "mariadb":  # its load must find out by itself when the first start is over
+        options += ["--health-cmd", sample.health, "--health-interval", "1s", "--health-start-period", "5m"]
+    dev.create(
+        *(name, *options, "--mount", f"source={name},target={sample.data}"),
+        *("--backup", "@yearly keep-last=9", "--backup-database", sample.setting, image, *sample.args),
+    )
+
+
+def shell(dev: DevCluster, name: str, script: str) -> str:
+    return dev.covey("exec", name, "sh", "-c", script)
+
+
+def until_healthy(dev: DevCluster, name: str) -> None:
+    dev.until_ready(name)
+    dev.until(f"a healthy {name}", lambda: shell(dev, name, f"{SAMPLES[name].health} && echo healthy"), 180)
+
+
+def rows(dev: DevCluster, name: str) -> str:
+    return shell(dev, name, SAMPLES[name].asking(SAMPLES[name].rows))
+
+
+def ticks(dev: DevCluster, name: str) -> list[int]:
+    """How many the writer has committed, and the highest; nothing before the first."""
+    found = [int(each) for each in shell(dev, name, SAMPLES[name].asking(SAMPLES[name].ticks)).split()]
+    return found if found[0] else []
+
+
+def test_every_row_and_the_files_beside_them_come_back_without_a_command(dev: DevCluster) -> None:
+    dev.covey("node", "update", "--availability", "pause", "m1")
+    saved, committed = dict[str, str](), dict[str, int]()
+    for name, sample in SAMPLES.items():
+        create(dev, name)
+        until_healthy(dev, name)
+        shell(dev, name, sample.asking(sample.fill))
+        if name in FILES:
+            shell(dev, name, f"echo of {name} >{FILES[name]}")
+        saved[name] = rows(dev, name)
+        dev.covey("exec", "--detach", name, "sh", "-c", sample.writer)
+        committed[name] = dev.until("the first ticks", partial(ticks, dev, name))[0]
+        dev.covey("backup", "run", name, timeout_s=300)
+        assert ticks(dev, name)[0] > committed[name], "the writer has gone on"
+    dev.covey("node", "update", "--availability", "active", "m1")
+
+    nodes.power_loss(dev.paths, "w1")
+    shutil.rmtree(dev.paths.state("w1") / "volumes")
+    dev.until(
+        "all to wait for their data",
+        lambda: all("is on node w1" in dev.covey("service", "ps", name, "--no-trunc") for name in SAMPLES),
+        120,
+    )
+    for name in SAMPLES:
+        dev.covey("backup", "restore", name, timeout_s=600)
+        until_healthy(dev, name)
+        assert rows(dev, name) == saved[name]
+
+    dev.covey("node", "rm", "--force", "w1")
+    for name in SAMPLES:
+        dev.covey("service", "stop", name, timeout_s=120)
+        dev.covey("service", "start", name, timeout_s=180)
+        until_healthy(dev, name)
+        assert rows(dev, name) == saved[name]
+        count, highest = ticks(dev, name)
+        assert count == highest >= committed[name], "the ticks are those of one moment of the backup"
+        if name in FILES:
+            assert shell(dev, name, f"cat {FILES[name]}").strip() == f"of {name}"
+        dev.covey("backup", "run", name, timeout_s=300)
