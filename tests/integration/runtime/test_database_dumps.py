@@ -15,7 +15,6 @@ from tests.support.data import database_image
 from tests.support.data.database_bed import DatabaseBed
 from tests.support.data.sample_databases import MARIADB, PASSWORD, POSTGRES, REDIS, SAMPLES, SQLITE
 from tests.support.runs.campaign import in_campaign
-from tests.support.waiting import until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 SLOW_START = {"FIRST_START_S": "1"}
@@ -33,7 +32,7 @@ async def comes_back_under_writes(db: DatabaseBed) -> None:
     rows = await filled(db)
     assert len(rows.splitlines()) > 4000
     async with db.running(db.sample.writer):
-        await until(lambda: ticks_at_least(db, 1))
+        await db.until(lambda: ticks_at_least(db, 1))
         dump = await db.dump()
     assert await db.leftovers() == []
 
@@ -138,7 +137,7 @@ def test_mariadb_loads_a_staging_copy_beside_its_clients_and_fails_on_any_error(
         assert b"only_at_first" in await db.dump(), "it has waited for the real server"
         holding = "BEGIN; INSERT INTO orders VALUES (0, ''); DO GET_LOCK('held', 0); DO sleep(600);"
         async with db.running(MARIADB.asking(holding)):
-            await until(lambda: is_held(db))
+            await db.until(lambda: is_held(db))
             assert await db.load(dump) == []
         assert await db.ask(MARIADB.rows) == rows
         assert await db.is_healthy()
@@ -235,7 +234,7 @@ def test_redis_without_an_append_only_file_keeps_a_load_and_outlives_a_failed_on
 
         await db.start_empty(*plain, "--masteruser", "nobody", env={"REDISCLI_AUTH": "not needed"})
         loading = asyncio.create_task(db.load(dump))  # with that user, the keys never arrive
-        await until(lambda: is_replica(db))
+        await db.until(lambda: is_replica(db))
         await cancel_and_wait(loading)
         assert (await is_replica(db), await db.leftovers()) == (False, [])
         await db.ask('config set masteruser ""')

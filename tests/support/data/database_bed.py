@@ -88,15 +88,22 @@ class DatabaseBed:
     async def is_healthy(self) -> bool:
         return (await self.run(self.sample.health))[0] == 0
 
-    async def until_healthy(self) -> None:
-        log = self.bed.runtime.log_path(_TASK)
+    async def until(self, condition: Callable[[], Awaitable[bool]]) -> None:
+        """Wait for a condition, but not for a container that has ended."""
+
+        def log() -> str:
+            return self.bed.runtime.log_path(_TASK).read_text()[-3000:]
 
         async def check() -> bool:
             (container,) = await self.bed.runtime.list()
-            assert container.exit is None, log.read_text()[-3000:]
-            return await self.is_healthy()
+            assert container.exit is None, log()
+            return await condition()
 
-        await wait_until_async("a healthy database", check, 120, lambda: log.read_text()[-3000:])
+        held: bool = await wait_until_async("the database", check, 120, log)
+        assert held
+
+    async def until_healthy(self) -> None:
+        await self.until(self.is_healthy)
 
     async def ticks(self) -> int:
         count, highest = [*map(int, (await self.ask(self.sample.ticks)).split()), 0][:2]
