@@ -48,6 +48,7 @@ dev=(
     pebble=pebble                                # an ACME CA for the tests of certificates
     rsyslog=rsyslogd "rsyslog-openssl=/usr/lib/*/rsyslog/lmnsd_ossl.so"  # collector for the tests of log drivers
     gnupg=gpg                                    # signs images in tests
+    openssh-sftp-server=/usr/lib/openssh/sftp-server  # a destination for backups in tests
     strace=strace                                # records disk writes for the power-loss test
     "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
     mariadb-server-core=/usr/sbin/mariadbd mariadb-client=mariadb-dump sqlite3=sqlite3  # for the tests of their dumps

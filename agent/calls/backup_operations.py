@@ -89,7 +89,8 @@ class BackupOperations:
         """Replace the files of a volume, or pass a dump to a command."""
         request = call.request.load_backup
         if request.command or request.database:
-            warnings = await load_dump(self._node, call, _read(request, DUMP_FILE))
+            async with aclosing(_read(request, DUMP_FILE)) as dump:
+                warnings = await load_dump(self._node, call, self._volumes.with_room(dump))
         else:
             warnings = await self._load_volume(request)
         yield NodeCallResponse(volumes=VolumeList(warnings=warnings))

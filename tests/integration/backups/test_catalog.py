@@ -188,6 +188,8 @@ def test_a_repository_is_created_although_ssh_ends_without_an_exit_status(
     (ssh := tmp_path / "ssh").write_text("#!/bin/sh\n/usr/lib/openssh/sftp-server\nexit 255\n")
     ssh.chmod(0o755)
     which = shutil.which
-    monkeypatch.setattr(shutil, "which", lambda name, path: str(ssh) if name == "ssh" else which(name, path=path))
+    monkeypatch.setattr(
+        shutil, "which", lambda name, path: str(ssh) if name == "ssh" else which(name, path=path)
+    )
     catalog = Catalog(Repository(f"sftp:user@storage.invalid:{tmp_path}/root", PASSWORD))
     assert [asyncio.run(catalog.open(create=True)) for _ in range(2)] == [False, True]

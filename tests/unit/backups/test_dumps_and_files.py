@@ -35,7 +35,10 @@ def service(
         (service("/srv", "/srv2", env=("PGDATA=/srv/pg/",), backup_database="postgres"), [("pg",), ()]),
         (service(PG, subpath="pg", backup_database="postgres"), [("pg",)]),
         (service("/db", "/up", more="dump-covers=/db", backup_database="mariadb"), [(".",), ()]),
-        (service("/d/", backup_database="sqlite:/d//x/a"), [("x/a", "x/a-journal", "x/a-shm", "x/a-wal")]),
+        (
+            service("/d/", backup_database="sqlite:/d//x/a"),
+            [("x/a", "x/a-covey-tmp", "x/a-journal", "x/a-shm", "x/a-wal")],
+        ),
         (service("/db", "/up", subpath="s", backup_command="dump"), [(".",), (".",)]),
         (service("/db", "/up", more="dump-covers=/db/", backup_command="dump"), [(".",), ()]),
         (service("/up", more="dump-covers=none", backup_command="dump"), [()]),
