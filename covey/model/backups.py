@@ -46,7 +46,8 @@ class Backup(Struct, frozen=True):
     replaced the data. It is in the series' repository with the number `repository`.
 
     A dump has the kind of `database` that it is of, unless a command made it, and the series of the volumes that were
-    saved `beside` it. A volume was mounted at `path`, and is `partial` if the files of a database were left out.
+    saved `beside` it; its `path` is the value of `dump-covers`. A volume was mounted at `path`, and is `partial` if the
+    files of a database were left out.
     """
 
     id: str = ""

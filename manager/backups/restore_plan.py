@@ -19,7 +19,7 @@ from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE
 from covey.model.backups import has_dump
 from covey.model.names import listed, node_name
 from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeLocation, location_id
-from covey.model.specs import Mount, ServiceSpec
+from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
 from manager.store.lookup import find_node
@@ -134,8 +134,11 @@ def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None) -> ServiceSpec:
     """Return a spec that would make a dump of this kind. The service may have other settings by now, or none."""
     if dump is None:
         return spec
+    policy = spec.backup or BackupPolicy()
+    covers = policy.dump_covers or tuple(filter(None, dump.backup.path.split(",")))
+    spec = replace(spec, backup=replace(policy, dump_covers=covers))
     if not dump.backup.database:
-        return spec if has_dump(spec) else replace(spec, backup_command="any", backup=None)
+        return spec if has_dump(spec) else replace(spec, backup_command="any")
     saved = database_setting(dump.backup.database)
     is_same_kind = spec.backup_database.partition(":")[0] == saved.partition(":")[0]
     return replace(spec, backup_command="", backup_database=spec.backup_database if is_same_kind else saved)
