@@ -94,11 +94,11 @@ def test_every_row_and_the_files_beside_them_come_back_without_a_command(dev: De
     )
     for name in SAMPLES:
         dev.covey("backup", "restore", name, timeout_s=600)
-        until_healthy(dev, name)
-        assert rows(dev, name) == saved[name]
 
     dev.covey("node", "rm", "--force", "w1")
     for name in SAMPLES:
+        until_healthy(dev, name)
+        assert rows(dev, name) == saved[name]
         dev.covey("service", "stop", name, timeout_s=120)
         dev.covey("service", "start", name, timeout_s=180)
         until_healthy(dev, name)
