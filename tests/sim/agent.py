@@ -133,6 +133,7 @@ class Agent:
         self.clock_skew_ms = 0.0  # the offset of its wall clock from the true time
         self._listed_ms = 0.0
         self.running = False
+        self.is_lost = False  # its host never returns
         self.stop_requested_ms: dict[
             str, float
         ] = {}  # by task: when the agent first learned that it must stop
@@ -143,6 +144,8 @@ class Agent:
 
     def boot(self) -> None:
         """Start the process, and restore its state from the disk and the host."""
+        if self.is_lost:
+            return
         self.world.trace(f"      {self.name}: agent starts")
         self.running = True
         self.incarnation += 1
@@ -168,7 +171,12 @@ class Agent:
     def list_volumes(self) -> None:
         """List the host's volumes now, and report them later: on a node that has thousands, much later."""
         used = {name: self.world.holds_data(self.name, name) for name in sorted(self.host.volumes)}
-        report = VolumeReport(tuple(ReportedVolume(name, used=is_used) for name, is_used in used.items()))
+        restored_ns = self.host.restored_ns
+        report = VolumeReport(
+            tuple(
+                ReportedVolume(name, used=used[name], restored_ns=restored_ns.get(name, 0)) for name in used
+            )
+        )
         deliver, now_ms = self._callback(), self.world.clock.now_ms
         self._listed_ms = max(self._listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))
         listed = session_events.VolumesListed(report, self.session.epoch)

@@ -104,6 +104,7 @@ class Host:
         self.rng = Random(f"{world.seed} host {name}")
         self.containers: dict[str, Container] = {}
         self.volumes: set[str] = set()
+        self.restored_ns: dict[str, int] = {}  # by volume: when a restore or a move last wrote it
         self.pulled: set[str] = set()
         self.cancelled: set[str] = set()  # tasks whose pull was cancelled
         self.in_progress: dict[str, task_events.Action] = {}

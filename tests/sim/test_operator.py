@@ -3,13 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.backups.io import catalog
+from covey.backups import retention
+from covey.errors import FailedPrecondition
 from covey.model.backups import slot_name
 from covey.model.canaries import settings_revision_id
-from covey.model.objects import Cluster
+from covey.model.objects import BackupSeries, Cluster
+from manager.backups import planner, restore_plan
 from manager.orchestrator import trials
+from manager.store.view import View
 from tests.sim.__main__ import run_seeds, world_of
-from tests.sim.operations.operator import COMMANDS
+from tests.sim.operations.operator import BACKUP_COMMANDS, COMMANDS
 from tests.sim.operations.world import OperatorWorld
 from tests.sim.planted import Plant, assert_detected
 
@@ -27,7 +30,7 @@ def test_a_seed_gives_the_same_commands_again() -> None:
 
 @pytest.mark.campaign
 def test_each_command_takes_effect_in_some_run() -> None:
-    missing = set(COMMANDS)
+    missing = {*COMMANDS, *BACKUP_COMMANDS}
     for seed in range(1, 301):
         world = OperatorWorld(seed)
         world.run()
@@ -77,10 +80,51 @@ def save_during_a_drill(patch: pytest.MonkeyPatch) -> None:
     )
 
 
-def count_failed_backups(patch: pytest.MonkeyPatch) -> None:
-    """Retention counts every snapshot."""
-    whole = catalog._whole
-    patch.setattr(catalog, "_whole", lambda found: whole(replace(each, tags=("whole",)) for each in found))
+def count_all_backups_together(patch: pytest.MonkeyPatch) -> None:
+    """The rules count a backup by hand as a scheduled one."""
+    patch.setattr(planner.BackupAttempt, "by_hand", False)
+
+
+def advise_a_backup_before_a_restore(patch: pytest.MonkeyPatch) -> None:
+    """The refusal of a restore advises `backup run`, whose retention removes the backup that is to be restored."""
+    check_node = restore_plan._check_node
+
+    def advise(view: View, plan: restore_plan.RestorePlan, *, force: bool) -> None:
+        try:
+            check_node(view, plan, force=force)
+        except FailedPrecondition as refusal:
+            raise FailedPrecondition(
+                str(refusal).replace("covey volume backup", "covey backup run")
+            ) from None
+
+    patch.setattr(restore_plan, "_check_node", advise)
+
+
+def overlook_restores(patch: pytest.MonkeyPatch) -> None:
+    """The last backup before a restore expires like any other."""
+    patch.setattr(planner, "generation_of", lambda view, feed: "")
+    patch.setattr("manager.backups.sources.generation_of", lambda view, feed: "")
+
+
+def overlook_shrinking(patch: pytest.MonkeyPatch) -> None:
+    """The last backup before the data has shrunk expires like any other."""
+    patch.setattr(retention, "_has_shrunk", lambda made, last: False)
+
+
+def order_backups_by_time(patch: pytest.MonkeyPatch) -> None:
+    """A backup that was made while the clock was ahead stays the newest."""
+    patch.setattr(retention, "_order", lambda backup: backup.at_ns)
+
+
+def end_attempts_of_former_series(patch: pytest.MonkeyPatch) -> None:
+    """An attempt records its end in a series that was ended and begun anew meanwhile, and so counts attempts anew."""
+    patch.setattr(planner, "_series_of", lambda view, attempt: view.get(BackupSeries, attempt.series.id))
+
+
+def leave_the_series_to_spare_copies(patch: pytest.MonkeyPatch) -> None:
+    """A copy that was restored as a rehearsal goes on with the series, if the task ever falls back to it."""
+    patch.setattr(planner, "_unmark_other_copies", lambda draft, feed: None)
+    patch.setattr("manager.backups.restore_target.RestoreTarget.nodes_in_use", lambda target, view: [])
 
 
 def name_series_by_slot(patch: pytest.MonkeyPatch) -> None:
@@ -96,12 +140,18 @@ def name_series_by_slot(patch: pytest.MonkeyPatch) -> None:
         pytest.param(roll_back_limits, "nothing loosens the limits", marks=pytest.mark.campaign),
         (trust_the_backup, "starts on an (old|empty) copy"),
         (await_no_backups, "starts on an empty copy"),
+        (advise_a_backup_before_a_restore, "removes the one that is to be restored"),
+        (end_attempts_of_former_series, "rows of its moment"),
+        (leave_the_series_to_spare_copies, "is pushed out by"),
         *(
             pytest.param(*each, marks=pytest.mark.campaign)
             for each in (
                 (save_during_a_drill, "while the cluster is paused"),
-                (count_failed_backups, "has lost the good backups"),
-                (name_series_by_slot, "goes on with a copy that lacks"),
+                (count_all_backups_together, "has lost the good backups"),
+                (overlook_restores, "its last backup before a restore"),
+                (overlook_shrinking, "its last backup before a shrinking"),
+                (order_backups_by_time, "has lost the good backups"),
+                (name_series_by_slot, "is pushed out by|goes on with a copy that lacks"),
             )
         ),
         pytest.param(  # few seeds show it, so the search is long once the known one is stale

@@ -1,11 +1,11 @@
 """The profile "operator": somebody types commands at random across all features, and is promised what the docs say.
 
 * `stack` draws the services of a run, and the edits that people make to them.
-* `commands` and `data_commands` are what the operator can type. They call the managers' own functions.
+* `commands`, `data_commands` and `backup_commands` are what the operator can type. They call the managers' own functions.
 * `operator` chooses the commands, and sends them.
 * `told` is what the operator believes of each service, from what was typed and answered.
-* `promise` is the base of the checkers: `versions`, `replicas`, `data` and `jobs`.
-* `backups` has the scheduled backups, with their commands and checkers.
+* `promise` is the base of the checkers: `versions`, `replicas`, `data`, `backups` and `jobs`.
+* `destination` makes the scheduled backups, and keeps them.
 * `world` runs all this under faults, and lists the checkers.
 
 Checkers look at containers, at the network tables of nodes, and at what `ps` and `inspect` would show. They import

@@ -59,7 +59,9 @@ def deploy_again(operator: "Operator", draft: Draft) -> Typed:
 # --- services ---
 
 
-def _update(operator: "Operator", draft: Draft, service: Service, spec: ServiceSpec, **options: bool) -> None:
+def send_update(
+    operator: "Operator", draft: Draft, service: Service, spec: ServiceSpec, **options: bool
+) -> None:
     version = service.meta.version
     services.update_service(
         draft, service.id, version, _checked(spec), operator.rng, author=_AUTHOR, **options
@@ -70,7 +72,7 @@ def update(operator: "Operator", draft: Draft) -> Typed | None:
     if (service := operator.choose(draft)) is None:
         return None
     spec = stack.edited(operator.rng, inspect(draft, service).spec)
-    _update(operator, draft, service, spec)
+    send_update(operator, draft, service, spec)
     return Typed("update", service.name, {service.name: spec})
 
 
@@ -78,7 +80,7 @@ def restart(operator: "Operator", draft: Draft) -> Typed | None:
     """Replace all tasks, or run a job by hand."""
     if (service := operator.choose(draft, lambda service, _: not service.stopped)) is None:
         return None
-    _update(operator, draft, service, inspect(draft, service).spec, force=True)
+    send_update(operator, draft, service, inspect(draft, service).spec, force=True)
     return Typed("restart", service.name)
 
 
@@ -90,7 +92,7 @@ def scale(operator: "Operator", draft: Draft) -> Typed | None:
     number = operator.rng.choice((0, 1, 1) if stack.volume_of(present) else (0, 1, 2, 2, 3, 4))
     spec = replace(present, mode=scale_spec(stable, number).mode)
     if service.hold is None or (spec, spec.mode) != (present, stable.mode):
-        _update(operator, draft, service, spec, scale=True)
+        send_update(operator, draft, service, spec, scale=True)
     return Typed("scale", service.name, number=number)
 
 
@@ -143,7 +145,7 @@ def suspend_or_resume(operator: "Operator", draft: Draft) -> Typed | None:
         return None
     spec = inspect(draft, service).spec
     schedule = replace(spec.schedule, suspended=not spec.schedule.suspended)
-    _update(operator, draft, service, replace(spec, schedule=schedule))
+    send_update(operator, draft, service, replace(spec, schedule=schedule))
     return Typed("suspend or resume", service.name)
 
 
@@ -228,7 +230,7 @@ def mend(operator: "Operator", draft: Draft) -> Typed | None:
     if (service := operator.choose(draft, has_failed)) is None:
         return None
     spec = stack.with_constraints(stack.good_image(operator.rng, inspect(draft, service).spec))
-    _update(operator, draft, service, spec)
+    send_update(operator, draft, service, spec)
     return Typed("update", service.name, {service.name: spec})
 
 
@@ -239,7 +241,7 @@ def go_on(operator: "Operator", draft: Draft) -> Typed | None:
     )
     if service is None:
         return None
-    _update(operator, draft, service, inspect(draft, service).spec)
+    send_update(operator, draft, service, inspect(draft, service).spec)
     return Typed("go on", service.name)
 
 
@@ -249,5 +251,5 @@ def limit_time(operator: "Operator", draft: Draft) -> Typed | None:
     if service is None:
         return None
     spec = stack.time_limit(operator.rng, inspect(draft, service).spec)
-    _update(operator, draft, service, spec)
+    send_update(operator, draft, service, spec)
     return Typed("update", service.name, {service.name: spec})

@@ -11,14 +11,41 @@ from tests.sim.operations.promise import Promise
 from tests.sim.operations.stack import image_of, volume_of
 from tests.sim.operations.told import Typed
 
+_FIRST_BYTES = 3_000_000
+
 
 class Disks:
-    """The rows in each copy of each volume, and those that the volume's service has committed."""
+    """The rows in each copy of each volume, and those that the volume's service has committed.
+
+    A row stands for a transaction, which may also delete data. The origin of a copy is its first row, or the restore
+    that last wrote it. A move keeps the origin.
+    """
 
     def __init__(self) -> None:
         self.rows: dict[tuple[str, str], frozenset[str]] = defaultdict(frozenset)  # by node and volume
         self.committed: dict[str, frozenset[str]] = defaultdict(frozenset)
         self.may_leave: set[str] = set()  # the services that were told to start empty
+        self.origins: dict[tuple[str, str], str] = {}
+        self.given_up: set[str] = set()  # the rows that somebody has chosen to do without
+        self._written: dict[
+            str, tuple[int, int]
+        ] = {}  # by row: its number, and the size of its copy after it
+        self._ever: dict[str, set[str]] = defaultdict(set)  # the rows of each volume
+
+    def add_row(self, copy: tuple[str, str], row: str, growth: float = 1.0) -> None:
+        if not self.rows[copy]:
+            self.origins[copy] = row
+        self._written[row] = len(self._written), int(self.size_of(self.rows[copy]) * growth)
+        self._ever[copy[1]].add(row)
+        self.rows[copy] |= {row}
+
+    def size_of(self, rows: frozenset[str]) -> int:
+        return max((self._written[row] for row in rows), default=(0, _FIRST_BYTES))[1]
+
+    def choose(self, volume: str, rows: frozenset[str]) -> None:
+        """Note that somebody wants the service to go on with these rows."""
+        self.committed[volume] = rows
+        self.given_up = (self.given_up | self._ever[volume]) - rows
 
     def newest(self, volume: str) -> list[str]:
         """List the nodes that have all rows of a volume."""
@@ -47,7 +74,7 @@ class DataHasOneHistory(Promise):
                     f"{container.node}, without {len(lost)} rows that {disks.newest(volume)} have"
                 )
             disks.may_leave.discard(spec.name)
-        disks.rows[copy] |= {self.world.new_name("row")}
+        disks.add_row(copy, self.world.new_name("row"))
         if spec.one_off is None:
             disks.committed[volume] = disks.rows[copy]
         if was_empty:

@@ -5,13 +5,14 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from covey.model.objects import Service
 from covey.model.volume_moves import PlannedMove
 from manager.control.volumes import moves
 from manager.control.volumes.empty_start import start_empty as release
 from manager.control.volumes.move_plan import plan_moves
 from manager.control.volumes.other_copy import use_volume
 from manager.store.draft import Draft
-from tests.sim.operations.backups import lose_everything
+from tests.sim.operations.backup_commands import lose_everything
 from tests.sim.operations.stack import volume_of
 from tests.sim.operations.told import Typed, inspect
 
@@ -51,13 +52,14 @@ def _continue_move(operator: "Operator", draft: Draft, move: PlannedMove, until_
         return Typed("volume move: wait", then=lambda: operator.type_after(2 * _STEP_MS, again))
     source, target = world.agent(move.from_node_id), world.agent(move.to_node_id)
     if verified := source.running and target.running:
-        world.disks.rows[target.name, volume] = world.disks.rows[source.name, volume]
-        target.list_volumes()
+        copy = source.name, volume
+        world.write_volume(target, volume, world.disks.rows[copy], world.disks.origins.get(copy, ""))
     moves.end_move(draft, move, verified=verified)
 
     def remove_source() -> None:
         if verified and operator.rng.random() < 0.5:
             source.host.volumes.discard(volume)
+            source.host.restored_ns.pop(volume, None)
             del world.disks.rows[source.name, volume]
             source.list_volumes()
 
@@ -73,9 +75,14 @@ def start_empty(operator: "Operator", draft: Draft) -> Typed | None:
 
 
 def use_newest_copy(operator: "Operator", draft: Draft) -> Typed | None:
-    """Answer a task that waits for its data: name the copy that has all rows."""
+    """Answer a task that waits for its data, or a backup that doubts it: name the copy that has all rows."""
     world = operator.world
-    service = operator.choose(draft, lambda service, _: world.waits_for_data(world.told[service.name]))
+
+    def waits(service: Service, _: object) -> bool:
+        told = world.told[service.name]
+        return world.waits_for_data(told) or world.doubts_data(told)
+
+    service = operator.choose(draft, waits)
     if service is None or not (
         nodes := world.disks.newest(volume := volume_of(inspect(draft, service).spec))
     ):
@@ -99,4 +106,6 @@ def restore(operator: "Operator", draft: Draft) -> Typed | None:
     world = operator.world
     if world.backup is None or any(manager.core is None for manager in world.managers.values()):
         return None
+    if world.saved_workers() != {agent.name for agent in world.agents}:
+        return None  # the state is of other hosts; `lose_everything` restores such a one
     return Typed("restore", then=world.restore)

@@ -11,7 +11,7 @@ from covey.model.states import Availability
 from manager.store import entry as entries
 from manager.store.draft import Draft
 from manager.store.transaction import Commit, Transaction
-from tests.sim.operations import access, backups, commands, data_commands
+from tests.sim.operations import access, backup_commands, commands, data_commands
 from tests.sim.operations.stack import draw_stack
 from tests.sim.operations.told import Typed, find_service, inspect
 
@@ -43,13 +43,21 @@ COMMANDS: dict[Command, int] = {
     data_commands.use_newest_copy: 1,
     data_commands.back_up: 1,
     data_commands.restore: 1,
-    backups.run: 1,
-    backups.resume: 2,
-    backups.lose_everything: 1,
-    backups.recover: 1,
+    backup_commands.resume: 2,
+    backup_commands.lose_everything: 1,
+    backup_commands.recover: 1,
     commands.deny_or_allow_routes: 1,
 }
 """With their weights. A run leaves out some at random, so that the others meet more often."""
+
+BACKUP_COMMANDS: dict[Command, int] = {
+    backup_commands.run: 6,
+    backup_commands.turn_off_and_on: 8,
+    backup_commands.go_back: 6,
+    backup_commands.rehearse: 6,
+    backup_commands.lose_node: 1,
+}
+"""More of them, for a stack that has a service with backups."""
 
 _MENDS: tuple[Command, ...] = (
     commands.activate,
@@ -59,8 +67,8 @@ _MENDS: tuple[Command, ...] = (
     commands.go_on,
     commands.limit_time,
     data_commands.use_newest_copy,
-    backups.recover,
-    backups.resume,
+    backup_commands.recover,
+    backup_commands.resume,
 )
 _PAUSES_MS = (60, 400, 1_500, 1_500, 3_000, 3_000, 7_000)
 _RETRY_MS = 150
@@ -73,7 +81,8 @@ class Operator:
         self.world = world
         self.rng = Random(f"{world.seed} operator")
         self.file = draw_stack(self.rng)
-        self._commands = {each: weight for each, weight in COMMANDS.items() if self.rng.random() < 0.7}
+        offered = COMMANDS | (BACKUP_COMMANDS if any(spec.backup for spec in self.file.values()) else {})
+        self._commands = {each: weight for each, weight in offered.items() if self.rng.random() < 0.7}
         self._commands.setdefault(commands.deploy, 2)
         self._sent: list[tuple[Transaction, Typed]] = []
         self._waits = False

@@ -1,14 +1,15 @@
 """The base of the checkers of the profile "operator"."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from covey.model.specs import Retention
 from manager.store.transaction import Commit
 from tests.sim.containers import RunningContainer
 from tests.sim.operations.told import Told, Typed
 
 if TYPE_CHECKING:
-    from tests.sim.operations.backups import Snapshot
+    from tests.sim.operations.destination import Snapshot
     from tests.sim.operations.world import OperatorWorld
 
 
@@ -32,6 +33,12 @@ class Promise:
 
     def on_backup(self, name: str, snapshot: "Snapshot") -> None:
         """A node begins to write a backup to a series."""
+
+    def on_retention(self, name: str, keep: Retention, removed: Sequence["Snapshot"]) -> None:
+        """The last backup that was made of a series has become whole, and these whole ones were removed for it."""
+
+    def on_backup_run(self, name: str, id: str, rows: frozenset[str]) -> None:
+        """`backup run` prints a backup of a series, and succeeds. `rows` were committed when it was typed."""
 
     def on_restore(self) -> None:
         """The cluster was restored from a backup, and `world.told` with it."""

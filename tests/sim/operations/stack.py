@@ -45,7 +45,6 @@ REPLICAS_MAX = 5
 CONNECTIONS = 600  # the target of autoscaling, for each task
 WINDOW_MS = 4_000
 TIME_LIMIT_MS = 7_000
-KEEP_LAST = 2
 BAD_IMAGES = ("crash", "absent")
 
 _MS = 1_000_000
@@ -135,7 +134,8 @@ def _service(rng: Random, role: str, roles: tuple[str, ...]) -> ServiceSpec:
         spec = with_container(spec, mounts=(Mount(MountKind.VOLUME, f"{role}-data", "/data"),))
         spec = replace(spec, task=replace(spec.task, placement=Placement(data_wait_ns=FOREVER_NS)))
     if role == "db":
-        spec = replace(spec, backup=BackupPolicy("*/4 * * * * *", keep=Retention(KEEP_LAST)))
+        keep = rng.choice((Retention(last=1), Retention(last=2), Retention(last=2), Retention(daily=7)))
+        spec = replace(spec, backup=BackupPolicy(f"*/{rng.choice((3, 4, 10))} * * * * *", keep=keep))
     if role in ("report", "sweep"):
         spec = replace(spec, schedule=Schedule("*/5 * * * * *", overlap=rng.choice(tuple(Overlap))))
     if not kind.job:

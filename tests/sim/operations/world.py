@@ -11,23 +11,35 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.model.objects import BackupSettings, Cluster, Network, Node, Object, Revision, Service, Task
+from covey.model.objects import (
+    BackupSeries,
+    BackupSettings,
+    Cluster,
+    Network,
+    Node,
+    Object,
+    Revision,
+    Service,
+    Task,
+)
 from covey.model.specs import DataWait, NetworkSpec, StoredFileSpec
-from covey.model.states import Availability, NodeState, ServiceModeKind
+from covey.model.states import Availability, NodeRole, NodeState, ServiceModeKind
 from manager.control.files.changes import create_file
+from manager.control.nodes import remove_node
 from manager.group.bootstrap.content import restored_content
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
-from manager.volumes.claims import forget_node
 from manager.volumes.inventory import write_inventory
+from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation, SafetyChecker, check_valid
-from tests.sim.clock import Periods
+from tests.sim.clock import EPOCH_MS, Periods
 from tests.sim.containers import ContainerChecker, RunningContainer
 from tests.sim.host import behavior_of
 from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
 from tests.sim.operations import access, backups, commands, data, jobs, replicas, versions
+from tests.sim.operations.destination import ADDRESS, Destination, Snapshot
 from tests.sim.operations.operator import Operator
 from tests.sim.operations.promise import Promise
 from tests.sim.operations.stack import LOGINS, NETWORKS, SECRET, image_of, is_bad, volume_of
@@ -47,7 +59,11 @@ PROMISES: tuple[type[Promise], ...] = (
     replicas.LoadIsCarried,
     data.DataHasOneHistory,
     data.RebalancingLeavesFiles,
-    backups.OnlyWholeBackupsCount,
+    backups.AdviceCostsNoBackup,
+    backups.NewerRowsStay,
+    backups.RulesCountApart,
+    backups.TheLastGoodBackupStays,
+    backups.ARunSavesItsMoment,
     backups.ASeriesHasOneHistory,
     backups.DrillsTouchNoBackups,
     backups.RowsGetSaved,
@@ -58,6 +74,8 @@ PROMISES: tuple[type[Promise], ...] = (
 _LOOK_MS = 400
 _SOON_MS = 1_100
 _EVENTUALLY_MS = 90_000
+_WRITE_MS = 1_500
+_GROWTHS = (0.3, 0.6, 1.5, 3.0, *(1.0,) * 12)  # of a database, by one transaction
 
 
 class _Containers(ContainerChecker):
@@ -99,14 +117,17 @@ class OperatorWorld(World):
         super().__init__(seed, "operator")
         self.containers, self.disks = _Containers(self), data.Disks()
         self.load_rng = Random(f"{seed} load")
+        self._rows_rng = Random(f"{seed} rows")
         self.operator = Operator(self)
         self.told: dict[str, Told] = {}
         self.promises = [kind(self) for kind in PROMISES]
         self.backup: tuple[list[Object], dict[str, Told]] | None = None
-        self.destination = backups.Destination(self)
+        self.destination = Destination(self)
+        self.to_restore: Snapshot | None = None  # while the operator follows the advice of a refused restore
         self._saved_with_data: set[str] = (
             set()
         )  # the volumes that had backups and data when the state was saved
+        self.lost_agents: list[Agent] = []
         self.restoring = False
         self.is_drill = False  # from a restore until the operator resumes
         self.disturbed_ms = 0.0  # when a fault was last seen
@@ -129,6 +150,7 @@ class OperatorWorld(World):
         self.clock.after(self.faults.rng.uniform(3_000, 15_000), self.faults.inject)
         self._look()
         self.destination.plan()
+        self._keep_writing()
         self.clock.run(4_000 + self.faults.duration_ms)
         self.faults_stopped = True
         self.faults.heal_all()
@@ -139,7 +161,7 @@ class OperatorWorld(World):
     def _prepare(self, draft: Draft) -> None:
         cluster = next(iter(draft.all(Cluster)))
         destination = create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 1)
-        settings = BackupSettings(destination.id, backups.ADDRESS)
+        settings = BackupSettings(destination.id, ADDRESS)
         draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait()), backups=settings))
         draft.put(Network(id=NETWORKS[1], spec=NetworkSpec(name="b")))
         create_file(draft, StoredFileSpec(name=SECRET), f"{SECRET} 1".encode(), self.rng, 1)
@@ -195,6 +217,8 @@ class OperatorWorld(World):
         self._leading = leader and leader.leading
         if self._leading is None or self._leading is not before or self.network.cut or self.restoring:
             return False
+        if any(self.tables.get(Node, agent.name) for agent in self.lost_agents):
+            return False
         if 2 * sum(manager.core is not None for manager in self.managers.values()) <= len(self.managers):
             return False
         return all(
@@ -242,6 +266,34 @@ class OperatorWorld(World):
                 for promise in self.promises:
                     promise.on_change(before, now, typed)
 
+    # --- data ---
+
+    def _keep_writing(self) -> None:
+        if not self.faults_stopped:
+            self.write_rows()
+            self.clock.after(_WRITE_MS, self._keep_writing)
+
+    def write_rows(self) -> None:
+        """Have a client commit a row to each database that serves."""
+        for each in self.containers.running.values():
+            spec = each.revision.spec
+            if (
+                (volume := volume_of(spec))
+                and not (spec.mode.kind.job or spec.one_off)
+                and self.is_serving(each)
+            ):
+                self.disks.add_row((each.node, volume), self.new_name("row"), self._rows_rng.choice(_GROWTHS))
+                self.disks.committed[volume] = self.disks.rows[each.node, volume]
+
+    def write_volume(self, agent: Agent, volume: str, rows: frozenset[str], origin: str) -> None:
+        """Replace the files of a volume, as a restore or a move does."""
+        if not agent.is_lost:
+            self.disks.rows[agent.name, volume], self.disks.origins[agent.name, volume] = rows, origin
+            agent.host.volumes.add(volume)
+            agent.host.restored_ns[volume] = int((EPOCH_MS + self.clock.now_ms) * 1e6)
+        if agent.running:
+            agent.list_volumes()
+
     # --- backups ---
 
     def back_up(self) -> None:
@@ -251,15 +303,18 @@ class OperatorWorld(World):
         volumes = (volume_of(told.asked) for told in self.told.values() if told.asked.backup)
         self._saved_with_data = {each for each in volumes if self.disks.newest(each)}
 
+    def saved_workers(self) -> set[str]:
+        """Return the ids of the workers that the saved state has."""
+        return {each.id for each in self.backup[0] if isinstance(each, Node) and each.role is NodeRole.WORKER}
+
     def restore(self, *, blank: bool = False) -> None:
         """Replace all managers by one that has the backup, as `manager/group/bootstrap` does.
 
-        With `blank`, the workers lose their volumes. `node rm` forgets these, and the new hosts keep the old ids.
+        With `blank`, all workers are lost, too. Their nodes are removed, and as many new hosts join.
         """
         objects, told = self.backup
         self.restoring = self.is_drill = True
-        if blank:
-            self._lose_volumes()
+        joining = self._lose_workers() if blank else []
         for old in self.managers.values():
             old.power_off()
         for stream in self.streams:
@@ -274,13 +329,17 @@ class OperatorWorld(World):
         def write(draft: Draft) -> None:
             for item in content.objects():
                 draft.put(item)
-            for agent in self.agents if blank else ():
-                forget_node(draft, agent.name, agent.name)
+            for id in sorted(self.saved_workers()) if blank else ():
+                remove_node(draft, id, force=True)
+            for id in joining:
+                draft.put(Node(id=id))
 
         def begin(result: Commit | Exception) -> None:
             assert isinstance(result, Commit), result
             self.managers["m1"], self.told, self.restoring = manager, dict(told), False
             self.faults.kinds = kinds
+            for id in joining:
+                self.join(id)
             manager.stop_leading()  # its components start anew, on the whole state
             self.clock.after(100, self._report_no_volumes)
             for promise in self.promises:
@@ -288,16 +347,30 @@ class OperatorWorld(World):
 
         self.clock.after(1_500, lambda: manager.update(write, begin))
 
-    def _lose_volumes(self) -> None:
-        """Give the workers blank disks. Only a service with backups must not go on as if it never had rows."""
-        self.disks.rows.clear()
+    def _lose_workers(self) -> list[str]:
+        """Return ids for new workers. Only a service with backups must not go on as if it never had rows."""
         for volume in set(self.disks.committed) - self._saved_with_data:
             del self.disks.committed[volume]
-        for agent in self.agents:
-            if agent.running:
-                agent.power_off()
-                self.clock.after(300, lambda agent=agent: agent.running or agent.boot())
-            agent.host.volumes.clear()
+        joining = self.new_node_ids(len(self.agents))
+        for agent in list(self.agents):
+            self.lose(agent)
+        return joining
+
+    def new_node_ids(self, count: int) -> list[str]:
+        first = len(self.agents) + len(self.lost_agents)
+        return [f"w{number}" for number in range(first, first + count)]
+
+    def join(self, id: str) -> None:
+        self.agents.append(Agent(self, id))
+
+    def lose(self, agent: Agent) -> None:
+        """Destroy a host with its disk."""
+        agent.power_off()
+        agent.is_lost = True
+        self.agents.remove(agent)
+        self.lost_agents.append(agent)
+        for volume in agent.host.volumes:
+            self.disks.rows.pop((agent.name, volume), None)
 
     def _report_no_volumes(self) -> None:
         """Stand in for the agent of the restored manager, which is not simulated."""
@@ -312,6 +385,9 @@ class OperatorWorld(World):
             leader.update(lambda draft: write_inventory(draft, "m1", ()), again)
 
     # --- what checkers and commands look up ---
+
+    def agent(self, name: str) -> Agent:
+        return next(each for each in (*self.agents, *self.lost_agents) if each.name == name)
 
     def holds_data(self, node: str, volume: str) -> bool:
         return bool(self.disks.rows[node, volume])
@@ -329,6 +405,12 @@ class OperatorWorld(World):
     def running(self, told: Told) -> list[RunningContainer]:
         return [each for each in self.containers.running.values() if each.task.service_id == told.id]
 
+    def is_serving(self, container: RunningContainer) -> bool:
+        """Whether clients reach a container, and it has all rows that they have committed."""
+        task, volume = self.current(container.task), volume_of(container.revision.spec)
+        is_wanted = task is not None and task.desired_state.wants_up
+        return is_wanted and self.disks.rows[container.node, volume] >= self.disks.committed[volume]
+
     def availability(self, node_id: str) -> Availability | None:
         node = self.tables.get(Node, node_id)
         return node and node.spec.availability
@@ -336,6 +418,11 @@ class OperatorWorld(World):
     def waits_for_data(self, told: Told) -> bool:
         """Whether a task of a service says that it waits for its data."""
         return any(task.missing_data and not task.node_id for task in wanted_tasks(self.tables, told))
+
+    def doubts_data(self, told: Told) -> bool:
+        """Whether the backups of a service say that it may run on an old copy, since the cluster was restored."""
+        series = (each for each in self.tables.all(BackupSeries) if each.source.service == told.name)
+        return any("may be an old copy" in each.error for each in series)
 
     def awaits_secret(self, told: Told) -> bool:
         """Whether a task of a service runs with a version of the secret that is revoked."""
@@ -359,4 +446,4 @@ class OperatorWorld(World):
             nodes = [task.node_id for task in tasks]  # one on a paused node is not replaced
         lacks_node = any(self.availability(node) is not Availability.ACTIVE for node in nodes)
         waits = self.service(told).hold is not None or self.waits_for_data(told)
-        return has_bad_version or lacks_node or waits or self.hangs(told)
+        return has_bad_version or lacks_node or waits or self.doubts_data(told) or self.hangs(told)

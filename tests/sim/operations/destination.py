@@ -1,0 +1,181 @@
+"""The destination of backups, and the leader's loop that writes to it, without restic.
+
+It calls the product's pure functions as `manager/api/backup/attempts.py` does. A backup has the rows of its copy.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from covey.backups.retention import expired, in_order, next_backup
+from covey.backups.tags import backup_of, tags_of
+from covey.model.backups import Backup, SeriesEntry
+from covey.model.objects import BackupSource
+from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success
+from manager.backups.sources import was_replaced
+from manager.store.draft import Draft
+from manager.store.transaction import Commit
+from tests.sim.clock import EPOCH_MS
+from tests.sim.manager import Manager
+
+if TYPE_CHECKING:
+    from tests.sim.operations.world import OperatorWorld
+
+ADDRESS = "s3:there"
+_PLAN_MS = 700
+_HOLD_MS = 300
+_AHEAD_MS = 3 * 3_600_000  # of a clock that is wrong for one backup
+
+
+@dataclass(eq=False)
+class Snapshot:
+    """What a node has written. It gets its `tags` once the leader has heard that the producer succeeded.
+
+    `rows`, `origin` (see `Disks`) and `by_hand` are what has really happened. The product sees none of them.
+    """
+
+    id: str
+    at_ns: int
+    source: BackupSource
+    size_bytes: int
+    rows: frozenset[str]
+    origin: str
+    by_hand: bool
+    tags: Sequence[str] = ()
+
+
+class Destination:
+    """The series by name, and the loop that writes them. `made` has all whole backups that there ever were, in order."""
+
+    def __init__(self, world: "OperatorWorld") -> None:
+        self.world = world
+        self.series: dict[str, list[Snapshot]] = defaultdict(list)
+        self.made: dict[str, list[Snapshot]] = defaultdict(list)
+        self.busy: dict[str, BackupAttempt] = {}
+        self._rng = Random(f"{world.seed} backups")
+        self._ahead_chance = self._rng.choice((0.0, 0.0, 0.15))
+        self._term: object = None
+        self._planner = BackupPlanner(self._rng)
+        self._is_planning = False
+        self._held_until_ms: dict[str, float] = {}
+        self._last: dict[str, tuple[str, Snapshot]] = {}  # by volume
+
+    def newest(self, volume: str) -> tuple[str, Snapshot] | None:
+        """Find the last whole backup of a volume, and its series."""
+        return self._last.get(volume)
+
+    def whole(self, name: str) -> list[Snapshot]:
+        return [each for each in self.series[name] if each.tags]
+
+    def listed(self, name: str) -> SeriesEntry:
+        """Return a series as the catalog lists it."""
+        backups = (backup_of(each.id, each.at_ns, each.tags) for each in self.whole(name))
+        return SeriesEntry(name, self.series[name][-1].source, backups=tuple(in_order(backups)))
+
+    def hold(self, name: str) -> None:
+        """Cancel the attempt of a series, and begin none for a moment, as `DestinationAccess.holding` does."""
+        self.busy.pop(name, None)
+        self._held_until_ms[name] = self.world.clock.now_ms + _HOLD_MS
+
+    def _held(self) -> list[str]:
+        return [name for name, until_ms in self._held_until_ms.items() if until_ms > self.world.clock.now_ms]
+
+    def plan(self) -> None:
+        """Plan now, and from now on."""
+        world, leader = self.world, self.world.leader()
+        world.clock.after(_PLAN_MS, self.plan)
+        if leader is None or leader.leading is None or world.restoring:
+            return
+        if leader.leading is not self._term:
+            self._term, self._planner, self.busy = leader.leading, BackupPlanner(self._rng), {}
+        elif self._is_planning:
+            return
+        begun, term = list[BackupAttempt](), self._term
+
+        def change(draft: Draft) -> None:
+            busy = dict.fromkeys(self._held()) | {name: each.feed for name, each in self.busy.items()}
+            begun[:] = self._planner.plan(draft, busy, int(world.clock.now_ms), leader.wall_ns())
+
+        def begin(result: Commit | Exception) -> None:
+            if self._leads(leader, term):
+                self._is_planning = False
+                for attempt in begun if isinstance(result, Commit) else ():
+                    if attempt.series.id not in self._held():
+                        self._begin(leader, attempt)
+
+        self._is_planning = True
+        leader.update(change, begin, retries=0)
+
+    def _leads(self, leader: Manager, term: object) -> bool:
+        return leader.core is not None and leader.leading is term is self._term and not self.world.restoring
+
+    def _begin(self, leader: Manager, attempt: BackupAttempt) -> None:
+        world, name, feed = self.world, attempt.series.id, attempt.feed
+        self.busy[name], snapshot = attempt, None
+        if not attempt.obstacle and world.agent(feed.node_id).running:
+            snapshot = self._read(attempt)
+            world.trace(f"      backup {snapshot.id} of {name} on {feed.node_id} begins")
+            for promise in world.promises:
+                promise.on_backup(name, snapshot)
+            self.series[name].append(snapshot)  # restic keeps what has come, whatever becomes of the producer
+        end = partial(self._end, leader, self._term, attempt, snapshot)
+        world.clock.after(self._rng.uniform(100, self._rng.choice((1_500, 1_500, 4_000))), end)
+
+    def _read(self, attempt: BackupAttempt) -> Snapshot:
+        disks, source = self.world.disks, attempt.feed.source
+        copy = attempt.feed.node_id, source.volume
+        ahead_ms = _AHEAD_MS if self._rng.random() < self._ahead_chance else 0
+        return Snapshot(
+            id=f"{self._rng.getrandbits(32):08x}",
+            at_ns=int((EPOCH_MS + self.world.clock.now_ms + ahead_ms) * 1e6),
+            source=source,
+            size_bytes=disks.size_of(disks.rows[copy]),
+            rows=disks.rows[copy],
+            origin=disks.origins.get(copy, ""),
+            by_hand=attempt.series.wanted > attempt.series.finished,
+        )
+
+    def _end(self, leader: Manager, term: object, attempt: BackupAttempt, snapshot: Snapshot | None) -> None:
+        world, name = self.world, attempt.series.id
+        if not self._leads(leader, term) or self.busy.get(name) is not attempt:
+            return
+        has_failed = not world.faults_stopped and self._rng.random() < 0.2
+        made = None
+        if snapshot is not None and world.agent(attempt.feed.node_id).running and not has_failed:
+            made = self._commit(leader, attempt, snapshot)
+
+        # The pause after a failure is left out: it can be longer than a run.
+        def record(draft: Draft) -> None:
+            if made is not None:
+                record_success(draft, attempt, ADDRESS, made)
+            record_end(draft, attempt, "" if made else attempt.obstacle or "it has failed", failed=not made)
+
+        busy = self.busy
+        leader.update(record, lambda _: busy.get(name) is attempt and busy.pop(name))
+
+    def _commit(self, leader: Manager, attempt: BackupAttempt, snapshot: Snapshot) -> Backup:
+        """Mark a snapshot as whole, and forget what has expired or is not whole."""
+        name, policy = attempt.series.id, attempt.policy
+        saved = Backup(snapshot.id, snapshot.at_ns, snapshot.size_bytes)
+        made = next_backup(
+            replace(saved, by_hand=attempt.by_hand, generation=attempt.generation),
+            self.listed(name).backups,
+            guards_size=not policy.no_shrink_guard,
+            was_replaced=was_replaced(leader.tables, attempt.feed, attempt.generation),
+        )
+        snapshot.tags = tags_of(made)
+        self.made[name].append(snapshot)
+        self._last[snapshot.source.volume] = name, snapshot
+        old = {each.id for each in expired(self.listed(name).backups, policy.keep, UTC, made.id)}
+        removed = [each for each in self.whole(name) if each.id in old]
+        self.series[name] = [each for each in self.whole(name) if each.id not in old]
+        self.world.trace(f"      backup {snapshot.id} is whole, and removes {[each.id for each in removed]}")
+        for promise in self.world.promises:
+            promise.on_retention(name, policy.keep, removed)
+        return made
