@@ -736,8 +736,8 @@ class VolumeLocation(Part, frozen=True):
     unconfirmed: Annotated[bool, Option(since=4)] = False
     lineage: Annotated[str, Option(since=4)] = ""
     """Marks the data, once it has backups. It follows a move or a restored backup, and so do the series."""
-    moved_restored_ns: Annotated[int, Option(since=5)] = 0
-    """The `restored_ns` of the copy that this one was moved from."""
+    generation: Annotated[int, Option(since=5)] = 0
+    """Rises with each restore, even before the node has reported it, and follows a move."""
     emptied_ns: Annotated[int, Option(since=5)] = 0
     """When its files were last found to have vanished."""
 

@@ -325,7 +325,11 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
     if draft.get(Node, plan.node.id) is not None:
         id = location_id(plan.node.id, volume.name)
         location = draft.get(VolumeLocation, id) or VolumeLocation(id, name=volume.name, node_id=plan.node.id)
-        draft.put(location := replace(location, used=True, lineage=volume.lineage if is_whole else ""))
+        lineage, generation = (
+            volume.lineage if is_whole else "",
+            max(location.restored_ns, location.generation) + 1,
+        )
+        draft.put(location := replace(location, used=True, lineage=lineage, generation=generation))
         met = [each for each in plan.awaited if volume.mount and each.source == volume.mount.source]
         for each in end_waits(draft, met.__contains__, plan.node.id):
             if each.place.isdecimal():

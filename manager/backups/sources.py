@@ -157,7 +157,7 @@ def generation_of(view: View, feed: Feed) -> str:
         services = view.find(Service, BY_NAME, feed.source.service)
         return next((str(each.dumps_loaded) for each in services if each.dumps_loaded), "")
     now = (view.get(VolumeLocation, each.id) or each for each in feed.copies)
-    return "-".join(str(at_ns) for each in now if (at_ns := each.restored_ns or each.moved_restored_ns))
+    return "-".join(str(at_ns) for each in now if (at_ns := max(each.restored_ns, each.generation)))
 
 
 def was_replaced(view: View, feed: Feed, generation: str) -> bool:

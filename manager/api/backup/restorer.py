@@ -208,6 +208,7 @@ class Restorer:
         load = await self._load_request(chosen)
         load.only_empty, load.no_keep = volume.chosen is None, not self._keep
         load.volume, load.overwrite = volume.name, self._force
+        restored_ns = self._restored_ns(volume.name)
         try:
             if mount is not None:  # as its task would create it
                 create = CreateVolume(name=volume.name, labels=mount.labels, options=mount.volume_options)
@@ -217,6 +218,11 @@ class Restorer:
             raise type(error)(f"on {self._there}: {error}") from None
         is_whole = volume.chosen is not None and not volume.chosen.backup.partial
         await self._store.update(partial(note_written, plan=self._plan, volume=volume, is_whole=is_whole))
+        poll = Poll(
+            TASK_POLL_S, TAKEOVER_WAIT_S
+        )  # the node's report decides whether a task goes to the volume
+        while self._restored_ns(volume.name) == restored_ns and await poll.again():
+            pass
         steps = [pb.BackupProgress(warning=each) for each in answer.volumes.warnings]
         if volume.name in self._before and (after := await self._on_node(volume.name)) is not None:
             steps += [
@@ -225,6 +231,10 @@ class Restorer:
         if volume.chosen is not None:
             steps.append(pb.BackupProgress(result=f"{chosen.series.name}:{chosen.backup.id}"))
         return steps
+
+    def _restored_ns(self, name: str) -> int:
+        copy = self._store.get(VolumeLocation, location_id(self._plan.node.id, name))
+        return copy.restored_ns if copy else 0
 
     async def _load_request(self, chosen: ChosenBackup) -> pb.LoadBackup:
         repository = await self._catalog.repository(chosen.series, chosen.backup.repository)

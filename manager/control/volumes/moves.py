@@ -92,7 +92,7 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
             move=None,
             moved_by=move.id,
             lineage=source.lineage,
-            moved_restored_ns=source.restored_ns or source.moved_restored_ns,
+            generation=max(source.restored_ns, source.generation),
         )
     )
     for other in draft.find(VolumeLocation, BY_VOLUME, target.name):

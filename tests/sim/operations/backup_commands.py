@@ -164,7 +164,9 @@ def _restore(
     def write() -> None:
         world.destination.hold(name)
         world.write_volume(agent, volume, snapshot.rows, origin=world.new_name("restore"))
-        if not is_rehearsal:
+        if is_rehearsal:
+            world.disks.unreported.add((agent.name, volume))
+        else:
             world.disks.choose(volume, meant.rows)
         then()
 

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 
-from covey.model.objects import Task
+from covey.model.objects import Task, VolumeLocation
 from manager.store.transaction import Commit
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
@@ -27,9 +27,8 @@ class Disks:
         self.may_leave: set[str] = set()  # the services that were told to start empty
         self.origins: dict[tuple[str, str], str] = {}
         self.given_up: set[str] = set()  # the rows that somebody has chosen to do without
-        self._written: dict[
-            str, tuple[int, int]
-        ] = {}  # by row: its number, and the size of its copy after it
+        self.unreported: set[tuple[str, str]] = set()  # the copies of rehearsals whose command still runs
+        self._written = dict[str, tuple[int, int]]()  # by row: its number, and its copy's size after it
         self._ever: dict[str, set[str]] = defaultdict(set)  # the rows of each volume
 
     def add_row(self, copy: tuple[str, str], row: str, growth: float = 1.0) -> None:
@@ -59,6 +58,22 @@ class DataHasOneHistory(Promise):
     def on_command(self, typed: Typed, commit: Commit) -> None:
         if typed.verb == "start --empty":
             self.world.disks.may_leave.add(typed.name)
+
+    def on_commit(self, commit: Commit) -> None:
+        """A restore ends with its node's report. If the task's node is down by then, it is the restore of a lost one."""
+        disks, copies = self.world.disks, [each for each in commit.changes if each.kind is VolumeLocation]
+        for change in copies:
+            new, before = change.after, change.before or VolumeLocation()
+            if (
+                new
+                and new.restored_ns != before.restored_ns
+                and (copy := (new.node_id, new.name)) in disks.unreported
+            ):
+                disks.unreported.remove(copy)
+                for old in (
+                    each.after for each in copies if each.after and each.after.restored_on == new.node_id
+                ):
+                    disks.may_leave.update(claim.service for claim in old.claims)
 
     def on_start(self, container: RunningContainer) -> None:
         spec, disks, task = container.revision.spec, self.world.disks, self.world.current(container.task)
