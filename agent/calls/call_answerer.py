@@ -10,7 +10,7 @@ from contextlib import aclosing
 from agent.session.manager_streams import Spawn
 from agent.session.messages import IncomingCall
 from covey import limits
-from covey.errors import CoveyError, Interrupted, Unreachable
+from covey.errors import Corrupt, CoveyError, Interrupted, Unreachable
 from covey.io import call_errors
 from covey.io.waiting import cancel_and_wait, within
 from covey.v1.node_calls_pb2 import CallEnd, NodeCallRequest, NodeCallResponse, WatchCallRequest
@@ -67,6 +67,8 @@ class CallAnswerer:
             async with aclosing(self._server.answer(received.read())) as responses:
                 async for response in responses:
                     yield response
+        except Corrupt as error:  # no status stands for it, and the leader acts on damaged backups
+            end = CallEnd(error=Corrupt.__name__, message=str(error))
         except Exception as error:  # noqa: BLE001  it becomes a status, as in `covey.wire.server`
             known = from_status(*to_status(error, f"call {call.call_id}"), call.manager, raised="1")
             end = CallEnd(error=type(known).__name__, message=str(known))

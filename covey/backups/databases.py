@@ -28,6 +28,7 @@ class ScriptExit(IntEnum):
     NO_FILE = 95
     DAMAGED = 96
     NOT_LOADABLE = 97
+    IS_LINK = 98
 
 
 class DatabaseKind(NamedTuple):
@@ -36,6 +37,7 @@ class DatabaseKind(NamedTuple):
     Its files are in or below `paths`, and where the `path_variables` of its official image say. In a kind whose
     `paths` have `{}`, people name the file. `needs_restart`: its program does not notice that a dump was loaded.
 
+    - `homes`: a pattern for the targets of volumes that are wholly its own, though volumes below them may not be.
     - `script`: the file in `scripts/` that dumps and loads it. It must `clean` after `untidy` actions that are killed.
     - `options`: the script gets the values of these options of the task's command, in these variables.
     - `begins`, `ends`: patterns for the ends of a whole dump. `size` reads its length from its beginning.
@@ -46,6 +48,7 @@ class DatabaseKind(NamedTuple):
     paths: tuple[str, ...]
     path_variables: tuple[str, ...] = ()
     needs_restart: bool = False
+    homes: str = ""
     title: str = ""
     script: str = ""
     untidy: tuple[str, ...] = ()
@@ -96,8 +99,9 @@ def _sqlite_size(head: bytes) -> int:
 _ANOTHER_WAY = "or dump it with --backup-command"
 DATABASES: Mapping[str, DatabaseKind] = {
     "postgres": DatabaseKind(
-        ("/var/lib/postgresql",),
+        ("/var/lib/postgresql/data",),
         ("PGDATA", "POSTGRES_INITDB_WALDIR"),
+        homes=r"/var/lib/postgresql(/\d+(/docker)?)?",
         title="PostgreSQL",
         script="postgres.sh",
         begins=rb"--\n-- PostgreSQL database cluster dump\n",
@@ -125,7 +129,8 @@ DATABASES: Mapping[str, DatabaseKind] = {
         },
     ),
     "redis": DatabaseKind(
-        ("/data",),
+        ("/data/appendonlydir",),
+        homes="/data",
         title="Redis",
         script="redis.sh",
         untidy=("load",),
@@ -152,6 +157,7 @@ DATABASES: Mapping[str, DatabaseKind] = {
             "sqlite`), or leave out --backup-database and save the volume while the service is stopped",
             ScriptExit.NO_FILE: "the task has no database at {}; look for it with `covey exec`, and mend the path in "
             "--backup-database",
+            ScriptExit.IS_LINK: "{} is a symbolic link; name the file that it leads to in --backup-database",
             ScriptExit.DAMAGED: "the database {} is damaged; see `PRAGMA integrity_check`, or restore an earlier backup",
         },
     ),

@@ -1,12 +1,13 @@
 """Which files of a service's volumes its dump stands for. All others are saved as files. Pure."""
 
 import posixpath
+import re
 from pathlib import PurePosixPath
 
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.volumes import local_mounts
 
-from .databases import database_paths
+from .databases import database_of, database_paths
 
 ALL_FILES = "."
 
@@ -23,7 +24,10 @@ def dumped_files(spec: ServiceSpec, source: str) -> tuple[str, ...]:
         if mount.source != source:
             continue
         target = _path(mount.target)
-        for path in map(_path, _dumped_paths(spec)):
+        is_home = spec.backup_database and re.fullmatch(
+            database_of(spec.backup_database)[0].homes, str(target)
+        )
+        for path in [target] if is_home else map(_path, _dumped_paths(spec)):
             if target.is_relative_to(path):
                 found.add(posixpath.normpath(mount.subpath))
             elif path.is_relative_to(target):

@@ -36,12 +36,18 @@ def protections(backups: Iterable[Backup], now_ns: int) -> dict[str, Protection]
 
 
 def next_backup(
-    made: Backup, earlier: Sequence[Backup], *, guards_size: bool, was_replaced: bool = False
+    made: Backup,
+    earlier: Sequence[Backup],
+    *,
+    guards_size: bool,
+    was_replaced: bool = False,
+    dump_has_shrunk: bool = False,
 ) -> Backup:
     """Give a new backup its place after the `earlier` ones, and the protections that it has to state.
 
     It repeats those that still hold, since the backup that stated one first may expire before it. `was_replaced` says
-    that the data was restored, although the generation of `made` does not show it yet.
+    that the data was restored, although the generation of `made` does not show it yet. `dump_has_shrunk`
+    says that the dump that these files are saved with has been protected since their last backup.
     """
     if not earlier:
         return replace(made, order=made.at_ns)
@@ -49,14 +55,16 @@ def next_backup(
     until_ns = made.at_ns + limits.backup_protected_s * _SECOND_NS
     if was_replaced or made.generation != last.generation:
         holding[last.id] = Protection(last.id, until_ns, RESTORE)
-    elif guards_size and _has_shrunk(made, last) and all(e.cause != SHRINKING for e in holding.values()):
+    elif dump_has_shrunk or (
+        guards_size and _has_shrunk(made, last) and all(e.cause != SHRINKING for e in holding.values())
+    ):
         holding[last.id] = Protection(last.id, until_ns, SHRINKING)
     return replace(made, order=max(made.at_ns, _order(last) + 1), protects=tuple(holding.values()))
 
 
 def shrunk_from(made: Backup, earlier: Sequence[Backup]) -> Backup | None:
     """Return the backup that `next_backup` has just protected because of a shrinking."""
-    last = in_order(earlier)[-1:]
+    last = [each for each in in_order(earlier)[-1:] if _has_shrunk(made, each)]
     protected = {each.id for each in made.protects if each.cause == SHRINKING}
     return next((each for each in last if each.id in protected - set(protections(earlier, made.at_ns))), None)
 

@@ -4,6 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import Backup, SeriesEntry, slot_name, time_text
 from covey.model.names import listed
@@ -62,11 +64,12 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
         belong = {*first.backup.beside, *(name.partition(":")[0] for name in names)}
         if any(each.series.name not in belong for each in chosen[1:]):
             raise FailedPrecondition(_which(names, chosen))
-        return chosen + _saved_beside(all_series, first, volumes)
+        by_id = any(":" in name and is_meant(first.series, name) for name in names)
+        return chosen + _saved_beside(all_series, first, volumes, by_id=by_id)
     if partial := next((each.series.name for each in chosen if each.backup.partial), ""):
         raise FailedPrecondition(
-            f"{partial} has only the files beside a database; name the series of its dump, which brings them along "
-            f"(`covey backup ls {first.series.source.service}` lists it)"
+            f"{partial} has only the files beside a database; name the series of its dump too, or a backup from before "
+            f"it had one (`covey backup ls {first.series.source.service}` lists them)"
         )
     return chosen
 
@@ -80,16 +83,30 @@ def _chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBacku
     if not (meant := [each for each in meant if each.backups]):
         raise NotFound(f"{plain} has no whole backup; `covey backup ls` lists those that there are")
     if not colon:
-        return [ChosenBackup(each, each.backups[-1]) for each in meant]
+        return [
+            ChosenBackup(each, each.backups[-1]) for each in meant if not _goes_on_in_another(each, meant)
+        ]
     having = [each for each in meant if any(id.startswith(backup.id) for backup in each.backups)]
     return [ChosenBackup(series := (having or meant)[0], backup_named(series, id))]
 
 
-def _check_readable(series: SeriesEntry) -> None:
+def _goes_on_in_another(series: SeriesEntry, others: Sequence[SeriesEntry]) -> bool:
+    """Tell whether later dumps of the same data have another series, since they stand for fewer of the slot's volumes."""
+    source = series.source
+    return not source.volume and any(
+        replace(each.source, lineage=source.lineage) == source
+        and set(each.source.lineage.split("+")) < set(source.lineage.split("+"))
+        and each.backups[-1].at_ns > series.backups[-1].at_ns
+        for each in others
+    )
+
+
+def _check_readable(series: SeriesEntry, without: str = "") -> None:
     """Refuse to take the newest backup that can be listed for the newest that was made."""
     if not series.unreadable:
         return
-    remedy = "none of its backups can be read, so name another series, if `covey backup ls` lists one"
+    without = without or "name another series, or a dump as SERIES:BACKUP; `covey backup ls` lists them"
+    remedy = f"none of its backups can be read; {without}"
     if series.backups:
         last = series.backups[-1]
         remedy = (
@@ -101,19 +118,19 @@ def _check_readable(series: SeriesEntry) -> None:
 
 
 def _saved_beside(
-    all_series: Sequence[SeriesEntry], dump: ChosenBackup, named_volumes: Sequence[str]
+    all_series: Sequence[SeriesEntry], dump: ChosenBackup, named_volumes: Sequence[str], *, by_id: bool
 ) -> list[ChosenBackup]:
-    """Choose the backups of the volumes that were saved with a dump: the newest, or else the nearest to it in time."""
+    """Choose the backups of the volumes that were saved with a dump: the newest or, for one named `by_id`, the next."""
     found = list[ChosenBackup]()
     for series in all_series:
         if series.name not in dump.backup.beside or series.source.volume in named_volumes:
             continue
-        if dump.backup == dump.series.backups[-1]:
-            _check_readable(series)
-            found += [ChosenBackup(series, each) for each in series.backups[-1:]]
-        elif series.backups:
-            nearest = min(series.backups, key=lambda each: abs(each.at_ns - dump.backup.at_ns))
-            found.append(ChosenBackup(series, nearest))
+        if not by_id:
+            _check_readable(
+                series, f"to take the dump without it, name that: {dump.series.name}:{dump.backup.id}"
+            )
+        later = [each for each in series.backups if by_id and each.at_ns >= dump.backup.at_ns]
+        found += [ChosenBackup(series, each) for each in later[:1] or series.backups[-1:]]
     return found
 
 

@@ -145,7 +145,23 @@ def series_by_copy(
         for lineage in filter(None, series.source.lineage.split("+")):
             fed[series.node_id, lineage].append(series)
     found = ((copy.id, fed.get((copy.node_id, copy.lineage))) for copy in copies)
-    return {id: max(some, key=lambda each: each.good_at_ns) for id, some in found if some}
+    return {id: _weakest_of_best(some) for id, some in found if some}
+
+
+def _weakest_of_best(some: list[BackupSeries]) -> BackupSeries:
+    """A service needs both its dump and the files beside it; of several services, one suffices."""
+    by_age = sorted(some, key=lambda each: each.good_at_ns, reverse=True)
+    oldest = {each.source.service: each for each in by_age}
+    return max(oldest.values(), key=lambda each: each.good_at_ns)
+
+
+def unloaded_text(service: str) -> str:
+    """Say that a service waits for a dump, and the ways out."""
+    return (
+        f"service {service} gets no clients and no backups, as the restore of its dump is under way or has failed. To "
+        f"try again, stop it and restore with --force; to go on with the files that it has, as after `covey volume "
+        f"revert`, run `covey service start --empty {service}`, which deletes nothing"
+    )
 
 
 def awaits_whole_backup(series: BackupSeries) -> bool:

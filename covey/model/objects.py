@@ -738,6 +738,8 @@ class VolumeLocation(Part, frozen=True):
     """Marks the data, once it has backups. It follows a move or a restored backup, and so do the series."""
     generation: Annotated[int, Option(since=5)] = 0
     """Rises with each restore, even before the node has reported it, and follows a move."""
+    awaits_dump: Annotated[bool, Option(since=5)] = False
+    """A restore has written it for a dump that is not loaded yet, and nothing has replaced its files since."""
     emptied_ns: Annotated[int, Option(since=5)] = 0
     """When its files were last found to have vanished."""
 
@@ -943,6 +945,8 @@ class BackupSeries(Part, frozen=True):
     check_error: Annotated[str, Option(since=5)] = ""
     damage: Annotated[BackupFinding | None, Option(since=5)] = None
     shrinking: Annotated[BackupFinding | None, Option(since=5)] = None
+    restore_error: Annotated[str, Option(since=5)] = ""
+    """Damage that a restore has met in its present repository, which it has yet to leave."""
 
 
 class SentProblem(Part, frozen=True):

@@ -86,9 +86,15 @@ def set_aside_notes(before: NodeVolume | None, after: NodeVolume) -> list[str]:
     if all(each.id in earlier for each in after.set_aside):
         return []
     choice = " --newest" if len(after.set_aside) > 1 else ""
+    is_displaced = len(earlier) > 1 and after.set_aside[-1].cause != "revert"
     return [
+        *(
+            ["it keeps the oldest and the newest copy, so the one between them is deleted"]
+            if is_displaced
+            else []
+        ),
         f"the files that it had are set aside for up to {limits.volume_set_aside_s // 86_400} days; "
-        f"to get them back: covey volume revert --node {after.node}{choice} {after.name}"
+        f"to get them back: covey volume revert --node {after.node}{choice} {after.name}",
     ]
 
 

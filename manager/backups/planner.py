@@ -11,7 +11,7 @@ from covey import limits
 from covey.errors import FailedPrecondition
 from covey.feature_level import BACKUP_CHECKS, BACKUPS, DATABASES
 from covey.ids import new_id
-from covey.model.backups import Backup, attempt_limit_ns, has_dump, series_name, slot_name
+from covey.model.backups import Backup, attempt_limit_ns, has_dump, series_name, slot_name, unloaded_text
 from covey.model.names import node_name
 from covey.model.objects import (
     BackupFinding,
@@ -29,7 +29,7 @@ from covey.model.volume_doubts import rivals
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.revisions import stable_revision
-from manager.store.view import BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 
 from .destination import check_not_paused, destination_secret
@@ -69,7 +69,7 @@ class BackupPlanner:
     def __init__(self, rng: Random) -> None:
         self._rng = rng
         self._retry_at_ms = dict[str, int]()
-        self._checked_at_ms = dict[str, int]()
+        self._checked_at_ms = dict[tuple[str, str], int]()  # by series, and the damage that a restore has met
         self._feeds: Mapping[str, Feed] = {}
 
     def plan(
@@ -83,7 +83,7 @@ class BackupPlanner:
         for service, spec in services_with_backups(draft):
             feeds |= _keep_series(draft, cluster, service, spec, self._rng, now_ns)
         for series in list(draft.all(BackupSeries)):
-            if series.id not in feeds:
+            if series.id not in feeds and not _is_being_loaded(draft, series):
                 draft.delete(BackupSeries, series.id)
             elif series.ends_by_ns and cluster.is_paused:  # it ran when the state was saved
                 draft.put(replace(series, ends_by_ns=0))
@@ -102,13 +102,14 @@ class BackupPlanner:
         self, draft: Draft, feeds: Mapping[str, Feed], busy: Mapping[str, Feed | None], now_ns: int
     ) -> list[BackupAttempt]:
         running, begun = [each for each in busy.values() if each is not None], list[BackupAttempt]()
-        due = (each for each in draft.all(BackupSeries) if each.id not in busy and self._is_due(each))
-        for series in sorted(
-            due, key=lambda each: (each.wanted <= each.finished, each.failures, each.owed_ns)
-        ):
+        taken = {feeds[name].source for name in busy if name in feeds}
+        free = (each for each in draft.all(BackupSeries) if each.id in feeds and each.id not in busy)
+        for series in sorted(filter(self._is_due, free), key=_urgency):
             feed = feeds[series.id]
-            if not _has_turn(feed, running):
+            # A dump goes before the files beside it, which so have all that its rows refer to.
+            if not _has_turn(feed, running) or not taken.isdisjoint((feed.dump, *feed.beside)):
                 continue
+            taken.add(feed.source)
             assert feed.spec.backup is not None, "it has backups"
             ends_by_ns = now_ns + attempt_limit_ns(feed.spec.backup)
             draft.put(
@@ -137,18 +138,32 @@ class BackupPlanner:
         if not any(each.backups.secret_id and may_check(each) for each in view.all(Cluster)):
             return None
         self._checked_at_ms = {
-            name: at for name, at in self._checked_at_ms.items() if now_ms - at < _CHECK_RETRY_MS
+            key: at for key, at in self._checked_at_ms.items() if now_ms - at < _CHECK_RETRY_MS
         }
         for series in sorted(view.all(BackupSeries), key=lambda each: each.checked_ns):
-            feed = self._feeds.get(series.id)
+            feed, key = self._feeds.get(series.id), (series.id, series.restore_error)
             is_due = series.good_id and _has_passed(
                 series.checked_ns, limits.backup_structure_period_s, now_ns
             )
-            is_free = series.id not in (*busy, *self._checked_at_ms) and series.wanted <= series.finished
+            is_free = (
+                series.id not in busy and key not in self._checked_at_ms and series.wanted <= series.finished
+            )
             if is_due and is_free and feed is not None and feed.spec.backup is not None:
-                self._checked_at_ms[series.id] = now_ms
+                self._checked_at_ms[key] = now_ms
                 return series, feed.spec.backup
         return None
+
+
+def _urgency(series: BackupSeries) -> tuple[bool, int, int, str]:
+    by_hand = series.wanted > series.finished
+    return not by_hand, *((0, 0) if by_hand else (series.failures, series.owed_ns)), series.source.volume
+
+
+def _is_being_loaded(view: View, series: BackupSeries) -> bool:
+    """Tell whether the slot of a series waits for a dump. What is known of the series stays, as it is likely to go on."""
+    services = view.find(Service, BY_NAME, series.source.service)
+    waits = any(series.source.place in each.unloaded and not each.pending_delete for each in services)
+    return waits and series.wanted <= series.finished
 
 
 def may_check(cluster: Cluster) -> bool:
@@ -314,7 +329,13 @@ def record_damage(draft: Draft, name: str, text: str, now_ns: int) -> None:
     """Record that a series has left a damaged repository. A backup is due at once."""
     if (series := draft.get(BackupSeries, name)) is not None:
         found = BackupFinding(now_ns, text, series.good_id)
-        draft.put(replace(series, damage=found, owed_ns=series.owed_ns or now_ns))
+        draft.put(replace(series, damage=found, restore_error="", owed_ns=series.owed_ns or now_ns))
+
+
+def record_restore_error(draft: Draft, name: str, text: str) -> None:
+    """Record damage that a restore has met. A check is due at once, which has the series leave its repository."""
+    if (series := draft.get(BackupSeries, name)) is not None:
+        draft.put(replace(series, restore_error=text, checked_ns=0))
 
 
 def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
@@ -338,6 +359,8 @@ def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) ->
             f"{service.name}"
         )
     if not (asked := _ask(draft, _keep_series(draft, cluster, service, spec, rng, now_ns))):
+        if service.unloaded:
+            raise FailedPrecondition(unloaded_text(service.name))
         raise FailedPrecondition(
             f"service {service.name} has no data to save yet; `covey service why {service.name}` says what it waits for"
         )

@@ -5,7 +5,7 @@ For a dump, the volumes that it stands for are emptied so. Its slot is `unloaded
 succeeded.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ from covey.backups.dumped_files import ALL_FILES, dumped_files, saved_mounts
 from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE
-from covey.model.backups import has_dump
+from covey.model.backups import has_dump, time_text
 from covey.model.names import listed, node_name
 from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeLocation, location_id
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
@@ -42,6 +42,11 @@ class RestoredVolume(NamedTuple):
     mount: Mount | None
     is_dumped: bool = False
     """It has files that the service's dump stands for."""
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether it has all of its data once it is written, without a dump."""
+        return self.chosen is not None and not self.chosen.backup.partial
 
 
 class RestorePlan(NamedTuple):
@@ -141,6 +146,11 @@ def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None) -> ServiceSpec:
         return spec if has_dump(spec) else replace(spec, backup_command="any")
     saved = database_setting(dump.backup.database)
     is_same_kind = spec.backup_database.partition(":")[0] == saved.partition(":")[0]
+    if spec.backup_database and not is_same_kind:
+        raise FailedPrecondition(
+            f"{dump.series.name} is a dump of {saved}, but {spec.name} has --backup-database {spec.backup_database}; "
+            "choose another service or backup"
+        )
     return replace(spec, backup_command="", backup_database=spec.backup_database if is_same_kind else saved)
 
 
@@ -309,6 +319,19 @@ def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> li
             f"too, or go on without it: covey service start --empty {plan.service}"
             for name in absent
         ]
+    return [*_of_other_runs(plan, plan.dump), *_of_emptied(plan, spec)]
+
+
+def _of_other_runs(plan: RestorePlan, dump: ChosenBackup) -> Iterator[str]:
+    files = {each.chosen.series.name: each.chosen.backup for each in plan.volumes if each.chosen}
+    for name, backup in files.items():
+        if not 0 <= backup.at_ns - dump.backup.at_ns <= limits.backup_time_limit_ns:
+            yield f"{name}:{backup.id} is of {time_text(backup)}, but the dump of {time_text(dump.backup)}"
+    if lacking := [name for name in dump.backup.beside if name not in files]:
+        yield f"{listed(lacking)} was saved with the dump, but is not restored"
+
+
+def _of_emptied(plan: RestorePlan, spec: ServiceSpec) -> list[str]:
     emptied = [each for each in plan.volumes if each.chosen is None and each.mount is not None]
     lost = [e.name for e in emptied if e.mount and ALL_FILES not in dumped_files(spec, e.mount.source)]
     if lost:
@@ -325,11 +348,14 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
     if draft.get(Node, plan.node.id) is not None:
         id = location_id(plan.node.id, volume.name)
         location = draft.get(VolumeLocation, id) or VolumeLocation(id, name=volume.name, node_id=plan.node.id)
-        lineage, generation = (
-            volume.lineage if is_whole else "",
-            max(location.restored_ns, location.generation) + 1,
+        location = replace(
+            location,
+            used=True,
+            lineage=volume.lineage if is_whole else "",
+            generation=max(location.restored_ns, location.generation) + 1,
+            awaits_dump=plan.dump is not None and plan.place in _service(draft, plan).unloaded,
         )
-        draft.put(location := replace(location, used=True, lineage=lineage, generation=generation))
+        draft.put(location)
         met = [each for each in plan.awaited if volume.mount and each.source == volume.mount.source]
         for each in end_waits(draft, met.__contains__, plan.node.id):
             if each.place.isdecimal():
@@ -354,9 +380,20 @@ def set_unloaded(draft: Draft, plan: RestorePlan, unloaded: bool) -> bool:
 
 def note_loaded(draft: Draft, plan: RestorePlan) -> None:
     """Note that the dump has been loaded."""
+    set_unloaded(draft, plan, False)
     for volume in plan.volumes:
         note_written(draft, plan, volume, is_whole=True)
-    set_unloaded(draft, plan, False)
+
+
+def failed_loads(view: View, plan: RestorePlan) -> set[str]:
+    """Name the volumes that have only what a failed load has left. Set aside, they would displace the real files."""
+    service = view.get(Service, plan.service_id)
+    copies = (view.get(VolumeLocation, location_id(plan.node.id, each.name)) for each in plan.volumes)
+    return {
+        each.name
+        for each in copies
+        if each and each.awaits_dump and service and plan.place in service.unloaded
+    }
 
 
 def replace_task(draft: Draft, task_id: str) -> None:

@@ -5,9 +5,10 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
-from covey.model.backups import IMAGES, STATE, has_dump
+from covey.model.backups import IMAGES, STATE, has_dump, series_name
 from covey.model.names import place_name
 from covey.model.objects import (
+    BackupSeries,
     BackupSource,
     Cluster,
     Node,
@@ -38,7 +39,7 @@ class Feed(NamedTuple):
     """What feeds a series: a volume of a node or, for a dump, the slot's task, which may have no node yet.
 
     `copies` have its data. A volume is mounted at `path`, and saved `without` the files that the slot's dump stands for.
-    A dump has the sources of the volumes that are saved `beside` it.
+    A dump has the sources of the volumes that are saved `beside` it, and these have that of their `dump`.
     """
 
     source: BackupSource
@@ -49,6 +50,7 @@ class Feed(NamedTuple):
     path: str = ""
     without: Sequence[str] = ()
     beside: Sequence[BackupSource] = ()
+    dump: BackupSource | None = None
 
 
 def services_with_backups(view: View) -> Iterator[tuple[Service, ServiceSpec]]:
@@ -141,7 +143,22 @@ def _feeds_of_slot(view: View, service: Service, spec: ServiceSpec, slot: SlotCo
     else:
         return feeds
     source, beside = BackupSource(service.name, slot.place, "", lineage), [each.source for each in feeds]
-    return [*feeds, Feed(source, spec, node_id, slot, dumped, beside=beside)]
+    return [
+        *(each._replace(dump=source) for each in feeds),
+        Feed(source, spec, node_id, slot, dumped, beside=beside),
+    ]
+
+
+def dump_series(view: View, feed: Feed) -> BackupSeries | None:
+    """Return the series of the dump that a volume is saved with."""
+    cluster_id = next(iter(view.all(Cluster))).id
+    return view.get(BackupSeries, series_name(cluster_id, feed.dump)) if feed.dump else None
+
+
+def lacks_its_dump(view: View, feed: Feed) -> bool:
+    """Tell whether a volume's dump is failing. Its old backups must stay then: they may be the last with the database."""
+    dump = dump_series(view, feed)
+    return bool(feed.without) if dump is None else bool(dump.failures) or not dump.good_id
 
 
 def _is_marked(copy: VolumeLocation) -> bool:

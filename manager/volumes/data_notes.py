@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from covey.model.backups import unloaded_text
 from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
 from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Service, Task, VolumeLocation, location_id
@@ -48,7 +49,8 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
         for text in _doubts(view, view.find(VolumeLocation, BY_SERVICE, service.name))
         if not any(text in each for each in waiting)
     ]
-    return _first_few([*doubts, *_sentences(service, texts), *earlier])
+    unloaded = [unloaded_text(service.name)] if service.unloaded else []
+    return _first_few([*unloaded, *doubts, *_sentences(service, texts), *earlier])
 
 
 def _doubts(view: View, claimed: Sequence[VolumeLocation]) -> list[str]:

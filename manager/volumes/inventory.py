@@ -119,6 +119,7 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         borrowed=known.borrowed and not restored,
         unconfirmed=known.unconfirmed and not (volume.shared or (restored and is_gone(known))),
         restored_on="" if restored else known.restored_on,
+        awaits_dump=known.awaits_dump and not restored,
         generation=max(volume.restored_ns, known.generation + 1) if restored else known.generation,
         emptied_ns=volume.emptied_ns or known.emptied_ns,
         lineage="" if _was_emptied(known, volume) and not restored else known.lineage,

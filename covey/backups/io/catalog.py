@@ -338,7 +338,7 @@ def _directory(series: SeriesEntry, number: int | None = None) -> str:
 def _damaged_catalog(error: Corrupt) -> Unavailable:
     return _DamagedCatalog(
         f"the catalog {error}; bring back its files, or move that directory away and run `covey backup destination "
-        "SECRET`: each series enters itself again with its next backup"
+        "SECRET`: the series that are being written are entered again"
     )
 
 

@@ -8,6 +8,7 @@ export LC_ALL=C LANGUAGE=C
 
 # Exit codes; covey/backups/databases.py has their messages.
 NO_PROGRAM=90 NOT_READY=91 NO_LOGIN=92 NO_PASSWORD_FILE=93 NO_DIRECTORY=94 NO_FILE=95 DAMAGED=96 NOT_LOADABLE=97
+IS_LINK=98
 
 # fail CODE [WHAT A PROGRAM SAID]
 fail() {

@@ -39,6 +39,7 @@ check_copy() {
 dump() {
     program sqlite3 >/dev/null
     within $start_s has_content || fail $NO_FILE
+    [ ! -L "$path" ] || fail $IS_LINK # the real file would be saved as one of the others
     enter_own_directory
     # Outside a transaction, the copy would begin again after each write of the program.
     sql "$path" 'BEGIN;' 'SELECT count(*) FROM sqlite_master;' '.backup copy' 'COMMIT;' >/dev/null

@@ -44,7 +44,7 @@ from manager.backups.planner import (
     record_end,
     record_success,
 )
-from manager.backups.sources import was_replaced
+from manager.backups.sources import dump_series, lacks_its_dump, was_replaced
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.store.store import Store
@@ -103,7 +103,12 @@ class Attempts:
     async def check(self, series: BackupSeries, policy: BackupPolicy) -> None:
         """Check a series and its entry in the catalog."""
         try:
-            await self._is_intact(series, policy, await self._open(series, is_ready=False))
+            contents = await self._open(series, is_ready=False)
+            try:
+                if contents.snapshots:
+                    await self._check(series, policy, contents.series)
+            except Corrupt as error:
+                await self._leave_damaged(contents.series, str(error))
         except Exception as error:  # noqa: BLE001  as above
             await self._note_unchecked(series.id, error)
 
@@ -127,7 +132,9 @@ class Attempts:
                 catalog = self._access.catalog()
                 series = await catalog.begin(new, has_backups=checks and bool(known.good_id))
         contents = await catalog.contents(series)
-        if checks and (damage := contents.damage or unknown_loss(known, contents.series)):
+        if checks and (
+            damage := contents.damage or known.restore_error or unknown_loss(known, contents.series)
+        ):
             return await self._leave_damaged(series, damage)
         return contents
 
@@ -138,22 +145,16 @@ class Attempts:
         await self._record(partial(record_damage, name=series.name, text=damage, now_ns=time.time_ns()))
         return await self._access.catalog().contents(series)
 
-    async def _is_intact(self, known: BackupSeries, policy: BackupPolicy, contents: SeriesContents) -> bool:
-        """Have restic check the present repository of a series, and leave it if it is damaged."""
-        reads, damage = reads_data(known, policy, time.time_ns()), ""
-        if contents.snapshots:
-            try:
-                restic = Restic(await self._access.catalog().repository(contents.series))
-                await restic.check(limits.backup_data_read_bytes if reads else 0)
-            except Corrupt as error:
-                damage = str(error)
-            except CoveyError as error:
-                await self._note_unchecked(known.id, error)
-                return True
-        if damage:
-            await self._leave_damaged(contents.series, damage)
-        await self._record(partial(record_check, name=known.id, now_ns=time.time_ns(), has_read=reads))
-        return not damage
+    async def _check(self, known: BackupSeries, policy: BackupPolicy, series: SeriesEntry) -> None:
+        """Have restic check the present repository of a series. Raises only `Corrupt`."""
+        reads = reads_data(known, policy, time.time_ns())
+        try:
+            restic = Restic(await self._access.catalog().repository(series))
+            await restic.check(limits.backup_data_read_bytes if reads else 0)
+        except (Refused, Unavailable) as error:
+            await self._note_unchecked(known.id, error)
+        else:
+            await self._record(partial(record_check, name=known.id, now_ns=time.time_ns(), has_read=reads))
 
     async def _note_unchecked(self, name: str, error: Exception) -> None:
         log.warning("series %s could not be checked: %s", name, text := _text(name, error))
@@ -165,19 +166,12 @@ class Attempts:
         self, attempt: BackupAttempt, contents: SeriesContents, own: ClusterData | None
     ) -> tuple[Backup, SeriesContents]:
         """Make a backup. If damage shows in that, or in the check after one by hand, make it again."""
-        checks, series = may_check(self._cluster()), contents.series
         try:
-            made, contents = await self._save(attempt, contents, own)
+            return await self._save(attempt, contents, own)
         except Corrupt as error:
-            if not checks:
+            if not may_check(self._cluster()):
                 raise
-            return await self._save(attempt, await self._leave_damaged(series, str(error)), own)
-        if not (checks and attempt.by_hand) or await self._is_intact(
-            attempt.series, attempt.policy, contents
-        ):
-            return made, contents
-        moved = replace(series, damaged_repositories=series.damaged_repositories + 1)
-        return await self._save(attempt, await self._access.catalog().contents(moved), own)
+            return await self._save(attempt, await self._leave_damaged(contents.series, str(error)), own)
 
     async def _save(
         self, attempt: BackupAttempt, before: SeriesContents, own: ClusterData | None
@@ -195,11 +189,17 @@ class Attempts:
             raise Unavailable(
                 f"it exceeded its time limit of {duration_text(limit_ns)}; check the storage, or raise time-limit="
             ) from None
+        if attempt.by_hand and may_check(self._cluster()):  # before it counts, as it may share damaged data
+            await self._check(attempt.series, attempt.policy, series)
+        dump = dump_series(self._store, attempt.feed)
         planned = next_backup(
             self._described(attempt, Backup(saved.snapshot_id, at_ns, saved.size_bytes)),
             series.backups,
             guards_size=not attempt.policy.no_shrink_guard and series.source != IMAGES,
             was_replaced=was_replaced(self._store, attempt.feed, attempt.generation),
+            dump_has_shrunk=bool(
+                dump and dump.shrinking and dump.shrinking.at_ns > attempt.series.good_at_ns
+            ),
         )
         made, contents = await catalog.commit(series, planned)
         shrinking = None
@@ -260,13 +260,13 @@ class Attempts:
     async def _remove_old(
         self, attempt: BackupAttempt, contents: SeriesContents, made: Backup, lacks: str
     ) -> str:
-        """Apply the retention, unless a rehearsal reads the series. Returns why expired backups stay."""
+        """Apply the retention, unless the series is read or its dump fails. Returns why expired backups stay."""
         name, policy, old = attempt.series.id, attempt.policy, None
         try:
             if lacks:
                 raise FailedPrecondition(lacks)
             old = expired(contents.series.backups, policy.keep, zone_of(policy.schedule.zone), made.id)
-            if not self._access.is_read(name):
+            if not self._access.is_read(name) and not lacks_its_dump(self._store, attempt.feed):
                 await self._access.catalog().forget(contents, old, prune=bool(attempt.series.error))
         except Exception as error:  # noqa: BLE001  as above
             log.warning("%s: %s", name, text := f"old backups could not be removed: {_text(name, error)}")

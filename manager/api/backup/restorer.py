@@ -23,9 +23,11 @@ from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
 from covey.wire.codec import to_message
 from covey.wording.volumes import not_kept_warnings, set_aside_notes
+from manager.backups.planner import record_restore_error
 from manager.backups.restore_plan import (
     RestoredVolume,
     RestorePlan,
+    failed_loads,
     note_loaded,
     note_written,
     replace_task,
@@ -62,7 +64,7 @@ class Restorer:
         self._call_node = call_node
         self._plan = plan
         self._force = force
-        self._keep = keep
+        self._kept = {each.name for each in plan.volumes if keep} - failed_loads(store, plan)
         self._before = dict[str, NodeVolume]()  # the volumes whose files may be set aside
         self._slot = f"{plan.service}.{plan.place[:12]}"
         self._there = f"node {node_name(plan.node)}"
@@ -141,7 +143,8 @@ class Restorer:
             first, newline, said = str(error).partition("\n")
             raise FailedPrecondition(
                 f"{first}. {slot} gets no clients now. To try again: `covey service stop {plan.service}`, then restore "
-                f"with --force; to go on with what it has: `covey service start --empty {plan.service}`{newline}{said}"
+                f"with --force; to go on with what it has, or with the files that `covey volume revert` brings back: "
+                f"`covey service start --empty {plan.service}`, which deletes nothing{newline}{said}"
             ) from error
         await self._store.update(partial(note_loaded, plan=plan))
         for warning in answer.volumes.warnings:
@@ -168,6 +171,10 @@ class Restorer:
         try:
             return await last_response(self._call_node, request)
         except Corrupt as error:
+            if chosen.backup.repository == chosen.series.damaged_repositories:
+                await self._store.update(
+                    partial(record_restore_error, name=chosen.series.name, text=str(error))
+                )
             raise FailedPrecondition(
                 f"{error}; name another backup as SERIES:BACKUP (`covey backup ls {chosen.series.name}` lists them)"
             ) from None
@@ -181,7 +188,7 @@ class Restorer:
             any(name in names for name, _ in mounted_volumes(self._store, plan.node)) and await poll.again()
         ):
             pass
-        for name in sorted(names) if self._force and self._keep else ():
+        for name in sorted(self._kept) if self._force else ():
             if (found := await self._on_node(name)) is not None:
                 self._before[name] = found
                 warnings += not_kept_warnings(found, plan.node)
@@ -206,7 +213,7 @@ class Restorer:
         chosen = volume.chosen or self._plan.dump
         assert chosen is not None, "a volume is emptied only for a dump"
         load = await self._load_request(chosen)
-        load.only_empty, load.no_keep = volume.chosen is None, not self._keep
+        load.only_empty, load.no_keep = volume.chosen is None, volume.name not in self._kept
         load.volume, load.overwrite = volume.name, self._force
         restored_ns = self._restored_ns(volume.name)
         try:
@@ -216,13 +223,14 @@ class Restorer:
             answer = await self._load(NodeCallRequest(node_id=node_id, load_backup=load), chosen)
         except CoveyError as error:
             raise type(error)(f"on {self._there}: {error}") from None
-        is_whole = volume.chosen is not None and not volume.chosen.backup.partial
-        await self._store.update(partial(note_written, plan=self._plan, volume=volume, is_whole=is_whole))
-        poll = Poll(
-            TASK_POLL_S, TAKEOVER_WAIT_S
-        )  # the node's report decides whether a task goes to the volume
-        while self._restored_ns(volume.name) == restored_ns and await poll.again():
-            pass
+        # The node's report decides whether a task goes to the volume.
+        poll = Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
+        note = partial(note_written, plan=self._plan, volume=volume, is_whole=volume.is_whole)
+        await self._store.update(note)
+        if self._restored_ns(volume.name) == restored_ns:
+            while self._restored_ns(volume.name) == restored_ns and await poll.again():
+                pass
+            await self._store.update(note)  # the report has ended `awaits_dump`
         steps = [pb.BackupProgress(warning=each) for each in answer.volumes.warnings]
         if volume.name in self._before and (after := await self._on_node(volume.name)) is not None:
             steps += [

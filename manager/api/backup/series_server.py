@@ -15,7 +15,7 @@ from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup, choose_backups, choose_removals
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import BACKUPS, RESTORE_INTO
-from covey.model.backups import IMAGES, series_name
+from covey.model.backups import IMAGES, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, Cluster, StoredFile
 from covey.model.quantity import counted
 from covey.model.states import FileKind
@@ -116,6 +116,8 @@ class SeriesServer:
             existed = await catalog.open(create=True, hands_off=paused)
             await self._store.update(change)
             is_damaged = existed and not paused and await catalog.renew_lost_keys()
+            if not paused:
+                await self._enter_known_series(catalog)
         yield pb.BackupProgress(result=destination.shown)
         if is_damaged:
             yield pb.BackupProgress(
@@ -128,6 +130,16 @@ class SeriesServer:
         )
         if warning := _weak_password(destination.password):
             yield pb.BackupProgress(warning=warning)
+
+    async def _enter_known_series(self, catalog: Catalog) -> None:
+        """Enter the series that have backups at this address, if its catalog has lost them."""
+        address = catalog.destination.shown
+        if known := [
+            each for each in self._store.all(BackupSeries) if each.good_id and each.address == address
+        ]:
+            listed = {each.name for each in await catalog.series(removed=True)}
+            for series in (each for each in known if each.id not in listed):
+                await catalog.begin(SeriesEntry(series.id, series.source), has_backups=True)
 
     async def _change_password(
         self, request: pb.ChangeBackupPasswordRequest, caller: Caller

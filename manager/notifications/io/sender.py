@@ -63,7 +63,7 @@ class _Witness(logging.Handler):
 
         def watched(*arguments: Any, **options: Any) -> Any:
             answer = send(*arguments, **options)
-            if not answer.ok:
+            if answer.status_code >= 300 and not answer.is_redirect:
                 self.code = f"http {answer.status_code:d}"
             return answer
 

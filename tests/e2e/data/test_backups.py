@@ -113,6 +113,20 @@ def test_the_last_backup_before_a_restore_stays_and_vanished_files_push_out_none
 
 
 @pytest.mark.campaign
+def test_after_a_restore_has_met_damage_the_next_backup_is_whole(dev: DevCluster, root: Path) -> None:
+    dev.create("app", *MOUNT, *ON_W1, "--backup", f"{RARELY} check-data=off", dev.tools)
+    (files(dev, "w1") / "rows").write_bytes(rows := os.urandom(1 << 20))
+    damaged = dev.covey("backup", "run", "app").strip()
+    pack = max((root / damaged.partition(":")[0]).glob("data/*/*"), key=lambda each: each.stat().st_size)
+    pack.write_bytes(b"garbage" + pack.read_bytes()[7:])
+    assert "is damaged" in dev.refused("backup", "restore", damaged, "--node", "w2")
+    dev.covey("backup", "run", "app")
+    dev.covey("backup", "restore", "app", "--node", "w2")
+    assert (files(dev, "w2") / "rows").read_bytes() == rows
+    assert "Backups of volume saved of app.1 are damaged" in dev.covey("cluster", "status")
+
+
+@pytest.mark.campaign
 def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
     dev: DevCluster, root: Path, tmp_path: Path
 ) -> None:

@@ -22,7 +22,7 @@ from covey.io.waiting import cancel_and_wait
 from covey.model.objects import BackupSeries, BackupSettings, Cluster
 from covey.model.specs import ClusterSpec, StoredFileSpec
 from covey.parse.backup import backup_policy
-from covey.v1.backups_pb2 import RunBackupsRequest
+from covey.v1.backups_pb2 import RunBackupsRequest, SetBackupDestinationRequest
 from covey.wire.method import Caller, Role
 from manager.api.backup.cluster_series import ClusterData
 from manager.api.backup.series_server import SeriesServer
@@ -126,6 +126,7 @@ def size_of(folder: Path) -> int:
         pytest.param(lambda folder: garble(largest(folder / "snapshots")), True, id="a snapshot is damaged"),
         pytest.param(lambda folder: largest(folder / "snapshots").unlink(), True, id="a snapshot is lost"),
         pytest.param(lambda folder: (folder / "config").unlink(), True, id="the config is lost"),
+        pytest.param(lambda folder: os.truncate(folder / "config", 5), True, id="the config is cut"),
     ],
 )
 async def test_after_damage_the_next_backup_is_whole(
@@ -139,6 +140,8 @@ async def test_after_damage_the_next_backup_is_whole(
     series = await leader.run()
     print(series.damage.text)
     assert (series.failures, series.error, await leader.restored()) == (0, "", leader.data)
+    (listed,) = await Catalog(leader.storage.destination).listed([])
+    assert len(listed.backups) == (1 if hides_newest else 2), "none was added to the damaged repository"
 
 
 async def test_the_weekly_check_finds_changed_data_and_the_damaged_repository_empties_in_time(
@@ -170,8 +173,8 @@ async def test_a_series_enters_the_catalog_again(leader: Leader, all_of_it: bool
     if all_of_it:
         shutil.rmtree(catalog)
         assert "covey backup destination" in (await leader.run()).error
-        await Catalog(leader.storage.destination).open(create=True)
-        assert (await leader.run()).error == ""
+        request = SetBackupDestinationRequest(secret="backups")
+        _ = [step async for step in leader.server._set_destination(request, Caller(Role.LOCAL))]
     else:
         garble(largest(catalog / "data"))
         assert await Catalog(leader.storage.destination).renew_lost_keys()

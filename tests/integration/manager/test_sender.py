@@ -43,6 +43,7 @@ def test_a_failure_says_why_and_quotes_nothing(inbox: Receivers) -> None:
         port = closed.getsockname()[1]
         wanted = {
             Receiver("", f"{inbox.hook}/status/403"): "it answers with HTTP status 403",
+            Receiver("", f"{inbox.hook}/status/304"): "it answers with HTTP status 304",
             Receiver(
                 "", f"{inbox.heartbeat}/status/404", is_heartbeat=True
             ): "it answers with HTTP status 404",

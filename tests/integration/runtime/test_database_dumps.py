@@ -309,7 +309,10 @@ def test_sqlite_fails_without_its_file_or_its_program_and_leaves_nothing(
             await db.dump("sqlite:/data/new.db")
         assert await db.leftovers() == []
 
-        await db.shell("rm /usr/bin/sqlite3")
+        await db.shell("ln -s app.db /data/link.db")
+        with pytest.raises(FailedPrecondition, match="is a symbolic link"):
+            await db.dump("sqlite:/data/link.db")
+        await db.shell("rm /data/link.db /usr/bin/sqlite3")
         with pytest.raises(FailedPrecondition, match="lacks the program sqlite3; add it"):
             await db.dump()
         await db.shell("rm /bin/sh")

@@ -33,6 +33,8 @@ def service(
         (service(PG, "/uploads"), [(), ()]),
         (service(PG, "/uploads", backup_database="PostgreSQL"), [(".",), ()]),
         (service("/srv", "/srv2", env=("PGDATA=/srv/pg/",), backup_database="postgres"), [("pg",), ()]),
+        (service("/var/lib/postgresql", "/var/lib/postgresql/x", backup_database="postgres"), [(".",), ()]),
+        (service("/data", "/data/x", backup_database="redis"), [(".",), ()]),
         (service(PG, subpath="pg", backup_database="postgres"), [("pg",)]),
         (service("/db", "/up", more="dump-covers=/db", backup_database="mariadb"), [(".",), ()]),
         (
@@ -101,10 +103,17 @@ def test_a_dump_brings_the_volumes_along_that_were_saved_with_it() -> None:
     both = [UPLOADS, DUMP]
     assert chosen(both, "db") == chosen(both, DUMP.name) == ["5", "up9"]
     assert chosen(both, f"{DUMP.name}:1") == ["1", "up2"]
+    assert chosen(both, f"{DUMP.name}:5") == ["5", "up9"], "not the nearer one of the run before"
     assert chosen(both, f"{DUMP.name}:1", f"{UPLOADS.name}:up4") == ["1", "up4"]
     assert chosen(both, UPLOADS.name) == ["up9"]
     with pytest.raises(FailedPrecondition, match="may mean several series"):
         chosen([*both, series("data", 7)], "db")
+
+
+def test_a_dump_that_stood_for_more_volumes_makes_no_name_ambiguous() -> None:
+    before = replace(series("", 0), name="db.1.dump.y", source=BackupSource("db", "1", "", "a+b"))
+    assert chosen([before, DUMP, UPLOADS], "db") == ["5", "up9"]
+    assert chosen([before, DUMP, UPLOADS], before.name) == ["0"]
 
 
 def test_the_files_beside_a_database_are_not_restored_without_it() -> None:
@@ -120,5 +129,6 @@ def test_an_older_backup_is_taken_for_a_lost_one_only_by_its_name(name: str, lef
         FailedPrecondition, match="may be lost, as a snapshot cannot be read; nothing was restored"
     ):
         chosen(both, name)
+    assert chosen(both, f"{DUMP.name}:5") == (["5", "up9"] if left else ["5"])
     if left:
         assert chosen(both, DUMP.name, f"{UPLOADS.name}:up9") == ["5", "up9"]

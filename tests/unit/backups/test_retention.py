@@ -73,6 +73,12 @@ def test_a_shrinking_protects_one_backup_at_a_time() -> None:
     assert (series.add("e", size=1), series.shrinkings) == ("de", ["b", "d"])
 
 
+def test_files_are_protected_with_their_dump_without_a_notice_of_their_own() -> None:
+    earlier = [Backup("a", 1, 5)]
+    made = next_backup(Backup("b", 9, 5), earlier, guards_size=True, dump_has_shrunk=True)
+    assert ([each.id for each in made.protects], shrunk_from(made, earlier)) == (["a"], None)
+
+
 @pytest.mark.parametrize(("size", "guards_size"), [(MB - 1, True), (9 * MB, False)])
 def test_a_small_backup_and_one_without_the_guard_may_shrink(size: int, guards_size: bool) -> None:
     series = Series(LAST, guards_size=guards_size)

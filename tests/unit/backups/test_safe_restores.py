@@ -13,7 +13,8 @@ from covey.model.states import MountKind, NodeState
 from covey.parse.backup import backup_policy
 from manager.backups.known_series import with_losses, without_earlier_series
 from manager.backups.planner import reads_data, record_check, record_damage, request_backups
-from manager.backups.restore_plan import RestorePlan, note_written, plan_restore
+from manager.backups.restore_plan import RestorePlan, failed_loads, note_written, plan_restore, set_unloaded
+from manager.backups.sources import lacks_its_dump
 from manager.control.services.backup_notes import require_able_nodes
 from manager.volumes.inventory import write_inventory
 from tests.support.planners.data_cluster import mount, with_mounts
@@ -153,7 +154,11 @@ def database(cluster: BackupCluster) -> list[ChosenBackup]:
         id, lambda spec: replace(spec, backup=backup_policy("* * * * *"), backup_database="postgres")
     )
     cluster.begun()
-    dump, files = sorted(cluster.begun(MINUTE_S), key=lambda each: each.feed.source.volume)
+    (dump,) = cluster.begun(MINUTE_S)
+    assert cluster.begun() == [], "the files come after the dump"
+    cluster.finish(dump)
+    (files,) = cluster.begun()
+    cluster.finish(files)
     assert (list(dump.feed.beside), files.feed.source.volume, files.feed.path) == (
         [files.feed.source],
         "up",
@@ -178,6 +183,40 @@ def test_a_dump_empties_only_the_volume_of_its_database(cluster: BackupCluster) 
     plan = plan_restore(cluster.tables, chosen, "", "", force=True)
     assert (written(plan), plan.database, plan.warnings) == ({"pg": False, "up": True}, "postgres", [])
     assert written(plan_restore(cluster.tables, chosen[:1], "", "", force=True)) == {"pg": False}
+    later = chosen[0]._replace(backup=replace(chosen[0].backup, at_ns=10**9, beside=("gone",)))
+    earlier, lacking = plan_restore(cluster.tables, [later, chosen[1]], "", "", force=True).warnings
+    assert ("but the dump of" in earlier, "is not restored" in lacking) == (True, True)
+
+
+def test_files_keep_their_old_backups_while_their_dump_fails(cluster: BackupCluster) -> None:
+    database(cluster)
+    for error in ("the image lacks its program", ""):
+        (dump,) = cluster.begun(MINUTE_S)
+        cluster.finish(dump, error)
+        (files,) = cluster.begun()
+        assert lacks_its_dump(cluster.tables, files.feed) is bool(error)
+        cluster.finish(files)
+        (again,) = cluster.begun(11) if error else (None,)
+        if again:
+            cluster.finish(again)
+
+
+@pytest.mark.parametrize("is_reverted", [False, True])
+def test_what_a_failed_load_has_left_is_not_set_aside_and_its_series_are_remembered(
+    cluster: BackupCluster, is_reverted: bool
+) -> None:
+    chosen = database(cluster)
+    cluster.stop(next(each.id for each in cluster.tables.all(Service) if each.name == "db"))
+    cluster.run(2)
+    plan = plan_restore(cluster.tables, chosen, "", "", force=True)
+    assert failed_loads(cluster.tables, plan) == set()
+    cluster.write(lambda draft: set_unloaded(draft, plan, True))
+    carry_out(cluster, plan)
+    if is_reverted:
+        reports = [ReportedVolume("pg", used=True, restored_ns=7)]
+        cluster.write(lambda draft: write_inventory(draft, plan.node.id, reports, ["up"]))
+    assert failed_loads(cluster.tables, plan) == ({"up"} if is_reverted else {"pg", "up"})
+    assert (cluster.begun(MINUTE_S), [bool(each.good_id) for each in cluster.series()]) == ([], [True, True])
 
 
 def test_another_service_gets_the_volumes_by_their_paths_and_no_series(cluster: BackupCluster) -> None:
@@ -208,6 +247,16 @@ def test_a_restore_into_the_wrong_place_is_refused(
     stopped(cluster, *mounts)
     with pytest.raises(CoveyError, match=said):
         plan_restore(cluster.tables, chosen, "", "", force=True, into=into)
+
+
+def test_a_dump_is_not_loaded_into_another_kind_of_database(cluster: BackupCluster) -> None:
+    chosen = database(cluster)
+    id = cluster.deploy("cache", "", mount("keys"))
+    cluster.update(id, lambda spec: replace(spec, backup_database="redis"))
+    cluster.stop(id)
+    cluster.run(2)
+    with pytest.raises(FailedPrecondition, match="is a dump of postgres, but cache has"):
+        plan_restore(cluster.tables, chosen[:1], "", "", force=True, into="cache")
 
 
 def test_a_database_is_refused_until_all_nodes_know_it(cluster: BackupCluster) -> None:
