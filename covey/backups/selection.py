@@ -65,7 +65,10 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
         if any(each.series.name not in belong for each in chosen[1:]):
             raise FailedPrecondition(_which(names, chosen))
         by_id = any(":" in name and is_meant(first.series, name) for name in names)
-        return chosen + _saved_beside(all_series, first, volumes, by_id=by_id)
+        chosen += _saved_beside(all_series, first, volumes, by_id=by_id)
+        if not by_id:
+            _check_lack_database(chosen[1:], first)
+        return chosen
     if partial := next((each.series.name for each in chosen if each.backup.partial), ""):
         raise FailedPrecondition(
             f"{partial} has only the files beside a database; name the series of its dump too, or a backup from before "
@@ -132,6 +135,17 @@ def _saved_beside(
         later = [each for each in series.backups if by_id and each.at_ns >= dump.backup.at_ns]
         found += [ChosenBackup(series, each) for each in later[:1] or series.backups[-1:]]
     return found
+
+
+def _check_lack_database(files: Iterable[ChosenBackup], dump: ChosenBackup) -> None:
+    """Refuse to load a dump over later files that have the database itself, unless somebody names that dump."""
+    _, _, file = dump.backup.database.partition(":")
+    for series, last in files:
+        if file.startswith(f"{last.path.rstrip('/')}/") and not last.partial and last.path:
+            raise FailedPrecondition(
+                f"{series.name} has the database itself by now, and may be newer than its dump; name one of them: "
+                f"{series.name}:{last.id}, or {dump.series.name}:{dump.backup.id}"
+            )
 
 
 def _which(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:

@@ -86,7 +86,7 @@ def set_aside_notes(before: NodeVolume | None, after: NodeVolume) -> list[str]:
     if all(each.id in earlier for each in after.set_aside):
         return []
     choice = " --newest" if len(after.set_aside) > 1 else ""
-    is_displaced = len(earlier) > 1 and after.set_aside[-1].cause != "revert"
+    is_displaced = len(earlier) > 1 and any(e.cause != "revert" for e in after.set_aside[-1:])
     return [
         *(
             ["it keeps the oldest and the newest copy, so the one between them is deleted"]

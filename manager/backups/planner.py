@@ -156,7 +156,8 @@ class BackupPlanner:
 
 def _urgency(series: BackupSeries) -> tuple[bool, int, int, str]:
     by_hand = series.wanted > series.finished
-    return not by_hand, *((0, 0) if by_hand else (series.failures, series.owed_ns)), series.source.volume
+    failures, owed_ns = (0, 0) if by_hand else (series.failures, series.owed_ns)
+    return not by_hand, failures, owed_ns, series.source.volume
 
 
 def _is_being_loaded(view: View, series: BackupSeries) -> bool:

@@ -5,7 +5,8 @@ For a dump, the volumes that it stands for are emptied so. Its slot is `unloaded
 succeeded.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+import posixpath
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -24,7 +25,7 @@ from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
 from manager.store.lookup import find_node
 from manager.store.revisions import stable_revision
-from manager.store.view import BY_VOLUME, View
+from manager.store.view import BY_SERVICE, BY_VOLUME, View
 from manager.volumes.awaited_backups import end_waits
 from manager.volumes.claims import claim_restored
 from manager.volumes.inventory import mounted_volumes
@@ -68,6 +69,11 @@ class RestorePlan(NamedTuple):
     """What people are told before anything is written."""
     ends_load: bool = False
     """Whether files take the place of a dump whose load may have failed."""
+    original: str = ""
+    of_original: Collection[str] = ()
+    """For a restore into another service: the volumes and paths of the `original`."""
+    touched: Collection[str] = ()
+    """The volumes and paths that such a restore may write to."""
 
 
 def plan_restore(
@@ -85,7 +91,10 @@ def plan_restore(
     place = target.slot.place if target.slot.place.isdecimal() else node.id
     mounts = mounts_on(target.spec, place, node) if target.service else {}
     found = _by_path(view, original, target, files, mounts) if into else _by_name(view, target, files, mounts)
-    there, spec = target_at(view, target.name, target.service, place), _as_dumped(target.spec, dump)
+    there, spec = (
+        target_at(view, target.name, target.service, place),
+        _as_dumped(target.spec, dump, is_own=not into),
+    )
     dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
     is_spare = any(each.id != node.id for each in there.nodes_in_use(view))
     volumes = [
@@ -99,8 +108,6 @@ def plan_restore(
         marks = dict(zip(dumped, lineages, strict=True)) if len(lineages) == len(dumped) and not into else {}
         emptied = sorted({*dumped, *absent} - set(found))
         volumes += [RestoredVolume(n, None, marks.get(n, ""), mounts[n], n in dumped) for n in emptied]
-    if into:
-        _check_apart(view, original, target, node, volumes, loads_outside=dump is not None and not dumped)
     plan = RestorePlan(
         node,
         target.service.id if target.service else "",
@@ -113,7 +120,9 @@ def plan_restore(
         database="" if command or dump is None else spec.backup_database,
         ends_load=not dumped or any(each.is_dumped for each in volumes),
     )
-    _check_volumes(plan)
+    if into:
+        plan = _with_places(plan, original, target, loads_outside=dump is not None and not dumped)
+        check_apart(plan, {})
     _check_node(view, plan, force=force)
     return plan._replace(warnings=_warnings(plan, spec, absent))
 
@@ -135,7 +144,7 @@ def _check_command(first: ChosenBackup, command: str) -> None:
         )
 
 
-def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None) -> ServiceSpec:
+def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None, *, is_own: bool) -> ServiceSpec:
     """Return a spec that would make a dump of this kind. The service may have other settings by now, or none."""
     if dump is None:
         return spec
@@ -151,7 +160,11 @@ def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None) -> ServiceSpec:
             f"{dump.series.name} is a dump of {saved}, but {spec.name} has --backup-database {spec.backup_database}; "
             "choose another service or backup"
         )
-    return replace(spec, backup_command="", backup_database=spec.backup_database if is_same_kind else saved)
+    return replace(
+        spec,
+        backup_command="",
+        backup_database=spec.backup_database if is_same_kind and not is_own else saved,
+    )
 
 
 def _has_data(view: View, node: Node, name: str) -> bool:
@@ -206,33 +219,38 @@ def _by_path(
     return found
 
 
-def _check_apart(
-    view: View,
-    original: RestoreTarget,
-    target: RestoreTarget,
-    node: Node,
-    volumes: Sequence[RestoredVolume],
-    *,
-    loads_outside: bool,
-) -> None:
-    """Refuse to write what another service shares with the original. A dump may be loaded into any mount."""
+def _with_places(
+    plan: RestorePlan, original: RestoreTarget, target: RestoreTarget, *, loads_outside: bool
+) -> RestorePlan:
+    """Note where two services have their data. A dump that is loaded outside the volumes may go to any mount."""
 
-    def places(mount: Mount) -> set[str]:
-        return {mount.source, mount.volume_options.get("device", "")} - {"", "tmpfs"}
+    def places(mounts: Iterable[Mount]) -> set[str]:
+        found = (each for mount in mounts for each in (mount.source, mount.volume_options.get("device", "")))
+        return {each for each in found if "{{" not in each}
 
-    theirs = {
-        each for mount in original.spec.task.container.mounts for each in places(mount) if "{{" not in each
-    }
-    theirs.update(
-        mounts_on(original.spec, original.slot.place if original.slot.place.isdecimal() else "1", node)
-    )
-    written = {each.name for each in volumes}.union(*(places(each.mount) for each in volumes if each.mount))
+    place = original.slot.place if original.slot.place.isdecimal() else "1"
+    theirs = {*places(original.spec.task.container.mounts), *mounts_on(original.spec, place, plan.node)}
+    touched = {each.name for each in plan.volumes} | places(e.mount for e in plan.volumes if e.mount)
     if loads_outside:
-        written.update(*(places(each) for each in target.spec.task.container.mounts if not each.read_only))
-    if shared := sorted(written & theirs):
+        touched |= places(each for each in target.spec.task.container.mounts if not each.read_only)
+    return plan._replace(original=original.name, of_original=theirs, touched=touched)
+
+
+def check_apart(plan: RestorePlan, devices: Mapping[str, str]) -> None:
+    """Refuse to write what another service shares with the original. `devices` are those of volumes, by their names."""
+
+    def paths(places: Collection[str]) -> set[str]:
+        found = {*places, *(devices.get(each, "") for each in places)} - {"", "tmpfs"}
+        return {f"{posixpath.normpath(each).rstrip('/')}/" for each in found}
+
+    theirs = paths(plan.of_original)
+    shared = (
+        e for e in paths(plan.touched) if any(e.startswith(t) or t.startswith(e) for t in theirs - {"/"})
+    )
+    if names := sorted(each[:-1] for each in shared):
         raise FailedPrecondition(
-            f"{target.name} shares {listed(shared)} with {original.name}, whose data a restore into it would replace; "
-            "give it volumes of its own"
+            f"{plan.service} shares {listed(names)} with {plan.original}, whose data a restore into it would "
+            "replace; give it volumes of its own"
         )
 
 
@@ -266,16 +284,6 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
         raise FailedPrecondition(
             f"{there} cannot take {target.shown}; `covey service why {service.name}` says why"
         )
-
-
-def _check_volumes(plan: RestorePlan) -> None:
-    """Refuse to load a dump over the files of its database, which may be the newer data."""
-    for each in plan.volumes if plan.dump else ():
-        if each.is_dumped and each.chosen is not None and not each.chosen.backup.partial:
-            raise FailedPrecondition(
-                f"{each.chosen.series.name}:{each.chosen.backup.id} has the files that the dump would replace; restore "
-                "either that series alone, or an earlier dump by SERIES:BACKUP"
-            )
 
 
 def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
@@ -323,10 +331,15 @@ def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> li
 
 
 def _of_other_runs(plan: RestorePlan, dump: ChosenBackup) -> Iterator[str]:
-    files = {each.chosen.series.name: each.chosen.backup for each in plan.volumes if each.chosen}
-    for name, backup in files.items():
-        if not 0 <= backup.at_ns - dump.backup.at_ns <= limits.backup_time_limit_ns:
-            yield f"{name}:{backup.id} is of {time_text(backup)}, but the dump of {time_text(dump.backup)}"
+    files = {each.chosen.series.name: each.chosen for each in plan.volumes if each.chosen}
+    for name, (series, backup) in files.items():
+        first = next((each for each in series.backups if each.at_ns >= dump.backup.at_ns), None)
+        if backup != first or backup.at_ns - dump.backup.at_ns > limits.backup_time_limit_ns:
+            way = f"; for the files of its time, name it: {dump.series.name}:{dump.backup.id}"
+            yield (
+                f"{name}:{backup.id} is of {time_text(backup)}, but the dump of {time_text(dump.backup)}"
+                + ("" if first in (None, backup) else way)
+            )
     if lacking := [name for name in dump.backup.beside if name not in files]:
         yield f"{listed(lacking)} was saved with the dump, but is not restored"
 
@@ -373,6 +386,10 @@ def set_unloaded(draft: Draft, plan: RestorePlan, unloaded: bool) -> bool:
     has_waited = bool(end_waits(draft, met.__contains__, plan.node.id))
     service = _service(draft, plan)
     others = tuple(each for each in service.unloaded if each != plan.place)
+    if unloaded and others == service.unloaded:  # whatever an earlier load has left has been in use since
+        written = (draft.get(VolumeLocation, location_id(plan.node.id, each.name)) for each in plan.volumes)
+        for copy in (*filter(None, written), *draft.find(VolumeLocation, BY_SERVICE, service.name)):
+            draft.put(replace(copy, awaits_dump=False))
     now = (*others, plan.place) if unloaded else others
     draft.put(replace(service, unloaded=now, dumps_loaded=service.dumps_loaded + unloaded))
     return has_waited or others != service.unloaded
@@ -388,11 +405,11 @@ def note_loaded(draft: Draft, plan: RestorePlan) -> None:
 def failed_loads(view: View, plan: RestorePlan) -> set[str]:
     """Name the volumes that have only what a failed load has left. Set aside, they would displace the real files."""
     service = view.get(Service, plan.service_id)
-    copies = (view.get(VolumeLocation, location_id(plan.node.id, each.name)) for each in plan.volumes)
+    if service is None or plan.place not in service.unloaded:
+        return set()
+    copies = filter(None, (view.get(VolumeLocation, location_id(plan.node.id, e.name)) for e in plan.volumes))
     return {
-        each.name
-        for each in copies
-        if each and each.awaits_dump and service and plan.place in service.unloaded
+        e.name for e in copies if e.awaits_dump and all(claim.service == service.name for claim in e.claims)
     }
 
 

@@ -35,7 +35,7 @@ _MISSING = re.compile(r"no such file or directory|does not exist", re.IGNORECASE
 _DAMAGE = re.compile(
     r"invalid data returned|ciphertext verification failed|is damaged:|not found in (repository|index)"
     r"|pack \w+: (does not exist|unexpected file size)|pack \w+ contains \d+ errors|Pack ID does not match"
-    r"|Unmarshal: |slice bounds out of range"
+    r"|Unmarshal: |nonce is invalid|slice bounds out of range"
     r"|already contains (keys|snapshots)|Load\(<data/.*(no such file|does not exist)"
 )
 # A server that fails in the middle of a check makes restic miss all the files that it has not listed yet.

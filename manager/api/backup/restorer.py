@@ -15,7 +15,7 @@ from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unav
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
 from covey.model.missing_data import awaited_data
-from covey.model.names import node_name
+from covey.model.names import listed, node_name
 from covey.model.objects import Service, Task, VolumeLocation, location_id
 from covey.model.quantity import duration_text
 from covey.v1 import backups_pb2 as pb
@@ -27,6 +27,7 @@ from manager.backups.planner import record_restore_error
 from manager.backups.restore_plan import (
     RestoredVolume,
     RestorePlan,
+    check_apart,
     failed_loads,
     note_loaded,
     note_written,
@@ -64,7 +65,8 @@ class Restorer:
         self._call_node = call_node
         self._plan = plan
         self._force = force
-        self._kept = {each.name for each in plan.volumes if keep} - failed_loads(store, plan)
+        self._failed = failed_loads(store, plan)
+        self._kept = {each.name for each in plan.volumes if keep} - self._failed
         self._before = dict[str, NodeVolume]()  # the volumes whose files may be set aside
         self._slot = f"{plan.service}.{plan.place[:12]}"
         self._there = f"node {node_name(plan.node)}"
@@ -188,6 +190,14 @@ class Restorer:
             any(name in names for name, _ in mounted_volumes(self._store, plan.node)) and await poll.again()
         ):
             pass
+        if self._failed:
+            warnings.append(
+                f"what the failed load has left in {listed(sorted(self._failed))} is not set aside"
+            )
+        if plan.of_original:  # only the node knows the options of volumes that were created by hand
+            request = NodeCallRequest(node_id=plan.node.id, list_volumes=ListVolumes())
+            present = (await last_response(self._call_node, request)).volumes.volumes
+            check_apart(plan, {each.name: each.options.get("device", "") for each in present})
         for name in sorted(self._kept) if self._force else ():
             if (found := await self._on_node(name)) is not None:
                 self._before[name] = found

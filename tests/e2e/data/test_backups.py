@@ -207,7 +207,7 @@ def test_what_is_no_dump_is_no_backup_and_the_secret_is_guarded(dev: DevCluster,
     dev.covey("service", "stop", "app")
     (files(dev, "w1") / "old").touch()
     assert "gets no clients now" in dev.refused("backup", "restore", "--force", "app", "--command", "false")
-    assert "no data to save" in dev.refused("backup", "run", "app")
+    assert "gets no clients and no backups" in dev.refused("backup", "run", "app")
     dev.covey("service", "stop", "app")
     dev.covey("backup", "restore", "--force", "app", "--command", "cat > /data/loaded")
     assert {each.name: each.read_text() for each in files(dev, "w1").iterdir()} == {"loaded": "rows\n"}

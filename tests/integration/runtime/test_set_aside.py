@@ -128,7 +128,7 @@ def test_a_volume_with_options_keeps_nothing_whatever_its_stage_says(tmp_path: P
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("fault", ["kill", "error"])
+@pytest.mark.parametrize("fault", ["kill", pytest.param("error", marks=pytest.mark.campaign)])
 @pytest.mark.parametrize(("work", "after"), [("restore", ["a", "c", "d"]), ("revert", ["b", "c", "a"])])
 def test_no_files_are_lost_at_any_rename(tmp_path: Path, work: str, after: list[str], fault: str) -> None:
     async def prepare() -> int:

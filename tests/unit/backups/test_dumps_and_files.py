@@ -116,6 +116,13 @@ def test_a_dump_that_stood_for_more_volumes_makes_no_name_ambiguous() -> None:
     assert chosen([before, DUMP, UPLOADS], before.name) == ["0"]
 
 
+def test_a_dump_is_loaded_over_later_files_of_its_database_only_by_its_name() -> None:
+    both = [series("", 1, database="sqlite:/d/a.db", beside=("db.1.up.x",)), series("up", 5, path="/d")]
+    with pytest.raises(FailedPrecondition, match="has the database itself by now"):
+        chosen(both, "db")
+    assert chosen(both, f"{DUMP.name}:1") == ["1", "up5"]
+
+
 def test_the_files_beside_a_database_are_not_restored_without_it() -> None:
     with pytest.raises(FailedPrecondition, match="name the series of its dump"):
         chosen([DUMP, series("up", 2, partial=True)], UPLOADS.name)

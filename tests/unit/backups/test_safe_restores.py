@@ -13,9 +13,17 @@ from covey.model.states import MountKind, NodeState
 from covey.parse.backup import backup_policy
 from manager.backups.known_series import with_losses, without_earlier_series
 from manager.backups.planner import reads_data, record_check, record_damage, request_backups
-from manager.backups.restore_plan import RestorePlan, failed_loads, note_written, plan_restore, set_unloaded
+from manager.backups.restore_plan import (
+    RestorePlan,
+    check_apart,
+    failed_loads,
+    note_written,
+    plan_restore,
+    set_unloaded,
+)
 from manager.backups.sources import lacks_its_dump
 from manager.control.services.backup_notes import require_able_nodes
+from manager.control.volumes.empty_start import start_empty
 from manager.volumes.inventory import write_inventory
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.problems import problems_of
@@ -217,6 +225,9 @@ def test_what_a_failed_load_has_left_is_not_set_aside_and_its_series_are_remembe
         cluster.write(lambda draft: write_inventory(draft, plan.node.id, reports, ["up"]))
     assert failed_loads(cluster.tables, plan) == ({"up"} if is_reverted else {"pg", "up"})
     assert (cluster.begun(MINUTE_S), [bool(each.good_id) for each in cluster.series()]) == ([], [True, True])
+    cluster.write(lambda draft: start_empty(draft, plan.service_id))
+    cluster.write(lambda draft: set_unloaded(draft, plan, True))  # weeks later, and then interrupted
+    assert failed_loads(cluster.tables, plan) == set()
 
 
 def test_another_service_gets_the_volumes_by_their_paths_and_no_series(cluster: BackupCluster) -> None:
@@ -227,6 +238,9 @@ def test_another_service_gets_the_volumes_by_their_paths_and_no_series(cluster: 
     plan = plan_restore(cluster.tables, chosen, "", "", force=True, into="staging.1")
     assert (written(plan), plan.service) == ({"pg2": False, "up2": True}, "staging")
     assert {each.lineage for each in plan.volumes} == {""}
+    check_apart(plan, {"up": "/srv/up", "up2": "/srv/up2"})
+    with pytest.raises(FailedPrecondition, match="shares /srv/up/x with db"):
+        check_apart(plan, {"up": "/srv/up/", "up2": "/srv//up/x"})
 
 
 @pytest.mark.parametrize(
@@ -247,6 +261,15 @@ def test_a_restore_into_the_wrong_place_is_refused(
     stopped(cluster, *mounts)
     with pytest.raises(CoveyError, match=said):
         plan_restore(cluster.tables, chosen, "", "", force=True, into=into)
+
+
+def test_a_dump_goes_back_to_the_file_that_it_is_of(cluster: BackupCluster) -> None:
+    id = cluster.back_up(cluster.deploy("db", "", UPLOADS), command="dump")
+    chosen = newest(cluster.series()[0], database="sqlite:/up/old.db")
+    cluster.update(id, lambda spec: replace(spec, backup_command="", backup_database="sqlite:/up/new.db"))
+    cluster.stop(id)
+    cluster.run(2)
+    assert plan_restore(cluster.tables, [chosen], "", "", force=True).database == "sqlite:/up/old.db"
 
 
 def test_a_dump_is_not_loaded_into_another_kind_of_database(cluster: BackupCluster) -> None:

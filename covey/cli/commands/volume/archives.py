@@ -162,7 +162,7 @@ def choose_set_aside(
     copies: VolumeCopies, found: NodeVolume, node: Node, *, oldest: bool, newest: bool
 ) -> SetAsideCopy:
     """Choose the files to bring back to the volume `found`. Raises an error if there are none, or it is not clear."""
-    name, aside = found.name, found.set_aside
+    name, aside = found.name, list(found.set_aside)
     if node.description.feature_level < SET_ASIDE.level:
         raise FailedPrecondition(
             f"node {found.node} runs an earlier release, which sets nothing aside; restore a backup of volume {name}"
