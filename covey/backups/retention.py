@@ -12,7 +12,7 @@ from covey import limits
 from covey.model.backups import Backup, Protection
 from covey.model.specs import Retention
 
-RESTORE, SHRINKING = "restore", "shrinking"
+RESTORE, SHRINKING, DUMP_SHRINKING = "restore", "shrinking", "shrinking-of-its-dump"
 """The causes of a `Protection`."""
 
 _Period = Callable[[datetime], Hashable]
@@ -55,10 +55,10 @@ def next_backup(
     until_ns = made.at_ns + limits.backup_protected_s * _SECOND_NS
     if was_replaced or made.generation != last.generation:
         holding[last.id] = Protection(last.id, until_ns, RESTORE)
-    elif dump_has_shrunk or (
-        guards_size and _has_shrunk(made, last) and all(e.cause != SHRINKING for e in holding.values())
-    ):
+    elif guards_size and _has_shrunk(made, last) and all(e.cause != SHRINKING for e in holding.values()):
         holding[last.id] = Protection(last.id, until_ns, SHRINKING)
+    elif dump_has_shrunk:
+        holding[last.id] = Protection(last.id, until_ns, DUMP_SHRINKING)
     return replace(made, order=max(made.at_ns, _order(last) + 1), protects=tuple(holding.values()))
 
 

@@ -56,7 +56,9 @@ def _notes(series: SeriesEntry, backup: Backup, now_ns: int) -> str:
     notes = (
         "by hand" if backup.by_hand else "",
         "without the database" if backup.partial else "",
-        f"last before a {kept.cause}, kept for {age((kept.until_ns - now_ns) / 1e9).lower()}" if kept else "",
+        f"last before a {kept.cause.replace('-', ' ')}, kept for {age((kept.until_ns - now_ns) / 1e9).lower()}"
+        if kept
+        else "",
         "may be damaged" if backup.repository < series.damaged_repositories else "",
         "made while a clock was ahead" if backup.at_ns > now_ns + _CLOCKS_DIFFER_NS else "",
     )

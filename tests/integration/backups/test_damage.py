@@ -197,6 +197,14 @@ async def test_a_failed_attempt_leaves_nothing_and_a_shrinking_keeps_the_last_la
     )
 
 
+async def test_the_schedule_saves_unchanged_data_once_and_a_run_by_hand_again(leader: Leader) -> None:
+    leader.server._own.data = lambda _: ClusterData("state", leader._pieces, "content=same")
+    first = await leader.run()
+    await leader.store.update(lambda draft: draft.put(replace(leader.series, owed_ns=1)))
+    await until(lambda: leader.series.finished > first.finished, 600)
+    assert leader.series.good_id == first.good_id != (await leader.run()).good_id
+
+
 async def test_storage_that_deletes_nothing_is_a_problem_only_if_backups_are_to_go(leader: Leader) -> None:
     leader.storage.is_append_only = True
     await leader.set_policy("@yearly")

@@ -77,6 +77,9 @@ def test_files_are_protected_with_their_dump_without_a_notice_of_their_own() -> 
     earlier = [Backup("a", 1, 5)]
     made = next_backup(Backup("b", 9, 5), earlier, guards_size=True, dump_has_shrunk=True)
     assert ([each.id for each in made.protects], shrunk_from(made, earlier)) == (["a"], None)
+    large = replace(made, size_bytes=9 * MB)
+    later = next_backup(Backup("c", 10, 1), [*earlier, large], guards_size=True)
+    assert shrunk_from(later, [*earlier, large]) == large, "they still have their own guard"
 
 
 @pytest.mark.parametrize(("size", "guards_size"), [(MB - 1, True), (9 * MB, False)])
