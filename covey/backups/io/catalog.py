@@ -79,13 +79,23 @@ class Catalog:
             )  # the first takes a lock, and so tries to write
         except NotFound:
             if create:
-                await restic.create()
+                await self._create()
             return False
         except Unauthenticated:
             raise self._wrong_password() from None
         except Corrupt as error:
             raise _damaged_catalog(error) from None
         return True
+
+    async def _create(self) -> None:
+        """Create the catalog. The server has answered, so it gets its time: an interrupted `init` leaves a key behind."""
+        try:
+            await self._restic.create()
+            await (
+                self._restic.snapshots()
+            )  # restic 0.14 creates one beside such a key, and then cannot open it
+        except Corrupt as error:
+            raise _damaged_catalog(error) from None
 
     async def require(self) -> None:
         """Check, without writing, that there are backups which the password opens."""
