@@ -30,6 +30,7 @@ def check_backup(spec: ServiceSpec) -> None:
     if spec.one_off is not None:
         raise invalid("backup", text, "is not for one-off tasks; use a service")
     check_times("backup", policy.schedule)
+    _check_covers(spec, policy)
     if has_dump(spec):
         _check_dumped_volumes(spec, policy)
     elif not saved_mounts(spec):
@@ -49,7 +50,7 @@ def _check_dump(spec: ServiceSpec) -> None:
     try:
         plain = database_setting(database)
     except InvalidArgument as error:
-        raise InvalidArgument(f"backup-database: {error}") from None
+        raise InvalidArgument(f"backup-database: {error}", field="backup-database") from None
     if plain != database:
         raise invalid("backup-database", database, f"is written in another way; write {plain!r}")
     if command and database:
@@ -60,15 +61,21 @@ def _check_dump(spec: ServiceSpec) -> None:
         )
 
 
+def _check_covers(spec: ServiceSpec, policy: BackupPolicy) -> None:
+    targets = [each.target.rstrip("/") for each in saved_mounts(spec)]
+    for path in policy.dump_covers:
+        if path != "none" and not any(f"{path}/".startswith(f"{target}/") for target in targets):
+            there = f"those are at {listed(targets)}" if targets else "it has none"
+            raise invalid(
+                "backup", f"dump-covers={path}", f"is in no named local volume of the service; {there}"
+            )
+
+
 def _check_dumped_volumes(spec: ServiceSpec, policy: BackupPolicy) -> None:
     database, targets = spec.backup_database, [each.target.rstrip("/") for each in saved_mounts(spec)]
     if spec.mode.kind.job:
         label, value = ("backup-database", database) if database else ("backup-command", spec.backup_command)
         raise invalid(label, value, "needs a task that keeps running; leave it out to save the job's volumes")
-    for path in policy.dump_covers:
-        if path != "none" and not any(f"{path}/".startswith(f"{target}/") for target in targets):
-            there = f"those are at {listed(targets)}" if targets else "it has none"
-            raise invalid("backup dump-covers", path, f"is in no named local volume of the service; {there}")
     if database and targets and not (dumped_mounts(spec) or policy.dump_covers or policy.external_data):
         raise invalid(
             "backup-database",

@@ -98,6 +98,7 @@ def advise_a_backup_before_a_restore(patch: pytest.MonkeyPatch) -> None:
             ) from None
 
     patch.setattr(restore_plan, "_check_node", advise)
+    count_all_backups_together(patch)
 
 
 def overlook_restores(patch: pytest.MonkeyPatch) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Generator
 from functools import partial
+from random import Random
 from types import SimpleNamespace, coroutine
 from typing import TYPE_CHECKING
 
@@ -268,8 +269,16 @@ def recover(operator: "Operator", draft: Draft) -> Typed | None:
 # --- losses ---
 
 
+def give_up_data(operator: "Operator", draft: Draft) -> Typed | None:
+    service = operator.choose(draft, lambda service, spec: bool(volume_of(spec)) and not service.stopped)
+    if service is None:
+        return None
+    start_empty(draft, service.id)
+    return Typed("start --empty", service.name)
+
+
 def lose_node(operator: "Operator", draft: Draft) -> Typed | None:
-    """Lose the node with the data for good, and add a new one. The old one is removed, before or after a restore."""
+    """Lose the node with the data for good, and add a new one. The old one is removed at once, or after an answer."""
     world = operator.world
     if (service := operator.choose(draft, _has_backups)) is None or world.lost_agents:
         return None
@@ -292,8 +301,9 @@ def lose_node(operator: "Operator", draft: Draft) -> Typed | None:
         world.lose(agent)
         world.join(new_id)
         if restores_first := operator.rng.random() < 0.4:
+            answer = give_up_data if Random(f"{world.seed} loss").random() < 0.3 else recover
             for delay_ms in range(4_000, 20_000, 2_000):
-                operator.type_after(delay_ms, recover)
+                operator.type_after(delay_ms, answer)
         operator.type_after(20_000 if restores_first else 1_000, remove)
 
     return Typed("lose", agent.name, then=lose)

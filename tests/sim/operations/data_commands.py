@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from covey.model.objects import Service
 from covey.model.volume_moves import PlannedMove
 from manager.control.volumes import moves
-from manager.control.volumes.empty_start import start_empty as release
 from manager.control.volumes.move_plan import plan_moves
 from manager.control.volumes.other_copy import use_volume
 from manager.store.draft import Draft
@@ -64,14 +63,6 @@ def _continue_move(operator: "Operator", draft: Draft, move: PlannedMove, until_
             source.list_volumes()
 
     return Typed("volume move: end", then=remove_source)
-
-
-def start_empty(operator: "Operator", draft: Draft) -> Typed | None:
-    service = operator.choose(draft, lambda service, spec: bool(volume_of(spec)) and not service.stopped)
-    if service is None:
-        return None
-    release(draft, service.id)
-    return Typed("start --empty", service.name)
 
 
 def use_newest_copy(operator: "Operator", draft: Draft) -> Typed | None:

@@ -39,7 +39,7 @@ COMMANDS: dict[Command, int] = {
     commands.update_secret: 2,
     access.change_password: 1,
     data_commands.move_volume: 4,
-    data_commands.start_empty: 1,
+    backup_commands.give_up_data: 1,
     data_commands.use_newest_copy: 1,
     data_commands.back_up: 1,
     data_commands.restore: 1,
