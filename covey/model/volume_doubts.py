@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from .names import listed, node_name
 from .objects import Cluster, Node, VolumeLocation
+from .states import NodeRole, NodeState
 from .stored_objects import StoredObjects
 
 
@@ -66,12 +67,18 @@ def doubt_texts(volumes: Iterable[Sequence[VolumeLocation]], nodes: Iterable[Nod
 
 def unheard_text(node_ids: Sequence[str], nodes: Iterable[Node], copy: VolumeLocation | None = None) -> str:
     """Say which nodes may have a newer copy of one volume, or of any, and the ways out."""
-    names = NodeNames(nodes)
+    known = list(nodes)
+    names = NodeNames(known)
+    managers = {
+        each.id for each in known if each.role is NodeRole.MANAGER and each.status.state is not NodeState.DOWN
+    }
+    if not (absent := [each for each in node_ids if each not in managers]):
+        return f"manager {listed(sorted(map(names.shown, node_ids)))} is about to report its volumes"
     what = "volumes" if copy is None else f"volume {copy.name}"
-    hint = f"start it, or remove it if it is lost (covey node rm {names.typed(node_ids[0])})"
+    hint = f"start it, or remove it if it is lost (covey node rm {names.typed(absent[0])})"
     if copy is not None:
         hint += f", or go on with the backup's copy (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
-    who = listed(sorted(map(names.shown, node_ids)))
+    who = listed(sorted(map(names.shown, absent)))
     return f"node {who} may have newer data of {what} than the restored backup knows; hint: {hint}"
 
 

@@ -155,6 +155,15 @@ def test_a_slot_may_have_gone_back_to_a_copy_that_the_backup_knows_as_old() -> N
     assert cluster.where(id) == ["c"]
 
 
+@pytest.mark.parametrize(("heard", "said"), [("ac", "manager b is about to"), ("c", "wait: node a may have")])
+def test_nobody_is_told_to_remove_the_manager_that_restores(heard: str, said: str) -> None:
+    cluster, _, backup = with_backup()
+    restore(cluster, backup, heard)
+    (text,) = texts_of(volumes_in_doubt, cluster.tables)
+    assert said in text
+    assert "node rm b" not in text
+
+
 @pytest.mark.parametrize("way", ["report", "remove", "use"])
 def test_a_slot_waits_for_a_node_that_has_not_said_what_it_has(way: str) -> None:
     cluster, id, backup = with_backup()
