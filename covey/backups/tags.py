@@ -24,6 +24,7 @@ def tags_of(backup: Backup) -> list[str]:
         ("generation", backup.generation),
         ("database", backup.database),
         ("path", backup.path),
+        *(("covers", each) for each in backup.covers),
         *(("beside", each) for each in backup.beside),
         *(("protects", f"{each.id}:{each.until_ns // 10**9}:{each.cause}") for each in backup.protects),
     )
@@ -51,6 +52,7 @@ def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> 
         partial="partial" in facts,
         beside=tuple(value for key, value in pairs if key == "beside"),
         repository=repository,
+        covers=tuple(value for key, value in pairs if key == "covers"),
     )
 
 

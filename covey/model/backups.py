@@ -46,7 +46,7 @@ class Backup(Struct, frozen=True):
     replaced the data. It is in the series' repository with the number `repository`.
 
     A dump has the kind of `database` that it is of, unless a command made it, and the series of the volumes that were
-    saved `beside` it; its `path` is the value of `dump-covers`. A volume was mounted at `path`, and is `partial` if the
+    saved `beside` it; `covers` is the value of `dump-covers`. A volume was mounted at `path`, and is `partial` if the
     files of a database were left out.
     """
 
@@ -62,6 +62,7 @@ class Backup(Struct, frozen=True):
     partial: bool = False
     beside: tuple[str, ...] = ()
     repository: int = 0
+    covers: tuple[str, ...] = ()
 
 
 class SeriesEntry(Struct, frozen=True):

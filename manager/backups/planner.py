@@ -60,7 +60,7 @@ class BackupAttempt(NamedTuple):
     @property
     def by_hand(self) -> bool:
         """Whether somebody has asked for it."""
-        return self.series.wanted > self.series.finished
+        return _is_wanted(self.series)
 
 
 class BackupPlanner:
@@ -122,9 +122,7 @@ class BackupPlanner:
         return begun
 
     def _is_due(self, series: BackupSeries) -> bool:
-        return series.wanted > series.finished or (
-            bool(series.owed_ns) and series.id not in self._retry_at_ms
-        )
+        return _is_wanted(series) or (bool(series.owed_ns) and series.id not in self._retry_at_ms)
 
     def note_failure(self, attempt: BackupAttempt, now_ms: int) -> None:
         """Pause before a series is tried again."""
@@ -145,17 +143,19 @@ class BackupPlanner:
             is_due = series.good_id and _has_passed(
                 series.checked_ns, limits.backup_structure_period_s, now_ns
             )
-            is_free = (
-                series.id not in busy and key not in self._checked_at_ms and series.wanted <= series.finished
-            )
+            is_free = series.id not in busy and key not in self._checked_at_ms and not _is_wanted(series)
             if is_due and is_free and feed is not None and feed.spec.backup is not None:
                 self._checked_at_ms[key] = now_ms
                 return series, feed.spec.backup
         return None
 
 
+def _is_wanted(series: BackupSeries) -> bool:
+    return series.wanted > series.finished
+
+
 def _urgency(series: BackupSeries) -> tuple[bool, int, int, str]:
-    by_hand = series.wanted > series.finished
+    by_hand = _is_wanted(series)
     failures, owed_ns = (0, 0) if by_hand else (series.failures, series.owed_ns)
     return not by_hand, failures, owed_ns, series.source.volume
 
@@ -164,7 +164,7 @@ def _is_being_loaded(view: View, series: BackupSeries) -> bool:
     """Tell whether the slot of a series waits for a dump. What is known of the series stays, as it is likely to go on."""
     services = view.find(Service, BY_NAME, series.source.service)
     waits = any(series.source.place in each.unloaded and not each.pending_delete for each in services)
-    return waits and series.wanted <= series.finished
+    return waits and not _is_wanted(series)
 
 
 def may_check(cluster: Cluster) -> bool:
@@ -218,7 +218,7 @@ def _keep_fed(
             series, attempts=max(series.attempts, series.finished)
         )  # release 0.4.0 could store less
         if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
-            series = replace(series, address="", good_id="", good_at_ns=0, damage=None, shrinking=None)
+            series = _without_backups(series)
         times = following(series.schedule, spec.backup.schedule, now_ns, stopped=stopped)
         owed_ns = 0 if stopped and has_dump(spec) else series.owed_ns  # no task could make it
         if due := due_ns(times, now_ns):
@@ -226,6 +226,12 @@ def _keep_fed(
         if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
             draft.put(series)
     return feeds
+
+
+def _without_backups(series: BackupSeries) -> BackupSeries:
+    """Forget all that is known of a series' repository."""
+    unchecked = replace(series, checked_ns=0, read_ns=0, check_error="", restore_error="")
+    return replace(unchecked, address="", good_id="", good_at_ns=0, damage=None, shrinking=None)
 
 
 def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
@@ -239,7 +245,7 @@ def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
 
 
 def _interrupted(series: BackupSeries) -> BackupSeries:
-    if not series.owed_ns and series.wanted <= series.finished:  # the backup is good; the next one prunes
+    if not series.owed_ns and not _is_wanted(series):  # the backup is good; the next one prunes
         return replace(series, ends_by_ns=0, error="")
     error = "it was interrupted by another command or an election, and is tried again"
     return replace(series, ends_by_ns=0, failures=series.failures + 1, error=error)

@@ -149,8 +149,7 @@ def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None, *, is_own: bool) ->
     if dump is None:
         return spec
     policy = spec.backup or BackupPolicy()
-    covers = policy.dump_covers or tuple(filter(None, dump.backup.path.split(",")))
-    spec = replace(spec, backup=replace(policy, dump_covers=covers))
+    spec = replace(spec, backup=replace(policy, dump_covers=policy.dump_covers or dump.backup.covers))
     if not dump.backup.database:
         return spec if has_dump(spec) else replace(spec, backup_command="any")
     saved = database_setting(dump.backup.database)

@@ -216,7 +216,8 @@ class Attempts:
             by_hand=attempt.by_hand,
             generation=attempt.generation,
             database="" if feed.source.volume else feed.spec.backup_database,
-            path=feed.path if feed.source.volume else ",".join(attempt.policy.dump_covers),
+            path=feed.path if feed.source.volume else "",
+            covers=() if feed.source.volume else attempt.policy.dump_covers,
             partial=bool(feed.without),
             beside=tuple(series_name(self._cluster().id, each) for each in feed.beside),
         )

@@ -29,6 +29,7 @@ def sabotage(directory: Path, fault: str, step: int, agent_pid: int) -> None:
 
         return call
 
+    # On purpose: the process is to stop at each rename.
     os.rename, os.replace = counted(os.rename), counted(os.replace)  # type: ignore[assignment]
 
 

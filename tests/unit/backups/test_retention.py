@@ -99,7 +99,7 @@ def test_a_backup_from_the_future_is_not_the_newest_for_long() -> None:
 @given(st.text(), st.lists(st.text(min_size=1)))
 def test_any_text_survives_as_a_tag(text: str, names: list[str]) -> None:
     protects = (Protection("0123abcd", 5 * 10**9, "restore"),)
-    made = Backup("a", 1, 2, True, 3, text, protects, text, text, True, tuple(names))
+    made = Backup("a", 1, 2, True, 3, text, protects, text, text, True, tuple(names), 0, tuple(names[::-1]))
     assert backup_of("a", 1, ",".join(tags_of(made)).split(",")) == made
 
 

@@ -7,7 +7,14 @@ from covey.backups.selection import ChosenBackup
 from covey.errors import CoveyError, FailedPrecondition
 from covey.model.assignments import ReportedVolume
 from covey.model.backups import Backup, SeriesEntry
-from covey.model.objects import AwaitedBackup, BackupFinding, BackupSeries, BackupSource, Service
+from covey.model.objects import (
+    AwaitedBackup,
+    BackupFinding,
+    BackupSeries,
+    BackupSettings,
+    BackupSource,
+    Service,
+)
 from covey.model.specs import Mount
 from covey.model.states import MountKind, NodeState
 from covey.parse.backup import backup_policy
@@ -331,6 +338,19 @@ def test_damage_is_critical_until_a_whole_backup_is_made_which_is_due_at_once(cl
     assert severities() == ["critical"]
     cluster.finish(attempt)
     assert severities() == []
+
+
+def test_what_was_found_at_one_destination_says_nothing_of_the_next(cluster: BackupCluster) -> None:
+    cluster.back_up(cluster.deploy(), "@yearly")
+    cluster.finish(*cluster.begun(366 * DAY_S))
+    found = replace(
+        cluster.series()[0], checked_ns=1, read_ns=1, check_error="no answer", restore_error="gone"
+    )
+    cluster.write(lambda draft: draft.put(found))
+    cluster.set_cluster(backups=BackupSettings("other", "s3:elsewhere"))
+    cluster.begun()
+    (series,) = cluster.series()
+    assert (series.checked_ns, series.read_ns, series.check_error, series.restore_error) == (0, 0, "", "")
 
 
 def test_a_shrinking_and_checks_that_keep_failing_are_problems(cluster: BackupCluster) -> None:
