@@ -156,7 +156,7 @@ class Checker:
         ):  # by this network; in host mode, by the way out that the service's own leave it
             networks = [each for each in self.commits.tables.all(Network) if each.spec.ingress]
         specs = [each.spec for each in networks if each is not None]
-        out = not all(each.internal for each in specs)
+        out = not specs or not all(each.internal for each in specs)  # a task on no network has a way out
         return {address_of(node): out, ipv6_of(node): out and any(each.ipv6 for each in specs)}
 
     def _alive(self) -> dict[str, Task]:
