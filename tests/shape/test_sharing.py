@@ -1,6 +1,7 @@
 """The order in which the processes of `make test` and `make campaign` take the files."""
 
 from functools import partial
+from unittest.mock import Mock
 
 from tests.support.repository import ROOT
 from tests.support.runs import sharing
@@ -16,3 +17,13 @@ def test_each_process_takes_its_own_kind_first_and_long_files_before_short_ones(
     rank = partial(sharing.rank, seconds={long: 30})
     assert sorted([unit, short, long], key=partial(rank, prefers_e2e=True)) == [long, short, unit]
     assert sorted([short, long, unit], key=partial(rank, prefers_e2e=False)) == [unit, long, short]
+
+
+def test_in_the_campaign_a_test_has_more_time_unless_it_sets_its_own(monkeypatch) -> None:
+    plain, own = (
+        Mock(nodeid="tests/e2e/test_a.py::test", get_closest_marker=Mock(return_value=each))
+        for each in (None, 5)
+    )
+    monkeypatch.setattr(sharing, "LONG", True)
+    sharing.pytest_collection_modifyitems([plain, own])
+    assert (plain.add_marker.call_args.args[0].args, own.add_marker.called) == ((900,), False)
