@@ -17,10 +17,11 @@ from typing import NoReturn, TypeVar
 import pytest
 
 from covey.errors import Bug, CoveyError
+from tests.support.runs.campaign import LONG
 
 T = TypeVar("T")
 
-TIMEOUT_S = 60.0
+TIMEOUT_S = 180.0 if LONG else 60.0  # the long tests share the processors with up to four other things
 NOT_READY = (OSError, CoveyError, json.JSONDecodeError, http.client.HTTPException, subprocess.SubprocessError)
 
 
