@@ -101,15 +101,18 @@ class Volumes:
         """Create `data`, and copy the image's `target` into it unless it has files already or `copy` is false.
 
         The files are copied to a directory beside it and then renamed: else a crash would leave the volume half-filled
-        for ever. If `data` exists, it is kept, as other containers may have mounted it.
+        for ever. If `data` exists, it is kept, as other containers may have mounted it. It gets the owner and mode of
+        `target`, but keeps its own if the image has no such directory, as in Docker.
         """
         data.parent.mkdir(parents=True, exist_ok=True, mode=0o711)
         if data.exists() and (not copy or any(data.iterdir())):
             return
         fresh = data.with_name("filling")
         shutil.rmtree(fresh, ignore_errors=True)
-        fresh.mkdir(mode=0o755)
         with directory_in_root(rootfs, target) as source:
+            if source is None and data.exists():
+                return
+            fresh.mkdir(mode=0o755)
             if copy and source is not None:
                 _copy_tree(source, fresh, {})
         self._note_filled(name, fresh)

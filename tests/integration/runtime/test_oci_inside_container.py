@@ -245,6 +245,14 @@ def test_a_named_volume_gets_the_images_content_once(bed: ContainerBed) -> None:
     assert said(bed, "ls /data", mounts=bare) == []
 
 
+def test_an_empty_volume_keeps_its_owner_unless_the_image_has_its_path(bed: ContainerBed) -> None:
+    bed.add_layer(directory("data", 0o750, 1000, 1000))
+    elsewhere, at_data = ((Mount(MountKind.VOLUME, "empty", target),) for target in ("/new", "/data"))
+    said(bed, "chown 1234:1234 /new; chmod 700 /new", mounts=elsewhere)
+    assert said(bed, "stat -c %a:%u:%g /new", mounts=elsewhere) == ["700:1234:1234"]
+    assert said(bed, "stat -c %a:%u:%g /data", mounts=at_data) == ["750:1000:1000"]
+
+
 def test_an_anonymous_volume_goes_with_its_container(bed: ContainerBed) -> None:
     bed.add_layer(directory("data"), text("data/seed", "1\n"))
     script = "cat /data/seed; grep -c ' /data ' /proc/self/mountinfo"
