@@ -489,6 +489,12 @@ conflict_retries_max = 10  # how often a command reads, changes and writes again
 conflict_retry_ms = 50
 ssh_connect_timeout_s = 10
 ssh_login_timeout_s = 120.0  # ssh may ask for a password
+ssh_idle_timeout_s = (
+    3_600  # `migrate`, `node add` and `cluster upgrade` keep an unused connection for so long
+)
+ssh_retry_pause_s = 10.0  # before they try again to log in to a host
+host_apt_lock_timeout_s = 600  # for another apt to end, as at the first boot of a cloud's host
+folder_listing_timeout_s = 120.0  # for a node to list the folders that an imported service binds
 host_install_timeout_s = 1_800.0  # to copy the package to a host and install it
 host_return_timeout_s = 300.0  # until a host that was added or upgraded is ready; `--timeout` changes it
 text_file_bytes_max = 1024 * 1024  # of env files and coveyd.toml

@@ -11,7 +11,7 @@ import asyncio
 import os
 import shlex
 import signal
-from asyncio.subprocess import PIPE, Process
+from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
@@ -23,6 +23,7 @@ from covey.io.waiting import cancel_and_wait, within
 
 from .host import DEFAULT_HOST
 from .remote_address import RemoteAddress
+from .ssh_logins import SSH_FAILED, note_failed_login, pause_after_failed_login, sharing_options
 
 _TUNNEL_READ_BYTES = 64 * 1024
 _SSH_END_TIMEOUT_S = 5.0  # a ProxyCommand can outlive ssh, and keep its pipes open
@@ -30,7 +31,7 @@ _SSH_END_TIMEOUT_S = 5.0  # a ProxyCommand can outlive ssh, and keep its pipes o
 READY = b"covey: connected\n"
 """What `dial-stdio` writes first. Login scripts may have written something before."""
 
-_REFUSED = 1  # the exit code of `covey` if it was refused something; ssh's own errors have 255
+_REFUSED = 1  # the exit code of `covey` if it was refused something
 
 SUDO_REMEDY = "log in as root, or let this user run sudo without a password (NOPASSWD in sudoers)"
 
@@ -56,13 +57,19 @@ class _SudoNotTriedError(Exception):
     """The socket does not refuse the user, so sudo would not help."""
 
 
-def ssh_to(address: RemoteAddress, *remote: str, options: Sequence[str] = ()) -> list[str]:
+def ssh_to(
+    address: RemoteAddress, *remote: str, options: Sequence[str] = (), shared: bool = True
+) -> list[str]:
     """Return the ssh command that has a host's shell run `remote`.
 
-    Nothing of the address can be an option: see `RemoteAddress`, and the `--`.
+    Nothing of the address can be an option: see `RemoteAddress`, and the `--`. One that is printed is not `shared`.
     """
     flags = ["-T"]
-    for option in (f"ConnectTimeout={limits.ssh_connect_timeout_s}", *options):
+    for option in (
+        f"ConnectTimeout={limits.ssh_connect_timeout_s}",
+        *options,
+        *(sharing_options() if shared else ()),
+    ):
         flags += ["-o", option]
     flags += ["-l", address.user] if address.user else []
     flags += ["-p", str(address.port)] if address.port else []
@@ -72,6 +79,26 @@ def ssh_to(address: RemoteAddress, *remote: str, options: Sequence[str] = ()) ->
 def ssh_command(address: RemoteAddress, process: str) -> list[str]:
     """Return the command that connects to a process."""
     return ssh_to(address, "covey", "system", "dial-stdio", process)
+
+
+async def log_in(address: RemoteAddress) -> str:
+    """Make the connection that later commands share, while ssh can ask on the terminal. Returns why that has failed."""
+    try:
+        ssh = await asyncio.create_subprocess_exec(
+            *ssh_to(address, "true"), stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE
+        )
+    except OSError as error:
+        return f"cannot run ssh: {error.strerror}"
+    words = bytearray()
+    listening = asyncio.create_task(_keep_end(ssh, words))
+    try:
+        if not await within(limits.ssh_login_timeout_s, asyncio.gather(listening, ssh.wait())):
+            return f"ssh did not connect within {limits.ssh_login_timeout_s:g} s"
+    finally:
+        await end_ssh(ssh, signal.SIGTERM, listening)
+    return (
+        (words.decode(errors="replace").strip() or "ssh has failed") if ssh.returncode == SSH_FAILED else ""
+    )
 
 
 @asynccontextmanager
@@ -101,6 +128,7 @@ async def _connect(stack: AsyncExitStack, address: RemoteAddress, process: str) 
 
 @asynccontextmanager
 async def _tunnel(address: RemoteAddress, process: str, *, sudo: bool) -> AsyncIterator[Path]:
+    await pause_after_failed_login(address)
     through_sudo = ssh_to(address, shlex.join(["sh", "-c", _THROUGH_SUDO, process]))
     try:
         ssh = await asyncio.create_subprocess_exec(
@@ -158,6 +186,8 @@ async def _wait_ready(
                 printed = error.partial if isinstance(error, asyncio.IncompleteReadError) else b""
     except TimeoutError:
         raise Unavailable(f"{address}: ssh did not connect within {limits.ssh_login_timeout_s:g} s") from None
+    if code == SSH_FAILED:
+        note_failed_login(address)
     if sudo and _TRYING_SUDO not in printed:
         raise _SudoNotTriedError
     await listening

@@ -1,7 +1,8 @@
 """Hosts behind a fake `ssh`, which hands the command to a shell as sshd does. `tests/vm/test_two_hosts.py` has real ones.
 
 Covey's scripts run as they are. apt, dpkg's database, systemd and sudo are scripts that keep their state in a folder
-for each host, and note their calls.
+for each host, and note their calls. A host's file `running` names the installation from which its coveyd runs, and
+`locked-qq` or `locked-qy` has the next `apt-get update` or `install` find a lock.
 """
 
 import os
@@ -27,6 +28,11 @@ export COVEY_HOST="unix://$(cat "$HOST/socket")"
 exec sh -c "$*"
 """,
     "id": "echo $FAKE_UID",
+    "readlink": 'test -e "$HOST/running" && echo installed.new',
+    "tr": """
+[ -e "$HOST/running" ] && [ "$1" = '\\0' ] || exec /usr/bin/tr "$@"
+echo "/usr/lib/covey/$(cat "$HOST/running")/bin/python"
+""",
     "uname": 'echo "${HOST##*/}"',
     "sudo": """
 echo "sudo ${HOST##*/}" >>"$HOSTS/calls"
@@ -39,13 +45,22 @@ FAKE_UID=0 exec "$@"
     "systemctl": """
 case "$*" in
     *ActiveState*) cat "$HOST/state" ;;
+    *MainPID*) echo 1 ;;
     *ExecStart*) cat "$HOST/unit" ;;
+    restart*) echo "restart ${HOST##*/}" >>"$HOSTS/calls"; echo installed.new >"$HOST/running" ;;
     enable*) echo active >"$HOST/state" ;;
     *) exit 1 ;;
 esac
 """,
     "apt-get": f"""
 for last; do :; done
+if [ -e "$HOST/locked$1" ]; then
+    rm "$HOST/locked$1"
+    echo "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 9 (apt-get)" >&2
+    exit 100
+fi
+[ "$last" != update ] || rm -f "$HOST/no-lists"
+[ ! -e "$HOST/no-lists" ] || {{ echo "E: Unable to locate package"; exit 100; }}
 case " $* " in
     *" satisfy "*) case "$last" in *python3.99*) echo "Depends: $last but it is not installable"; exit 100 ;; esac ;;
     *" install "*)

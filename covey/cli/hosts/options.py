@@ -13,6 +13,20 @@ from .remote_host import parse_login
 LOGIN = ParsedType("login", parse_login)
 
 
+class PackageCommand(click.Command):
+    """A command that takes all that a shell makes of `--package dist/*.deb`."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Give each package that follows another one a flag of its own."""
+        flagged = list[str]()
+        for each in args:
+            is_further = (
+                each.endswith(".deb") and flagged[-2:-1] == ["--package"] and not each.startswith("-")
+            )
+            flagged += ["--package", each] if is_further else [each]
+        return super().parse_args(ctx, flagged)
+
+
 def _timeout_ns(text: str) -> int:
     if (ns := duration_ns(text)) <= 0:
         raise InvalidArgument(f"{text!r} leaves a host no time; use a duration such as 5m")

@@ -66,8 +66,20 @@ def common_version(packages: Sequence[PackageFile]) -> str:
     """Return the version of Covey in packages for several systems. Raises `InvalidArgument` if they differ."""
     if len({each.covey_version for each in packages}) > 1:
         versions = ", ".join(f"{each.path} has {each.covey_version}" for each in packages)
-        raise InvalidArgument(f"the packages must have one version of Covey, but {versions}")
+        raise InvalidArgument(
+            f"the packages must have one version of Covey, but {versions}; name only one version"
+        )
     return packages[0].covey_version
+
+
+def is_newer(version: str, than: str) -> bool:
+    """Tell whether a version of Covey is known to be the newer one. Commits between two releases have no order."""
+
+    def rank(text: str) -> tuple[list[int], bool]:
+        release, dev, _ = text.partition(".dev")
+        return [int(each) for each in release.split(".") if each.isdecimal()], not dev
+
+    return rank(version) > rank(than)
 
 
 def _control(file: BinaryIO) -> str:

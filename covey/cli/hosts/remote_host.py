@@ -12,12 +12,13 @@ from covey import limits
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.client.remote_address import RemoteAddress
+from covey.client.ssh_logins import SSH_FAILED
 from covey.client.ssh_tunnel import SUDO_REMEDY, end_ssh, ssh_to
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 
 from .package_file import PackageFile
 
-_NO_SUDO, _IS_NEWER, _SSH_FAILED = 77, 78, 255
+_NO_SUDO, _IS_NEWER, _APT_IS_BUSY = 77, 78, 79
 _ERROR_BYTES_MAX = 2_000
 
 _AS_ROOT = f"""
@@ -36,31 +37,46 @@ echo "covey:package_state=$(dpkg-query --show --showformat='${db:Status-Status}'
 echo "covey:package_version=$(dpkg-query --show --showformat='${Version}' covey)"
 echo "covey:unit_state=$(systemctl show --value --property ActiveState coveyd)"
 echo "covey:unit_command=$(systemctl show --value --property ExecStart coveyd)"
+echo "covey:installation=$(readlink /usr/lib/covey/current)"
+echo "covey:program=$(tr '\\0' '\\n' <"/proc/$(systemctl show --value --property MainPID coveyd)/cmdline" | sed 1q)"
 cd /var/lib/covey && [ -e identity/certificate.pem ] || exit 0
 echo "covey:stored_cluster_id=$(grep -o '"cluster_id": *"[^"]*' node.json | cut -d'"' -f4)"
 """
+# apt itself waits only for dpkg's lock, and not for those of its lists and archives.
+_PATIENTLY = f"""
+patiently() {{
+    log=$1 end=$(($(date +%s) + {limits.host_apt_lock_timeout_s}))
+    shift
+    until LC_ALL=C "$@" </dev/null >"$log" 2>&1; do
+        grep -q '^E: Could not get lock' "$log" || return 1
+        [ "$(date +%s)" -lt $end ] || {{ grep '^E: ' "$log" >&2; exit {_APT_IS_BUSY}; }}
+        sleep 2
+    done
+}}
+folder=$(mktemp -d /var/tmp/covey.XXXXXX) || exit
+trap 'rm -rf "$folder"' EXIT
+"""
 # A source that fails does not matter if the others have what is needed.
-_CHECK_FIT = f"""
+_CHECK_FIT = f"""{_PATIENTLY}
 [ -z "$3" ] || dpkg --compare-versions "$3" le "$2" || exit {_IS_NEWER}
-updated=$(timeout 120 apt-get -qq update 2>&1)
+patiently "$folder/log" timeout 120 apt-get -qq update
 planned=$(apt-get -q --simulate --no-remove --no-install-recommends satisfy "$1" 2>&1) && exit
-echo "$updated" | tail -n 3 >&2
+tail -n 3 "$folder/log" >&2
 echo "$planned" | tail -n 10 >&2
 exit 1
 """
 # apt writes to a file, so that it finishes if the connection is lost.
-_INSTALL = """
-folder=$(mktemp -d /var/tmp/covey.XXXXXX) || exit
-trap 'rm -rf "$folder"' EXIT
+_INSTALL = f"""{_PATIENTLY}
 cat >"$folder/covey.deb" && chmod -R a+rX "$folder" || exit
-echo "$1  $folder/covey.deb" | sha256sum --check --status || { echo "the copy is not complete" >&2; exit 1; }
+echo "$1  $folder/covey.deb" | sha256sum --check --status || {{ echo "the copy is not complete" >&2; exit 1; }}
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-options="-o DPkg::Lock::Timeout=300 -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
-apt-get -qy --no-remove $options install "$folder/covey.deb" </dev/null >"$folder/log" 2>&1 && exit
+options="-o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
+patiently "$folder/log" apt-get -qy --no-remove $options install "$folder/covey.deb" && exit
 tail -n 15 "$folder/log" >&2
 exit 1
 """
 _START = "systemctl enable --quiet --now coveyd"
+_RESTART = "systemctl restart coveyd"
 
 
 def parse_login(text: str) -> RemoteAddress:
@@ -76,7 +92,8 @@ class RemoteHost:
     """A host as it was when `inspect` looked at it.
 
     Without apt it has no `architecture`, and without systemd no `unit_state`. `stored_cluster_id` is from the usual
-    state directory, which outlasts the package.
+    state directory, which outlasts the package. `installation` is the name of the package's newest folder, and
+    `program` the path of what the unit runs, which is in such a folder.
     """
 
     login: RemoteAddress
@@ -88,6 +105,8 @@ class RemoteHost:
     unit_state: str = ""
     unit_command: str = ""
     stored_cluster_id: str = ""
+    installation: str = ""
+    program: str = ""
 
     @classmethod
     async def inspect(cls, login: RemoteAddress) -> Self:
@@ -132,6 +151,14 @@ class RemoteHost:
         async with connect_daemon(self.host) as daemon:
             return await daemon.info()
 
+    async def runs_other_code(self, package: PackageFile) -> bool:
+        """Tell whether coveyd runs, but not this package's. apt restarts nothing if the host's policy-rc.d forbids it."""
+        if not self.is_active:
+            return False
+        if self.installation and self.program:  # two builds may have one version
+            return f"/{self.installation}/" not in self.program
+        return (await self.info()).version != package.covey_version
+
     async def choose(self, packages: Sequence[PackageFile]) -> PackageFile:
         """Return the first package that apt can install here. Raises `FailedPrecondition` with the reasons otherwise."""
         if not self.architecture or not self.unit_state:
@@ -164,6 +191,17 @@ class RemoteHost:
             )
         return ""
 
+    async def bring_up(self, package: PackageFile) -> None:
+        """Have the coveyd of a package run: do what is left of installing, starting and restarting it."""
+        now = self
+        if not self.has(package):
+            await self.install(package)
+            now = await self.inspect(self.login)
+        if not (self.is_active and now.is_active):
+            await self._systemctl(_START)
+        if await now.runs_other_code(package):
+            await self._systemctl(_RESTART)
+
     async def install(self, package: PackageFile) -> None:
         """Copy the package, and have apt install it. That starts coveyd, or restarts it."""
         try:
@@ -180,9 +218,8 @@ class RemoteHost:
                 f"host said:\n{done.errors}"
             )
 
-    async def start(self) -> None:
-        """Have coveyd run, now and after each boot."""
-        done = await _run(self.login, _START, timeout_s=limits.processes_start_timeout_s)
+    async def _systemctl(self, script: str) -> None:
+        done = await _run(self.login, script, timeout_s=limits.processes_start_timeout_s)
         if done.code:
             raise FailedPrecondition(f"coveyd does not start on {self.login}: {done.errors}")
 
@@ -197,9 +234,7 @@ async def _run(
     login: RemoteAddress, script: str, *arguments: str, timeout_s: float, given: BinaryIO | None = None
 ) -> _ScriptResult:
     """Run a script as root. Raises an error with the remedy if ssh or sudo fail, or the time is over."""
-    command = ssh_to(
-        login, shlex.join(["sh", "-c", _AS_ROOT, script, *arguments]), options=["ServerAliveInterval=30"]
-    )
+    command = ssh_to(login, shlex.join(["sh", "-c", _AS_ROOT, script, *arguments]))
     try:
         ssh = await asyncio.create_subprocess_exec(*command, stdin=given or DEVNULL, stdout=PIPE, stderr=PIPE)
     except OSError as error:
@@ -214,8 +249,13 @@ async def _run(
     finally:
         await end_ssh(ssh, signal.SIGKILL)
     code, said = await ssh.wait(), errors[-_ERROR_BYTES_MAX:].decode(errors="replace").strip()
-    if code == _SSH_FAILED or code < 0:
+    if code == SSH_FAILED or code < 0:
         raise Unavailable(f"{login}: {said or 'the connection was lost'}")
     if code == _NO_SUDO:
         raise FailedPrecondition(f"{login} cannot become root ({said}); {SUDO_REMEDY}")
+    if code == _APT_IS_BUSY:
+        raise FailedPrecondition(
+            f"another apt has been running on {login} for {limits.host_apt_lock_timeout_s} s; wait for its end, and run "
+            f"this command again. apt said:\n{said}"
+        )
     return _ScriptResult(code, output.decode(errors="replace"), said)

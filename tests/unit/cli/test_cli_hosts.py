@@ -5,12 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.hosts.package_file import common_version, read_package
+from covey import limits
+from covey.cli.hosts.package_file import common_version, is_newer, read_package
 from covey.cli.hosts.remote_host import RemoteHost, parse_login
 from covey.cli.hosts.upgrade_order import blocking_managers, in_order, why_not_back
+from covey.client.ssh_logins import one_login_per_host
 from covey.client.ssh_tunnel import READY, open_tunnel
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
+from covey.io.waiting import within
 from covey.model.objects import Node, NodeDescription, NodeStatus
 from covey.model.states import NodeRole, NodeState
 from tests.fakes.fake_hosts import FakeHosts, build_package
@@ -117,6 +120,56 @@ def test_a_failed_installation_is_not_complete_and_a_changed_file_is_not_install
     with pytest.raises(FailedPrecondition, match="not complete"):
         asyncio.run(inspect("h1").install(package))
     assert hosts.installations() == ["h1", "h1"]
+
+
+def test_the_locks_of_a_first_boot_are_waited_for(hosts: FakeHosts) -> None:
+    package = read_package(str(build_package(hosts.folder)))
+    hosts.set("h1", **{"locked-qq": "", "locked-qy": "", "no-lists": ""})
+    asyncio.run(inspect("h1").install(asyncio.run(inspect("h1").choose([package]))))
+    assert inspect("h1").has(package)
+
+
+@pytest.mark.parametrize("is_installed", [False, True])
+def test_a_coveyd_that_apt_has_not_restarted_is_restarted_once(hosts: FakeHosts, is_installed: bool) -> None:
+    package = read_package(str(build_package(hosts.folder)))
+    hosts.add_installed("h1", hosts.folder / "socket")
+    hosts.set("h1", running="installed.old", **({"version": package.version} if is_installed else {}))
+    for _ in range(2):
+        asyncio.run(inspect("h1").bring_up(package))
+        assert (hosts.calls.count("restart h1"), len(hosts.installations())) == (1, not is_installed)
+
+
+def test_a_pattern_for_packages_may_match_several(hosts: FakeHosts) -> None:
+    both = [build_package(hosts.folder, each) for each in ("0.4.0", "0.5.0")]
+    for command in (("node", "add"), ("cluster", "upgrade")):
+        assert "name only one version" in hosts.covey(*command, "--package", *both, "h1", code=2)
+
+
+@pytest.mark.parametrize(
+    ("version", "than", "newer"),
+    [
+        ("0.10.0", "0.9.0", True),
+        ("0.5.0", "0.5.0.dev0+gabc", True),
+        ("0.5.0.dev0+gb", "0.5.0.dev0+ga", False),
+    ],
+)
+def test_versions_have_an_order_but_commits_have_none(version: str, than: str, newer: bool) -> None:
+    assert (is_newer(version, than), is_newer(than, version)) == (newer, False)
+
+
+def test_a_host_that_has_refused_a_login_is_not_tried_again_at_once(
+    hosts: FakeHosts, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def connect() -> None:
+        async with open_tunnel(parse_login("h9"), "manager"):
+            pass
+
+    monkeypatch.setattr(limits, "ssh_retry_pause_s", 1000)
+    with one_login_per_host():
+        with pytest.raises(Unavailable, match="Could not resolve"):
+            asyncio.run(connect())
+        assert not asyncio.run(within(0.5, connect()))
+    assert hosts.calls.count("ssh -T") == hosts.calls.count("ControlMaster=auto") == 1
 
 
 def test_the_tunnel_tries_sudo_only_after_the_socket_has_refused(hosts: FakeHosts) -> None:

@@ -11,16 +11,18 @@ from click import echo
 from covey import limits
 from covey.cli.app import OK, REFUSED, as_usage_error, print_warnings, run
 from covey.cli.hosts.node_return import unlocking, wait_until_back
-from covey.cli.hosts.options import LOGIN, package_option, return_timeout
+from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, return_timeout
 from covey.cli.hosts.package_file import PackageFile, common_version
 from covey.cli.hosts.remote_host import RemoteHost
 from covey.cli.hosts.upgrade_order import blocking_managers, in_order, is_manager, why_not_back
+from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.nodes import find_node
 from covey.cli.options import example
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.remote_address import RemoteAddress
 from covey.client.retry import retry_unavailable
+from covey.client.ssh_logins import one_login_per_host
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io.waiting import Poll
@@ -37,10 +39,11 @@ _POLL_S = 1.0
 class _HostUpgrade:
     remote: RemoteHost
     package: PackageFile
+    runs_other_code: bool
 
     @property
     def restarts(self) -> bool:
-        return not self.remote.has(self.package) or not self.remote.is_active
+        return not self.remote.has(self.package) or not self.remote.is_active or self.runs_other_code
 
     @property
     def has_begun(self) -> bool:
@@ -49,10 +52,11 @@ class _HostUpgrade:
 
 
 @click.command(
+    cls=PackageCommand,
     epilog=example(
         "covey cluster upgrade --package covey.deb root@m1 root@m2 root@m3 admin@w1",
         "covey cluster upgrade --package covey.deb --skip w2 --backup-dir /root m1 w1",
-    )
+    ),
 )
 @click.argument("logins", type=LOGIN, nargs=-1, required=True, metavar="[USER@]HOST[:PORT]...")
 @package_option
@@ -94,9 +98,7 @@ def upgrade(
         left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
         print_warnings(f"{name} does not run from the package, and is skipped" for name in left_out)
         upgrades = {
-            node.id: _HostUpgrade(remote, await remote.choose(packages))
-            for node, remote in hosts
-            if remote.runs_from_package
+            node.id: await _upgrade_of(remote, packages) for node, remote in hosts if remote.runs_from_package
         }
         nodes, status = await _look(host)
         if any(each.restarts for each in upgrades.values()):
@@ -109,7 +111,13 @@ def upgrade(
             print_warnings([f"upgrade {listed(left_out)} in the way that Covey was installed there"])
         return REFUSED if left_out else OK
 
-    return run(work)
+    with one_login_per_host(), sigterm_interrupts():
+        return run(work)
+
+
+async def _upgrade_of(remote: RemoteHost, packages: Sequence[PackageFile]) -> _HostUpgrade:
+    package = await remote.choose(packages)
+    return _HostUpgrade(remote, package, await remote.runs_other_code(package))
 
 
 async def _find_hosts(
@@ -222,11 +230,9 @@ async def _upgrade_host(host: Host, node: Node, step: _HostUpgrade, timeout_ns: 
         # Now, because the only manager cannot tell it while it is locked.
         unlock_key = await cluster.unlock_key() if may_lock else ""
     name, version = node_name(node), step.package.covey_version
-    if not step.remote.has(step.package):
+    if step.restarts:
         echo(f"{name}: upgrading from {node.description.engine_version} to {version}")
         async with unlocking(step.remote, unlock_key):
-            await step.remote.install(step.package)
-    elif not step.remote.is_active:
-        await step.remote.start()
+            await step.remote.bring_up(step.package)
     await wait_until_back(host, step.remote, version, timeout_ns, unlock_key)
     echo(f"{name}: is ready")

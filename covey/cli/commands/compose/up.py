@@ -2,12 +2,10 @@
 
 import asyncio
 import dataclasses
-import signal
 import time
-from collections.abc import Collection, Generator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
-from types import FrameType
 from typing import TYPE_CHECKING
 
 import click
@@ -15,6 +13,7 @@ from click import echo
 from msgspec.structs import replace
 
 from covey.cli.app import INTERRUPTED, SomeFailedError, as_usage_error, run
+from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
 from covey.cli.service_urls import print_routes, print_urls
 from covey.cli.show.stacks import done_lines, left_over, summary_text
@@ -322,21 +321,6 @@ async def _wait_ended(cluster: ClusterClient, service_id: str) -> None:
             if _have_ended(await cluster.get_service(service_id), await cluster.tasks(service_id=service_id)):
                 return
             await asyncio.sleep(ENDED_POLL_S)
-
-
-@contextmanager
-def sigterm_interrupts() -> Generator[None, None, None]:
-    """Treat SIGTERM, which systemd and CI send, like Ctrl-C, even if that is ignored."""
-
-    def interrupt(_number: int, frame: FrameType | None) -> None:
-        handler = signal.getsignal(signal.SIGINT)  # within `run`, it cancels the work
-        (handler if callable(handler) else signal.default_int_handler)(signal.SIGINT, frame)
-
-    before = signal.signal(signal.SIGTERM, interrupt)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGTERM, before)
 
 
 async def report_outcome(project: ComposeProject, cluster: ClusterClient, steps: Sequence[StackStep]) -> bool:

@@ -7,19 +7,22 @@ import click
 from click import echo
 
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
-from covey.cli.app import as_usage_error, print_notes, run
+from covey.cli.app import as_usage_error, print_notes, print_warnings, run
 from covey.cli.cluster_options import network_options, settings_in_fields, settings_options
 from covey.cli.hosts.node_return import wait_until_back
-from covey.cli.hosts.options import LOGIN, package_option, return_timeout
-from covey.cli.hosts.package_file import PackageFile, common_version
+from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, return_timeout
+from covey.cli.hosts.package_file import PackageFile, common_version, is_newer
 from covey.cli.hosts.remote_host import RemoteHost
+from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import EnumChoice, example, given_options
 from covey.client.cluster import connect
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.client.node_info import node_info
 from covey.client.remote_address import RemoteAddress
+from covey.client.ssh_logins import one_login_per_host
 from covey.errors import FailedPrecondition, Unavailable
+from covey.model.names import node_name
 from covey.model.states import NodeRole
 from covey.wording.text import enum_text
 
@@ -30,10 +33,11 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
 
 
 @click.command(
+    cls=PackageCommand,
     epilog=example(
         "covey node add --init --package covey.deb root@192.0.2.1",
         "covey -H ssh://root@192.0.2.1 node add --package covey.deb --role manager admin@192.0.2.2",
-    )
+    ),
 )
 @click.argument("login", type=LOGIN, metavar="[USER@]HOST[:PORT]")
 @package_option
@@ -66,7 +70,7 @@ def add(
 
     The login is root, or may use sudo without a password. Nothing is installed if no package fits the host, or if it
     is in another cluster. After a failure, run the command again: it does what is left. A host that is a node of the
-    cluster already is not changed.
+    cluster already is not changed; if its Covey is older than the package, the exit code is 1.
     """
     as_usage_error(lambda: common_version(packages))
     given = given_options(options)
@@ -77,10 +81,11 @@ def add(
         raise click.UsageError(
             f"{flags}: only a new cluster takes this, with --init; see `covey cluster update`"
         )
-    if is_first:
-        run(lambda: _create(login, packages, timeout_ns, settings_in_fields(given)))
-    else:
-        run(lambda: _join(context.obj, login, packages, role, timeout_ns, given))
+    with one_login_per_host(), sigterm_interrupts():
+        if is_first:
+            run(lambda: _create(login, packages, timeout_ns, settings_in_fields(given)))
+        else:
+            run(lambda: _join(context.obj, login, packages, role, timeout_ns, given))
 
 
 async def _create(
@@ -91,6 +96,7 @@ async def _create(
     if info.cluster_id and info.role is NodeRole.MANAGER:
         await wait_until_back(remote.host, remote, info.version, timeout_ns)
         echo(f"{info.node_name} is a manager of cluster {info.cluster_id} already. Nothing was changed.")
+        _refuse_old_code(remote, info, packages)
         return
     _refuse_other_cluster(remote, info, "")
     info = await _install(remote, packages, "")
@@ -119,7 +125,7 @@ async def _join(
     except Unavailable as error:
         raise Unavailable(f"{error}; for the first host of a new cluster, use --init") from error
     async with connect(host) as cluster:
-        node_ids = {node.id for node in await cluster.nodes()}
+        nodes = await cluster.nodes()
         token = await cluster.join_token(NodeRole.WORKER if role is None else role, False)
     if manager.join_refusal:
         raise FailedPrecondition(manager.join_refusal)
@@ -129,12 +135,20 @@ async def _join(
     if not info.cluster_id:
         info = await _install(remote, packages, manager.cluster_id)
     if info.cluster_id:
-        _refuse_other_membership(remote, info, node_ids, role)
+        _refuse_other_membership(remote, info, {node.id for node in nodes}, role)
         await wait_until_back(host, remote, info.version, timeout_ns)
         echo(
             f"{info.node_name} is a {enum_text(info.role)} of this cluster already, with Covey {info.version}."
         )
+        _refuse_old_code(remote, info, packages)
         return
+    if namesakes := [node.id for node in nodes if node_name(node).lower() == info.node_name.lower()]:
+        print_warnings(
+            [
+                f"node {namesakes[0]} is called {info.node_name}, too, so commands need their ids. If that one is gone: "
+                f"`covey node rm {namesakes[0]}`; else set another node-name in /etc/covey/coveyd.toml on one of them"
+            ]
+        )
     async with connect_daemon(remote.host) as daemon:
         joined = await daemon.join(token, join_address(manager), **options)
         print_notes(address_notes(await daemon.info()))
@@ -152,12 +166,18 @@ async def _install(remote: RemoteHost, packages: Sequence[PackageFile], cluster_
     package = await remote.choose(packages)
     if not remote.has(package):
         echo(f"Installing Covey {package.covey_version} on {remote.hostname} ({remote.system})")
-        await remote.install(package)
-    if not remote.is_active:
-        await remote.start()
+    await remote.bring_up(package)
     info = await remote.info()
     _refuse_other_cluster(remote, info, cluster_id)  # its state may be in an unusual directory
     return info
+
+
+def _refuse_old_code(remote: RemoteHost, info: DaemonInfo, packages: Sequence[PackageFile]) -> None:
+    version = common_version(packages)
+    if info.version != version and not is_newer(info.version, version):
+        raise FailedPrecondition(
+            f"{remote.login} runs Covey {info.version}, not {version}; a node is upgraded by `covey cluster upgrade`"
+        )
 
 
 def _refuse_other_cluster(remote: RemoteHost, info: DaemonInfo, cluster_id: str) -> None:

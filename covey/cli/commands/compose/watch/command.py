@@ -6,6 +6,7 @@ from contextlib import suppress
 import click
 
 from covey.cli.app import INTERRUPTED, run
+from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
 from covey.client.cluster import connect
 from covey.client.views import StackStep
@@ -14,7 +15,7 @@ from ...stack.builds import Builds
 from ...stack.grants import GrantChanges, allow_option
 from ...stack.makers import take_over_option
 from ..project import ComposeProject
-from ..up import bring_up, prepared, read_project, report_outcome, resolution, sigterm_interrupts, with_only
+from ..up import bring_up, prepared, read_project, report_outcome, resolution, with_only
 from .session import WatchSession
 
 

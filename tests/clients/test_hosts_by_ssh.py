@@ -1,0 +1,37 @@
+"""`covey node add` and `cluster upgrade` through the real ssh and sshd. apt and systemd are fakes."""
+
+import shlex
+from pathlib import Path
+
+import pytest
+
+from tests.fakes.fake_hosts import FakeHosts, build_package
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.hosts.real_sshd import RealSshd
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.root
+
+
+def test_each_host_sees_one_connection(dev: DevCluster, tmp_path: Path) -> None:
+    hosts = FakeHosts(tmp_path)
+    variables = shlex.join(f"{name}={value}" for name, value in hosts.variables.items())
+    sshd = RealSshd(
+        tmp_path / "sshd",
+        f'export {variables} FAKE_UID=0 HOST={tmp_path}/$1 COVEY_HOST="unix://$(cat {tmp_path}/$1/socket)"\n'
+        'exec sh -c "$SSH_ORIGINAL_COMMAND"',
+    )
+    hosts.add_program("ssh", sshd.ssh)
+    for name in dev.config.nodes:
+        hosts.add_installed(name, dev.paths.socket(name))
+    hosts.set("w1", running="installed.old")
+    package = ("--package", build_package(tmp_path))
+    hosts.covey("-H", "ssh://m1", "cluster", "upgrade", *package, *dev.config.nodes)
+    assert sshd.take_connections() == sorted(dev.config.nodes)
+    assert (hosts.installations(), hosts.calls.count("restart")) == (["w1", "w2", "m1"], 1)
+
+    assert "already" in hosts.covey("-H", "ssh://m1", "node", "add", *package, "w1")
+    assert sshd.take_connections() == ["m1", "w1"]
+    newer = ("--package", build_package(tmp_path, "99.0.0"))
+    assert "covey cluster upgrade" in hosts.covey("-H", "ssh://m1", "node", "add", *newer, "w1", code=1)
+    wait_until("the end of all connections", sshd.is_idle)
