@@ -6,10 +6,12 @@ import asyncio
 import os
 import time
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 
 from agent.proxy.proxy import Proxy
 from agent.runtime.oci.io.bind_sources import BindSources
+from covey import limits
+from covey.archives.listing import listing_of
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.v1.node_calls_pb2 import NodeCallResponse
@@ -62,11 +64,15 @@ class PathOperations:
         return {"find_host_paths": self.find}
 
     async def find(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
-        """Send those of the paths that exist."""
+        """Send those of the paths that exist, and the listings that are asked for."""
         paths = list(call.request.find_host_paths.paths)
         await self._sources.wait_answering(Mount(MountKind.BIND, path, "a mount") for path in paths)
         found = await asyncio.to_thread(lambda: [path for path in paths if os.path.exists(path)])
-        yield NodeCallResponse(host_paths=HostPaths(paths=found))
+        listings, ends_at_s = dict[str, str](), time.monotonic() + limits.folder_listing_timeout_s
+        for path in (each for each in found if each in call.request.find_host_paths.listed):
+            with suppress(OSError):  # the caller sees that it is missing, and says so
+                listings[path] = await asyncio.to_thread(listing_of, path, ends_at_s)
+        yield NodeCallResponse(host_paths=HostPaths(paths=found, listings=listings))
 
 
 def all_operations(node: NodeParts) -> Operations:

@@ -10,7 +10,7 @@ folders, and follow no link out of the root that they are given.
 * `tar_headers`: writes an entry's header; `tar_reader`: reads archives, also those of GNU tar, bsdtar and Go.
 * `packing`: yields the archive of a file or folder.
 * `unpacking`: takes an archive in pieces, and writes its files below a folder.
-* `digest`: tells whether two archives have the same files.
+* `digest`: tells whether two archives have the same files; `listing`: whether two folders seem to.
 * `compression`: recognizes compressed archives. `attributes`: reads and sets extended attributes.
 
 All of it blocks on files: run it in a thread (`covey.io.own_thread`). It never waits for its input or its reader. It

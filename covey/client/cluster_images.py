@@ -8,11 +8,13 @@ from contextlib import aclosing, asynccontextmanager
 from covey import limits
 from covey.errors import CoveyError, NotFound, Unsupported
 from covey.model.cluster_images import ClusterImage, ListedImage, RemovedNames
+from covey.model.specs import ServiceSpec
 from covey.v1 import cluster_images_pb2 as pb
-from covey.v1 import objects_pb2
+from covey.v1 import objects_pb2, specs_pb2
+from covey.v1.control_pb2 import CheckImageRequest
 from covey.wire.channel import Channel
 from covey.wire.codec import from_message, to_message
-from covey.wire.services import ClusterImagesService
+from covey.wire.services import ClusterImagesService, ControlService
 
 from .retry import NOT_DONE, retry_unavailable
 
@@ -57,6 +59,17 @@ class ClusterImages:
         if not found:
             raise NotFound(f"No such image: {image}")
         return found[0]
+
+    async def why_missing(self, spec: ServiceSpec, service_id: str = "") -> str:
+        """Say why neither the cluster nor a registry gives the image of a spec; nothing if one does.
+
+        The login of the service `service_id` counts, too. Managers before release 0.5.0 raise `Unsupported`.
+        """
+        request = CheckImageRequest(spec=to_message(spec, specs_pb2.ServiceSpec), service_id=service_id)
+        answer = await retry_unavailable(
+            lambda: self._channel.call(ControlService.check_image, request), NOT_DONE
+        )
+        return answer.problem
 
     async def _list(self, image: str) -> tuple[ListedImage, ...]:
         async def read() -> tuple[ListedImage, ...]:

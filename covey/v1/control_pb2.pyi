@@ -826,6 +826,20 @@ class PlanServiceRequest(_message.Message):
     stopped: bool
     def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., roll_back: _Optional[bool] = ..., revision: _Optional[int] = ..., promote: _Optional[bool] = ..., scale: _Optional[bool] = ..., feature_level: _Optional[int] = ..., stopped: _Optional[bool] = ...) -> None: ...
 
+class CheckImageRequest(_message.Message):
+    __slots__ = ("spec", "service_id")
+    SPEC_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    spec: _specs_pb2.ServiceSpec
+    service_id: str
+    def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., service_id: _Optional[str] = ...) -> None: ...
+
+class CheckImageResponse(_message.Message):
+    __slots__ = ("problem",)
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    problem: str
+    def __init__(self, problem: _Optional[str] = ...) -> None: ...
+
 class PlanStep(_message.Message):
     __slots__ = ("action", "task_id", "slot", "node_id", "node_name", "revision", "reason", "replaces")
     ACTION_FIELD_NUMBER: _ClassVar[int]

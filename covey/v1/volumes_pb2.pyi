@@ -205,7 +205,18 @@ class VolumeDigest(_message.Message):
     def __init__(self, bytes: _Optional[int] = ..., digest: _Optional[str] = ...) -> None: ...
 
 class HostPaths(_message.Message):
-    __slots__ = ("paths",)
+    __slots__ = ("paths", "listed", "listings")
+    class ListingsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     PATHS_FIELD_NUMBER: _ClassVar[int]
+    LISTED_FIELD_NUMBER: _ClassVar[int]
+    LISTINGS_FIELD_NUMBER: _ClassVar[int]
     paths: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, paths: _Optional[_Iterable[str]] = ...) -> None: ...
+    listed: _containers.RepeatedScalarFieldContainer[str]
+    listings: _containers.ScalarMap[str, str]
+    def __init__(self, paths: _Optional[_Iterable[str]] = ..., listed: _Optional[_Iterable[str]] = ..., listings: _Optional[_Mapping[str, str]] = ...) -> None: ...

@@ -34,6 +34,7 @@ _PEOPLE = frozenset({Role.LOCAL, Role.OPERATOR})
 _UNRECORDED = frozenset(
     method.path
     for method in (
+        ControlService.check_image,
         ControlService.plan_node_update,
         ControlService.plan_service,
         ControlService.plan_volume_moves,

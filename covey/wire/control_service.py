@@ -68,6 +68,7 @@ class ControlService:
     start_one_off = Unary(pb.StartOneOffRequest, pb.StartOneOffResponse, OPERATORS)
     lease_one_off = Unary(pb.LeaseOneOffRequest, pb.LeaseOneOffResponse, OPERATORS)
     plan_service = Unary(pb.PlanServiceRequest, pb.PlanServiceResponse, OPERATORS, ServedBy.UP_TO_DATE)
+    check_image = Unary(pb.CheckImageRequest, pb.CheckImageResponse, OPERATORS, ServedBy.UP_TO_DATE)
     explain_scaling = Unary(pb.ExplainScalingRequest, pb.ExplainScalingResponse, READERS)
     explain_service = Unary(pb.ExplainServiceRequest, pb.ExplainServiceResponse, READERS, ServedBy.UP_TO_DATE)
     list_revisions = ServerStream(

@@ -78,6 +78,7 @@ class ServiceServer:
             bind(ControlService.start_service, self._start_service),
             bind(ControlService.start_service_empty, self._start_service_empty),
             bind(ControlService.plan_service, self._plan_service),
+            bind(ControlService.check_image, self._check_image),
             bind(ControlService.explain_service, self._explain_service),
             bind(ControlService.list_revisions, self._list_revisions),
             bind(ControlService.watch_service, self._watch_service),
@@ -240,6 +241,11 @@ class ServiceServer:
             return service_id
 
         return update if service_id else create, warnings
+
+    async def _check_image(self, request: pb.CheckImageRequest, caller: Caller) -> pb.CheckImageResponse:
+        return pb.CheckImageResponse(
+            problem=await self._specs.image_problem(request.spec, request.service_id)
+        )
 
     async def _explain_service(
         self, request: pb.ExplainServiceRequest, caller: Caller

@@ -116,6 +116,22 @@ class SpecChecker:
         warnings += misplaced_label_warnings(spec, own)
         return spec, warnings + volume_warnings(spec, before) + access_warnings(self._store, spec, own)
 
+    async def image_problem(self, message: specs_pb2.ServiceSpec, service_id: str) -> str:
+        """Say why the image of a spec cannot be had. Unlike `with_digest`, this also asks for one that is pinned."""
+        spec = changes.with_credentials(self._store, service_id, from_message(message, ServiceSpec))
+        container = spec.task.container
+        image = reference.parse(container.image)
+        digest = image.digest or container.image_digest
+        kept = (
+            image_with_digest(self._store, digest) if digest else image_meant_by(self._store, container.image)
+        )
+        try:
+            if kept is None:
+                await self._resolve_image(replace(image, digest=digest), container.registry_auth)
+        except (Refused, Unavailable) as error:
+            return str(error)
+        return ""
+
     async def _declared_volumes(self, spec: ServiceSpec) -> tuple[str, ...]:
         """Without a digest, no registry was to be asked, or none has answered."""
         if self._image_volumes is None or not spec.task.container.image_digest:
