@@ -13,7 +13,7 @@ Json = dict[str, Any]
 class SwarmNode(Struct, frozen=True):
     """A node, with the `address` of its dockerd. `data_root` is empty if the export could not ask it.
 
-    `read_at` is the time of the export by the node's own clock.
+    `read_at` is the time of the first export by the node's own clock. A later one does not show what tasks did between.
     """
 
     id: str
@@ -22,6 +22,7 @@ class SwarmNode(Struct, frozen=True):
     data_root: str = ""
     labels: dict[str, str] = {}
     read_at: str = ""
+    is_manager: bool = False
 
 
 class SwarmVolume(Struct, frozen=True):
@@ -58,13 +59,25 @@ class SwarmImage(Struct, frozen=True):
 
 
 class SwarmService(Struct, frozen=True):
-    """A service, and the `nodes` of its tasks. Its image is the saved one `image_id`, or a registry's."""
+    """A service, and the `nodes` of its tasks. Its image is the saved one `image_id`, or a registry's.
+
+    `version` is Docker's of the service, and 0 in the exports of release 0.4.0, which lack all that follows it. It
+    `has_ended` if the swarm restarts none of its tasks, and `was_interrupted` if none of those has ended by itself.
+    If it `is_stopped` for the move, `spec` is as it was before
+    (`history`). `previous_replicas` is of the spec before this one. Earlier tasks were seen on `former_nodes`.
+    """
 
     spec: Json
     nodes: tuple[str, ...] = ()
     volumes: tuple[MountedVolume, ...] = ()
     image_id: str = ""
     image_digest: str = ""
+    version: int = 0
+    has_ended: bool = False
+    was_interrupted: bool = False
+    is_stopped: bool = False
+    previous_replicas: int = 0
+    former_nodes: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:
@@ -76,12 +89,34 @@ class SwarmService(Struct, frozen=True):
         """The name of its stack, if it has one."""
         return stack_of(self.spec.get("Labels") or {})
 
+    @property
+    def replicas(self) -> int | None:
+        """The number of its tasks, if it is replicated."""
+        mode = self.spec.get("Mode") or {"Replicated": {}}
+        return int(mode["Replicated"].get("Replicas", 1)) if "Replicated" in mode else None
+
+    @property
+    def is_global(self) -> bool:
+        """Whether it has a task on each node."""
+        return "Global" in (self.spec.get("Mode") or {})
+
+    @property
+    def constraints(self) -> list[str]:
+        """Its constraints, as they are written."""
+        return list((self.spec["TaskTemplate"].get("Placement") or {}).get("Constraints") or ())
+
+    @property
+    def image(self) -> str:
+        """Its image, as it is written."""
+        return str(self.spec["TaskTemplate"].get("ContainerSpec", {}).get("Image", ""))
+
 
 class SwarmFile(Struct, frozen=True):
-    """A secret or config. The spec of a secret has `Data` only if that was read."""
+    """A secret or config. The spec of a secret has `Data` only if that was read. `created` is a time in UTC."""
 
     kind: FileKind
     spec: Json
+    created: str = ""
 
     def __repr__(self) -> str:
         """Leave out the data, because it can be secret."""
@@ -107,6 +142,11 @@ class SwarmExport(Struct, frozen=True):
     address_pools: tuple[str, ...] = ("10.0.0.0/8",)
     subnet_size: int = 24
 
+    @property
+    def unread_nodes(self) -> list[str]:
+        """The nodes of which it does not know the volumes."""
+        return [each.name for each in self.nodes if not each.data_root]
+
     def copies(self, name: str) -> dict[str, SwarmVolume]:
         """Return all copies of a volume, by node."""
         return {each.node: each for each in self.volumes if each.name == name}
@@ -120,5 +160,5 @@ class SwarmExport(Struct, frozen=True):
         mounts = [mount for _, mount in self.users(name)]
         used = [each for each in mounts if each.writes] or mounts
         nodes, copies = sorted({node for each in used for node in each.nodes}), self.copies(name)
-        is_only = len(copies) == 1 and all(each.data_root for each in self.nodes)
+        is_only = len(copies) == 1 and not self.unread_nodes
         return nodes or (list(copies) if is_only else [])

@@ -1,7 +1,7 @@
 """Finds in Docker's answers which copies of volumes and which images the services have, and what will not move. Pure."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -11,6 +11,7 @@ from covey.model import reference, template
 from covey.model.names import listed
 
 from .exported import Json, MountedVolume, SwarmExport, SwarmImage, SwarmNode, SwarmService, SwarmVolume
+from .history import ENDED, before_stop, has_stop_constraint, history_of
 
 _TASK_LABEL = "com.docker.swarm.task.id"
 _HAVE_RUN = ("running", "complete", "shutdown", "failed", "orphaned")
@@ -43,11 +44,22 @@ def node_names(nodes: Sequence[Json]) -> dict[str, str]:
 
 
 class Inventory:
-    """Describes the services of one swarm. `hosts` are by the names of nodes; `notes` name what will not move."""
+    """Describes the services of one swarm. `hosts` are by the names of nodes; `notes` name what will not move.
+
+    What the swarm no longer shows is taken from an `earlier` export. The images of the services `saved` go into the
+    export even if a registry should have them.
+    """
 
     def __init__(
-        self, nodes: Sequence[SwarmNode], hosts: Mapping[str, DockerHost], tasks: Sequence[Json]
+        self,
+        nodes: Sequence[SwarmNode],
+        hosts: Mapping[str, DockerHost],
+        tasks: Sequence[Json],
+        earlier: SwarmExport | None = None,
+        saved: Collection[str] = (),
     ) -> None:
+        self._earlier = earlier or SwarmExport("", "", "")
+        self._saved = saved
         self._nodes = {each.id: each for each in nodes}
         self._hosts = hosts
         self._tasks = tasks
@@ -59,12 +71,44 @@ class Inventory:
         self.images = dict[str, SwarmImage]()
         self.notes = list[str]()
 
+    def placed(self, service: Json) -> SwarmService:
+        """Describe a service as a manager alone shows it: its spec, and what its tasks have done."""
+        spec, tasks = service["Spec"], self._last_tasks(service["ID"])
+        found = SwarmService(
+            spec,
+            self._node_names(tasks),
+            tuple(self._mounted_volumes(spec, tasks)),
+            version=service.get("Version", {}).get("Index", 1),
+            previous_replicas=SwarmService(service.get("PreviousSpec") or spec).replicas or 0,
+        )
+        has_ended = self._has_ended(found, service["ID"], tasks)
+        by_itself = any(each["Status"]["State"] in ("complete", "failed") for each in tasks)
+        return replace(found, has_ended=has_ended, was_interrupted=has_ended and not by_itself)
+
+    def _has_ended(self, service: SwarmService, id: str, last: Sequence[Json]) -> bool:
+        """Tell whether tasks have run, and none is to follow, although nobody has stopped the service."""
+        policy = service.spec["TaskTemplate"].get("RestartPolicy") or {}
+        if policy.get("Condition", "any") == "any" and not policy.get("MaxAttempts"):
+            return False
+        own = (each for each in self._tasks if each.get("ServiceID") == id)
+        if any(
+            each["DesiredState"] in ("ready", "running") and each["Status"]["State"] not in ENDED
+            for each in own
+        ):
+            return False
+        if service.replicas == 0 or has_stop_constraint(service):
+            return any(
+                each["Status"]["State"] == "complete" and each["DesiredState"] != "remove" for each in last
+            )
+        return bool(last)
+
     def service(self, service: Json) -> SwarmService:
         """Describe a service, and add its image to `images` if no registry has that."""
         tasks = self._last_tasks(service["ID"])
-        found = SwarmService(
-            service["Spec"], self._node_names(tasks), tuple(self._mounted_volumes(service["Spec"], tasks))
+        earlier = next(
+            (each for each in self._earlier.services if each.name == service["Spec"]["Name"]), None
         )
+        found = before_stop(self.placed(service), None if earlier is None else history_of(earlier))
         for port in service.get("Endpoint", {}).get("Ports") or ():
             asked = (service["Spec"].get("EndpointSpec") or {}).get("Ports") or ()
             if port.get("PublishedPort") not in {each.get("PublishedPort") for each in asked}:
@@ -72,13 +116,14 @@ class Inventory:
                     f"port {port['PublishedPort']} of service {found.name}: the swarm chose it, and Covey chooses anew"
                 )
         try:
-            return self._with_image(found, tasks)
+            return self._with_image(found, tasks, earlier)
         except InvalidArgument:  # the translation names it
             return found
 
     def volumes(self) -> tuple[SwarmVolume, ...]:
         """List the volumes of all nodes."""
-        return tuple(
+        read_earlier = {each.name for each in self._nodes.values() if each.data_root} - self._hosts.keys()
+        return tuple(each for each in self._earlier.volumes if each.node in read_earlier) + tuple(
             SwarmVolume(
                 each["Name"],
                 node,
@@ -130,7 +175,7 @@ class Inventory:
             for task in tasks:
                 nodes.setdefault(template.expand("mount", source, self._facts(shared, task)), []).append(task)
             if not tasks:  # the slots that it had are not known, so all count whose volumes exist
-                known = {each["Name"] for host in self._hosts.values() for each in host.volumes}
+                known = {each.name for each in self.volumes()}
                 slots = (replace(shared, task_slot=str(slot)) for slot in range(1, len(known) + 2))
                 nodes = {
                     name: [] for each in slots if (name := template.expand("mount", source, each)) in known
@@ -162,16 +207,30 @@ class Inventory:
             task_slot=slot,
         )
 
-    def _with_image(self, service: SwarmService, tasks: Sequence[Json]) -> SwarmService:
+    def _with_image(
+        self, service: SwarmService, tasks: Sequence[Json], earlier: SwarmService | None
+    ) -> SwarmService:
         """Say which image a service has. One that its spec pins is a registry's, unless that runs in the swarm itself."""
-        image = reference.parse(service.spec["TaskTemplate"].get("ContainerSpec", {}).get("Image", ""))
-        is_inside = (
-            image.registry.startswith(tuple(f"{each}:" for each in _LOOPBACK)) or image.registry in _LOOPBACK
+        image = reference.parse(service.image)
+        earlier = earlier if earlier is not None and _image_key(earlier) == _image_key(service) else None
+        must_save = (
+            f"{image.registry}:".startswith(tuple(f"{each}:" for each in _LOOPBACK))
+            or service.name in self._saved
+            or bool(earlier and earlier.image_id)
         )
-        if image.digest and not is_inside:
+        if image.digest and not must_save:
             return service
-        found = self._images_of(image, tasks)
-        if not found:
+        found = self._running_images(tasks)
+        if (
+            not found
+            and earlier is not None
+            and (earlier.image_id or (earlier.image_digest and not must_save))
+        ):
+            # That is what its last task ran, whatever has the name by now.
+            for saved in (each for each in self._earlier.images if each.id == earlier.image_id):
+                self._add_image(saved)
+            return replace(service, image_id=earlier.image_id, image_digest=earlier.image_digest)
+        if not (found := found or self._named_images(image)):
             self.notes.append(
                 f"image {image.familiar} of service {service.name}: no node has it, so Covey will ask its registry"
             )
@@ -184,25 +243,27 @@ class Inventory:
             )
         pulled = [reference.parse(each) for each in chosen.get("RepoDigests") or () if "<none>" not in each]
         digests = [each.digest for each in pulled if each.name == image.name]
-        if digests and self._hosts[node].knows_registries and not is_inside:
+        if digests and self._hosts[node].knows_registries and not must_save:
             return replace(service, image_digest=digests[0])
-        name = replace(image, tag=image.tag or "latest", digest="").familiar
-        if any(
-            each.name == name for each in self.images.values()
-        ):  # another service has another image by this name
-            name = f"{name}-{chosen['Id'].partition(':')[2][:12]}"
-        self.images.setdefault(chosen["Id"], SwarmImage(chosen["Id"], name, node))
+        self._add_image(SwarmImage(chosen["Id"], _tag_of(service), node))
         return replace(service, image_id=chosen["Id"])
 
-    def _images_of(self, image: reference.Reference, tasks: Sequence[Json]) -> list[tuple[str, Json]]:
-        """List with their nodes the images that tasks run, or else those with this name. The newest comes last."""
-        running = [
+    def _add_image(self, image: SwarmImage) -> None:
+        names = {each.name: each.id for each in self.images.values()}
+        self.images.setdefault(image.id, replace(image, name=_free_name(image.name, image.id, names)))
+
+    def _running_images(self, tasks: Sequence[Json]) -> list[tuple[str, Json]]:
+        """List with their nodes the images that tasks run. That of the newest comes last."""
+        return [
             (node, each)
             for task in tasks
             if (node := self._nodes[task["NodeID"]].name) in self._hosts
             for each in self._hosts[node].images
             if each["Id"] == self._containers.get(task["ID"], {}).get("ImageID")
         ]
+
+    def _named_images(self, image: reference.Reference) -> list[tuple[str, Json]]:
+        """List with their nodes the images with this name. The newest comes last."""
         wanted = replace(image, tag="").familiar if image.digest else image.familiar
         named = [
             (node, each)
@@ -210,7 +271,30 @@ class Inventory:
             for each in host.images
             if wanted in (*(each.get("RepoTags") or ()), *(each.get("RepoDigests") or ()))
         ]
-        return running or sorted(named, key=lambda each: each[1].get("Created", 0))
+        return sorted(named, key=lambda each: each[1].get("Created", 0))
+
+
+def _image_key(service: SwarmService) -> tuple[str, int]:
+    """People give a tag's new image to a service by `docker service update --force`."""
+    return service.image, service.spec["TaskTemplate"].get("ForceUpdate", 0)
+
+
+def _tag_of(service: SwarmService) -> str:
+    image = reference.parse(service.image)
+    return replace(image, tag=image.tag or "latest", digest="").familiar
+
+
+def _free_name(name: str, id: str, taken: Mapping[str, str]) -> str:
+    return name if taken.get(name, id) == id else f"{name}-{id.partition(':')[2][:12]}"
+
+
+def image_names(export: SwarmExport) -> dict[str, str]:
+    """Return for each service with a saved image the name that it has for it, unless that is another image's."""
+    taken, names = {each.name: each.id for each in export.images}, dict[str, str]()
+    for service in (each for each in export.services if each.image_id):
+        names[service.name] = _free_name(_tag_of(service), service.image_id, taken)
+        taken[names[service.name]] = service.image_id
+    return names
 
 
 def host_notes(node: str, host: DockerHost) -> Iterator[str]:
@@ -228,7 +312,10 @@ def volume_notes(export: SwarmExport) -> Iterator[str]:
     """Name the volumes that an import does not copy."""
     for service in export.services:
         for target in sorted({each.target for each in service.volumes if each.anonymous}):
-            yield f"the volume at {target} of service {service.name}: it is anonymous, or has an id in its name"
+            yield (
+                f"the volume at {target} of service {service.name}: it is anonymous, or has an id in its name; a stop "
+                "or a drain deletes an anonymous one"
+            )
     for name in sorted({each.name for each in export.volumes}):
         copies, current, users = export.copies(name), export.current_nodes(name), export.users(name)
         driver = next((each.driver for each in copies.values() if each.driver != "local"), "")
@@ -236,7 +323,10 @@ def volume_notes(export: SwarmExport) -> Iterator[str]:
             yield f"volume {name} on {', '.join(copies)}: no service has it"
         elif driver:
             yield f"volume {name}: Covey has no driver {driver}"
-        elif any(each.options for each in copies.values()) or users[0][1].anonymous:
+        elif (
+            any(each.options for node, each in copies.items() if node in (current or copies))
+            or users[0][1].anonymous
+        ):
             continue
         elif not current:
             yield f"volume {name} on {', '.join(copies)}: no task shows which copy counts; import it with --volume"

@@ -12,7 +12,10 @@ from .exported import SwarmExport
 
 @dataclass(frozen=True, slots=True)
 class ImportOptions:
-    """The flags of `covey migrate import`. `addresses` and `renamed` are by the names of the swarm's nodes."""
+    """The flags of `covey migrate import`. `addresses` and `renamed` are by the names of the swarm's nodes.
+
+    A value of `volume_nodes` may be several names, with commas between them.
+    """
 
     stack: str = ""
     plan: bool = False
@@ -24,15 +27,27 @@ class ImportOptions:
     copy_live: bool = False
     start_anyway: bool = False
 
+    def chosen_nodes(self, volume: str) -> list[str]:
+        """List the nodes that `--volume` names for a volume."""
+        return sorted(set(self.volume_nodes[volume].split(","))) if volume in self.volume_nodes else []
+
+    def keeps(self, kind: str, name: str) -> bool:
+        """Tell whether `--use-existing` names an object, with or without its kind."""
+        return name in self.use_existing or f"{kind}:{name}" in self.use_existing
+
     def applied_to(self, export: SwarmExport, machine: str) -> SwarmExport:
         """Return an export with the addresses that count on this machine. Raises `InvalidArgument` for unknown names."""
         names = [each.name for each in export.nodes]
         if unknown := sorted({*self.addresses, *self.renamed} - set(names)):
             raise InvalidArgument(f"the export has no node {unknown[0]}; it has {', '.join(names)}")
-        for volume, node in self.volume_nodes.items():
-            if node not in (copies := export.copies(volume)):
+        for volume, given in self.volume_nodes.items():
+            if not (copies := export.copies(volume)).keys() >= set(self.chosen_nodes(volume)):
                 known = f"it is on {', '.join(copies)}" if copies else "no node has it"
-                raise InvalidArgument(f"--volume {volume}={node}: the export has no such copy; {known}")
+                if unread := export.unread_nodes:
+                    known += (
+                        f", and {', '.join(unread)} could not be read; import an earlier export that has it"
+                    )
+                raise InvalidArgument(f"--volume {volume}={given}: the export has no such copy; {known}")
 
         def usable(address: str) -> str:
             return "" if address.startswith("unix://") and machine != export.machine else address

@@ -2,6 +2,8 @@
 
 from msgspec import Struct
 
+from .history import History
+
 
 class CopyReceipt(Struct, frozen=True):
     """The copy of a volume on the cluster's node `node_id`.
@@ -16,18 +18,35 @@ class CopyReceipt(Struct, frozen=True):
     released: bool = False
 
 
+class ServiceReceipt(Struct, frozen=True):
+    """What a service was created from: a `digest` of that, Docker's `version` of it, and whether it got a login."""
+
+    digest: str = ""
+    version: int = 0
+    has_login: bool = False
+
+
 class ImportRecord(Struct):
     """Stored as JSON in a config of the cluster: add fields, but do not rename them.
 
     `made` has ids by kind and name, such as `service shop_db`; an empty one for what was about to be made. `held` are
     the services that an import has left stopped. `copies` are by the name of the volume, then by the swarm's node.
     `labelled` has the ids of a swarm's node and of the cluster's node that has got its labels.
+
+    `receipts` and `histories` are by the names of services. `created` says when the swarm has made the networks, secrets
+    and configs that were imported. `blank` are the anonymous volumes that had no files when they were last seen.
+    `read_at` is that of the first export, by the ids of the swarm's nodes.
     """
 
     made: dict[str, str] = {}
     held: set[str] = set()
     copies: dict[str, dict[str, CopyReceipt]] = {}
     labelled: set[str] = set()
+    receipts: dict[str, ServiceReceipt] = {}
+    histories: dict[str, History] = {}
+    created: dict[str, str] = {}
+    blank: set[str] = set()
+    read_at: dict[str, str] = {}
 
     def has_made(self, what: object, id: str) -> bool:
         """Tell whether the object with this id is the one that an import has made."""

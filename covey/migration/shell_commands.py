@@ -1,44 +1,191 @@
-"""The commands that stop services in the swarm, and those of the way back. An import prints them, and runs none. Pure."""
+"""The commands that stop services in the swarm, and those of the way back. They are printed, and never run. Pure."""
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
 
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_tunnel import ssh_to
+from covey.model.names import listed
 
-from .exported import SwarmService, SwarmVolume
+from .exported import SwarmExport, SwarmNode, SwarmService, SwarmVolume
+from .history import STOP_CONSTRAINT
+from .start_rule import SwarmActivity
+from .swarm_placement import allowed_nodes, bound_data, is_local, local_data
 
-_NOWHERE = "node.id==moved-to-covey"
-_SUDO = "$(test $(id -u) = 0 || echo sudo)"
-_UNPACK = (
-    'mv -T "$1" "$1.before" && mkdir "$1" && '
-    'tar --extract --preserve-permissions --numeric-owner --xattrs --xattrs-include="*" --directory "$1"'
-)
+_MANAGER_WAIT_S = 300
 
 
-def over_ssh(address: RemoteAddress, command: Sequence[str]) -> list[str]:
+def over_ssh(address: RemoteAddress, command: Sequence[str], *, shared: bool = True) -> list[str]:
     """Return what runs a command on another host. Its words stay text for the shell over there."""
-    return ssh_to(address, shlex.join(command))
+    return ssh_to(address, shlex.join(command), shared=shared)
 
 
-def in_swarm(address: str, services: Sequence[SwarmService], *, running: bool) -> Iterator[str]:
+class SwarmManager(NamedTuple):
+    """A manager of the swarm, whose login may need sudo for Docker."""
+
+    address: str
+    uses_sudo: bool = False
+
+    def docker(self, *words: str) -> str:
+        """Return the line that runs a command of Docker there."""
+        if self.uses_sudo:
+            return shlex.join(
+                over_ssh(RemoteAddress.parse(self.address), ["sudo", "docker", *words], shared=False)
+            )
+        return shlex.join(["docker", "-H", self.address or "MANAGER", *words])
+
+
+def in_swarm(manager: SwarmManager, services: Sequence[SwarmService], *, running: bool) -> Iterator[str]:
     """Yield what stops services in the swarm, or has them run again. Only a constraint stops a global one."""
-    docker, numbers = ["docker", "-H", address, "service"], list[str]()
-    for service in services:
-        mode = service.spec.get("Mode", {})
-        if "Replicated" in mode:
-            numbers.append(f"{service.name}={mode['Replicated'].get('Replicas', 1) if running else 0}")
-        elif "Global" in mode:
-            flag = "--constraint-rm" if running else "--constraint-add"
-            yield shlex.join([*docker, "update", "--detach", flag, _NOWHERE, service.name])
-    if numbers:
-        yield shlex.join([*docker, "scale", *numbers])
+    for service in (each for each in services if each.is_global):
+        flag = "--constraint-rm" if running else "--constraint-add"
+        yield manager.docker("service", "update", "--detach", flag, STOP_CONSTRAINT, service.name)
+    if numbers := [
+        f"{each.name}={each.replicas * running}" for each in services if each.replicas is not None
+    ]:
+        yield manager.docker("service", "scale", *numbers)
 
 
-def copy_back(volume: SwarmVolume, address: str, node: str) -> str:
-    """Return what copies a volume from a node of the cluster to its old place. The old files stay beside it."""
-    unpack = ["sh", "-c", _UNPACK, "sh", volume.path]
-    if address.startswith("ssh://"):
-        *ssh, script = over_ssh(RemoteAddress.parse(address), unpack)
-        unpack = [*ssh, script if address.startswith("ssh://root@") else f"{_SUDO} {script}"]
-    return f"{shlex.join(['covey', 'volume', 'backup', '--node', node, volume.name])} | {shlex.join(unpack)}"
+@dataclass(frozen=True, slots=True)
+class WayBack:
+    """What undoes an import into the cluster at `host`.
+
+    `started` names the cluster's services that have run, and `returning` are those that the swarm is to run again.
+    `copies` has the volumes that go back, each with its node in the cluster. The swarm's nodes `freed` are Covey's now.
+    """
+
+    host: str
+    export: SwarmExport
+    swarm: SwarmActivity
+    started: Sequence[str] = ()
+    returning: Sequence[SwarmService] = ()
+    copies: Sequence[tuple[SwarmVolume, str]] = ()
+    data_nodes: Mapping[str, Collection[str]] | None = (
+        None  # by service, where that is not the nodes of its tasks
+    )
+    freed: Collection[str] = ()
+
+    @property
+    def _manager(self) -> SwarmManager:
+        return SwarmManager(self.export.address, self.swarm.uses_sudo)
+
+    def commands(self) -> list[str]:
+        """Return the lines. Each runs only if the one before it has succeeded, and each can be repeated."""
+        lines = [*self._in_cluster(), *self._revive_hosts(), *self._keep_with_data()]
+        lines += in_swarm(
+            self._manager, [each for each in self.returning if each not in self._waiting()], running=True
+        )
+        return [f"{line} &&" for line in lines[:-1]] + lines[-1:]
+
+    def _in_cluster(self) -> Iterator[str]:
+        covey, addresses = ["covey", "-H", self.host], {each.name: each.address for each in self.export.nodes}
+        if self.started:
+            yield shlex.join([*covey, "service", "stop", *self.started])
+        for volume, node in self.copies:
+            to = (
+                []
+                if addresses[volume.node].startswith("unix://")
+                else ["--to", _login(volume.node, addresses[volume.node])]
+            )
+            yield shlex.join([*covey, "migrate", "copy-back", "--node", node, *to, volume.name, volume.path])
+
+    def _nodes_of(self, service: SwarmService) -> Collection[str]:
+        return (self.data_nodes or {}).get(service.name) or service.nodes
+
+    def _needed_nodes(self) -> list[SwarmNode]:
+        """List the nodes without which a service could not run as before."""
+        if self.swarm.is_off:
+            return list(self.export.nodes) if self.returning else []
+        needed, idle = set[str](), self.swarm.down | self.swarm.drained
+        for service in self.returning:
+            if local_data(self.export, service) or idle >= {
+                each.name for each in allowed_nodes(self.export, service)
+            }:
+                needed.update(self._nodes_of(service))
+        return [each for each in self.export.nodes if each.name in needed]
+
+    def _off_nodes(self) -> list[SwarmNode]:
+        return [each for each in self._needed_nodes() if self.swarm.is_off or each.name in self.swarm.down]
+
+    def _revive_hosts(self) -> Iterator[str]:
+        for node in self._off_nodes():
+            leave = "systemctl disable --now coveyd && coveyd --stop-tasks && " * (node.name in self.freed)
+            yield _as_root(node, f"{leave}systemctl enable --now docker.socket docker")
+        if self.swarm.is_off and self.returning:
+            waiting = f"until {self._manager.docker('node', 'ls')}; do sleep 10; done"
+            yield shlex.join(["timeout", "--foreground", str(_MANAGER_WAIT_S), "sh", "-c", waiting])
+        for node in self._needed_nodes():
+            if node.name in self.swarm.drained or (
+                self.swarm.services is None and len(self.export.nodes) > 1
+            ):
+                yield self._manager.docker("node", "update", "--availability", "active", node.id)
+
+    def _confining(self, service: SwarmService) -> list[str]:
+        """Return the constraints that keep a service on the nodes with its data."""
+        nodes = self._nodes_of(service)
+        own = [each for each in self.export.nodes if each.name in nodes]
+        others = [each for each in allowed_nodes(self.export, service) if each.name not in nodes]
+        if not (service.replicas and own and others and local_data(self.export, service)):
+            return []
+        return [_rule(own[0], "==")] if len(own) == 1 else [_rule(each, "!=") for each in others]
+
+    def _keep_with_data(self) -> Iterator[str]:
+        for service in self.returning:
+            if flags := [word for rule in self._confining(service) for word in ("--constraint-add", rule)]:
+                yield self._manager.docker("service", "update", "--detach", *flags, service.name)
+
+    def _not_returned(self, service: SwarmService) -> list[str]:
+        """Name the data that a service may have written in the cluster, and that no command copies back."""
+        if service.name not in self.started:
+            return []
+        is_same_host = len(self.freed) == len(self.export.nodes) == 1
+        copied, found = {volume.name for volume, _ in self.copies}, list[str]()
+        for name in (each.name for each in service.volumes if each.writes and not each.anonymous):
+            is_bound = any(each.options for each in self.export.copies(name).values())
+            if name not in copied and is_local(self.export, name) and not (is_bound and is_same_host):
+                found.append(f"volume {name}")
+        return found + [path for path, writes in bound_data(service) if writes and not is_same_host]
+
+    def _waiting(self) -> list[SwarmService]:
+        """List the services that it leaves stopped. One that still runs in the swarm has only had a trial."""
+        return [
+            each
+            for each in self.returning
+            if each.name not in self.swarm.running and self._not_returned(each)
+        ]
+
+    def notes(self) -> Iterator[str]:
+        """Say what the commands do besides, and what they leave to people."""
+        if self.started or self.returning:
+            yield "After a failure, go on with the command that has failed."
+        if ending := [each.name for each in self._off_nodes() if each.name in self.freed]:
+            yield f"It ends Covey on {listed(ending)}, with all that runs there, so go back with all its stacks at once."
+        if kept := [each.name for each in self.returning if self._confining(each)]:
+            yield f"It adds constraints to {', '.join(kept)}, as the swarm would start tasks anywhere, on empty volumes."
+        for service in self.returning:
+            names = {each.name for each in service.volumes if not (each.anonymous or each.by_host)}
+            if len(names) > len({each.target for each in service.volumes}) and len(service.nodes) > 1:
+                yield f"The swarm may give a slot of {service.name} another node than before; check its volumes."
+        for service in self._waiting():
+            paths = ", ".join(self._not_returned(service))
+            start = " && ".join(in_swarm(self._manager, [service], running=True))
+            hosts = listed(sorted(service.nodes)) or "its host"
+            yield f"It leaves {service.name} stopped. See that {hosts} has the newest files of {paths}; then: {start}"
+
+
+def _login(node: str, address: str) -> str:
+    return address if address.startswith("ssh://") else f"ssh://{node}"
+
+
+def _rule(node: SwarmNode, operator: str) -> str:
+    return f"node.{'id' if node.name == node.id else 'hostname'}{operator}{node.name}"
+
+
+def _as_root(node: SwarmNode, script: str) -> str:
+    if node.address.startswith("unix://"):
+        return f"$(test $(id -u) = 0 || echo sudo) {shlex.join(['sh', '-c', script])}"
+    address = RemoteAddress.parse(_login(node.name, node.address))
+    sudo = "" if address.user == "root" else "$(test $(id -u) = 0 || echo sudo) "
+    return shlex.join(ssh_to(address, f'{sudo}sh -c "{script}"', shared=False))

@@ -63,7 +63,9 @@ class Translation:
         self.networks = dict[Named, NetworkSpec]()
         self.files = dict[Named, NewFile]()
         self.refused = dict[Named, str]()
+        self.created = dict[Named, str]()  # when the swarm has made networks, secrets and configs
         self.notes = list[str]()
+        self.assigned = list[str]()  # the subnets that are not kept
         for name, service in self.sources.items():
             try:
                 self.services[name] = self._service(service)
@@ -76,6 +78,7 @@ class Translation:
         ]
         for named, spec, file in parts:
             if named in used or stack in ("", stack_of(spec.get("Labels") or {})):
+                self.created[named] = spec.get("Created", "") if file is None else file.created
                 try:
                     if file is None:
                         self.networks[named] = self._network(spec)
@@ -146,7 +149,18 @@ class Translation:
         given = decode(msgspec.json.encode(network), DockerNetworkCreate)
         if given.ConfigFrom.Network:
             raise InvalidArgument(f"each node has its own settings for it, in {given.ConfigFrom.Network}")
+        if (value := (given.Options or {}).get("encrypted", "")) not in ("", "true"):
+            given = replace(given, Options={**(given.Options or {}), "encrypted": ""})
+            self.notes.append(
+                f"encrypted={value} of network {given.Name}: Docker encrypts whatever the value is, so the network is "
+                "encrypted; in your files, write no value, as Covey takes false as off"
+            )
         spec = network_spec(given)
+        self.assigned += (
+            f"{each.subnet} of {spec.name}"
+            for each in spec.ipam
+            if each.subnet and self._chosen(each) is None
+        )
         spec = replace(
             spec,
             options={key: value for key, value in spec.options.items() if key not in network_options.VNI},
@@ -178,13 +192,18 @@ class Translation:
         """Name all that will not move as it is."""
         yield from (f"{named}: {why}" for named, why in self.refused.items())
         yield from self.notes
+        if self.assigned:
+            yield (
+                f"the subnets {', '.join(self.assigned)}: they look as if the swarm has assigned them, so Covey assigns "
+                "new ones; if your files choose one, create that network first, and import with --use-existing"
+            )
         for name, spec in self.services.items():
             if paths := host_paths(self._export, spec):
                 yield f"the bind mounts of service {name} ({', '.join(paths)}): its nodes need these paths"
             if any(each.source in _DOCKER_SOCKETS for each in spec.task.container.mounts):
                 yield f"Docker's socket in service {name}: to give it Covey's, set docker-socket in coveyd.toml"
             if spec.mode.kind is ServiceModeKind.REPLICATED and not spec.mode.replicas:
-                yield f"the replicas of service {name}: it has 0 now, and so it will in Covey"
+                yield f"the replicas of service {name}: it has 0 now, so it stays stopped in Covey"
         images = (
             self.services[name].task.container.image
             for name in self.services
@@ -212,10 +231,13 @@ def host_paths(export: SwarmExport, spec: ServiceSpec) -> list[str]:
         if mount.kind is MountKind.BIND:
             yield mount.source
         elif mount.kind is MountKind.VOLUME:
-            for options in (
-                mount.volume_options,
-                *(each.options for each in export.copies(mount.source).values()),
-            ):
+            copies = export.copies(mount.source)
+            counting = (
+                each
+                for node, each in copies.items()
+                if node in (export.current_nodes(mount.source) or copies)
+            )
+            for options in (mount.volume_options, *(each.options for each in counting)):
                 if mounted_type(options) == "none":
                     yield options.get("device", "")
 

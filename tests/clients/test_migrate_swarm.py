@@ -78,12 +78,17 @@ def docker(swarm: Swarm, *arguments: str, node: str = "m1", given: str = "") -> 
     return done.stdout.strip()
 
 
-def deploy_shop(swarm: Swarm, folder: Path, node: str) -> Path:
-    """Deploy the stack, with a database that has rows, on a node that alone has its image."""
+def load_postgres(swarm: Swarm, folder: Path, *hosts: str) -> None:
     oci_layout.write(postgres_image.image(), folder / "layout", "1", compression=0)
     archive = f"docker-archive:{folder}/postgres.tar:local/postgres:1"
     subprocess.run(["skopeo", "copy", "--quiet", f"oci:{folder}/layout:1", archive], check=True)
-    docker(swarm, "load", "-i", str(folder / "postgres.tar"), node=node)
+    for node in hosts:
+        docker(swarm, "load", "-i", str(folder / "postgres.tar"), node=node)
+
+
+def deploy_shop(swarm: Swarm, folder: Path, node: str) -> Path:
+    """Deploy the stack, with a database that has rows, on a node that alone has its image."""
+    load_postgres(swarm, folder, node)
     docker(swarm, "node", "update", "--label-add", "disk=ssd", node)
     docker(swarm, "secret", "create", "password", "-", given=PASSWORD)
     (folder / "site.conf").write_bytes(CONFIG)
@@ -258,6 +263,6 @@ def test_a_swarm_of_one_host_moves_on_that_host(tmp_path: Path) -> None:
         dev.covey("init", "--advertise-addr", address_of("m1"))
         dev.until_agents_answer()
 
-        assert "systemctl enable --now docker" in migration.run("import")
+        assert "systemctl enable --now docker.socket docker" in migration.run("import")
         assert query_covey(dev, ROWS) == rows
         assert files_of(copy_of(dev, "m1", "shop_files")) == files_of(source_of(swarm, "m1", "shop_files"))

@@ -1,10 +1,10 @@
-"""`covey migrate export` and `import`: from a running Docker Swarm into this cluster."""
+"""`covey migrate`: from a running Docker Swarm into this cluster, and back."""
 
-import shlex
 import socket
 import sys
 from collections.abc import Iterable, Sequence
 from functools import cache, partial
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -14,22 +14,30 @@ from click import echo
 from covey.cli.app import print_warnings, run
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.find_registry_login import registry_login_option
+from covey.cli.interrupts import sigterm_interrupts
+from covey.cli.nodes import find_node
 from covey.cli.options import ParsedType, example
 from covey.cli.output_file import output_file
 from covey.cli.show.transfer_progress import MoveDisplay
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
+from covey.client.remote_address import RemoteAddress
+from covey.client.ssh_logins import one_login_per_host
 from covey.client.views import StackAction, StackStep
-from covey.errors import FailedPrecondition, InvalidArgument
-from covey.migration.exported import SwarmExport
+from covey.errors import Corrupt, FailedPrecondition, InvalidArgument
+from covey.migration.exported import SwarmExport, SwarmNode, SwarmVolume
+from covey.migration.io.copy_back import copy_back
 from covey.migration.io.docker_api import docker_address
 from covey.migration.io.export_file import open_export, read_export, write_export
-from covey.migration.io.importer import ImportCallbacks, Importer, ImportOutcome
-from covey.migration.io.record_store import RecordStore
-from covey.migration.io.swarm_reader import ExportOptions, read_swarm, saved_images
+from covey.migration.io.import_run import ImportCallbacks
+from covey.migration.io.importer import run_import
+from covey.migration.io.source_host import SourceHost
+from covey.migration.io.swarm_reader import ExportOptions, SwarmReading, read_swarm, saved_images
+from covey.migration.next_steps import ImportOutcome
 from covey.migration.options import ImportOptions
-from covey.migration.shell_commands import copy_back, in_swarm
-from covey.model.names import node_name
+from covey.migration.shell_commands import SwarmManager, in_swarm
+from covey.migration.swarm_placement import harmed_by_drain, local_data
+from covey.model.names import listed
 from covey.model.quantity import counted
 from covey.model.states import FileKind
 
@@ -92,6 +100,13 @@ def migrate() -> None:
     metavar="IMAGE",
     help="The image of that service. It needs sleep and tar, and sees all secrets.",
 )
+@click.option(
+    "--save-image",
+    "saved",
+    multiple=True,
+    metavar="SERVICE",
+    help="Put the image of this service into the file, although a registry should have it; repeatable.",
+)
 @_passphrase
 def export(
     file: Path,
@@ -100,20 +115,70 @@ def export(
     skipped: Sequence[str],
     with_secrets: bool,
     secrets_image: str,
+    saved: Sequence[str],
     passphrase: str | None,
 ) -> None:
     """Read a running swarm into the encrypted FILE, and name what will not move.
 
     The file has the services, networks, configs, the labels of nodes, the places of volumes, and the images that no
     registry has. The swarm runs on, and no Covey cluster is needed yet.
+
+    If FILE is an earlier export, it supplies what the swarm no longer shows: a node that is down, and the services as
+    they were before their stop. It is then kept as FILE.1.
     """
     passphrase = passphrase or _ask_passphrase(file, twice=True)
-    options = ExportOptions(address, dict(addresses), skipped, secrets_image if with_secrets else "")
-    found, notes = read_swarm(options)
-    with output_file(file) as written:
-        write_export(written, passphrase, found, saved_images(found))
+    options = ExportOptions(address, dict(addresses), skipped, secrets_image if with_secrets else "", saved)
+    earlier = _earlier_export(file, passphrase)
+    with one_login_per_host(), sigterm_interrupts():
+        reading = read_swarm(options, earlier)
+        found = reading.export
+        with output_file(file) as written:
+            images = saved_images(found, earlier, partial(open_export, file, passphrase))
+            write_export(written, passphrase, found, images)
+            if file.is_file() and (why := _why_keep_earlier(reading, earlier)):
+                _warn(f"{why}; the earlier file is kept as {_keep(file)}")
     echo(f"{file}: {_contents(found)}")
-    _print_section("This will not move, or not as it is:", notes)
+    _print_section("This will not move, or not as it is:", reading.notes)
+    for node in found.nodes:
+        harmed = harmed_by_drain(found, node.name)
+        names = ", ".join(f"{each.name} ({listed(local_data(found, each))})" for each in harmed)
+        _print_section(
+            f"A drain of {node.name} would start these elsewhere, without their data: {names}. To stop them first:",
+            in_swarm(reading.manager, harmed, running=False),
+        )
+
+
+def _earlier_export(file: Path, passphrase: str) -> SwarmExport | None:
+    try:
+        return read_export(file, passphrase) if file.is_file() else None
+    except (InvalidArgument, Corrupt):
+        _warn(f"nothing is taken from the earlier {file}: it is no whole export with this passphrase")
+        return None
+
+
+def _why_keep_earlier(reading: SwarmReading, earlier: SwarmExport | None) -> str:
+    """Say why an export may know less than the file that it replaces."""
+    found = reading.export
+    is_same = earlier is not None and earlier.swarm_id == found.swarm_id
+    stopped = [
+        each.name for each in found.services if each.is_stopped or (each.replicas == 0 and not is_same)
+    ]
+    reasons = [f"it finds the stop of {listed(stopped)}"] if stopped else []
+    for name in reading.unread:
+        is_known = name not in found.unread_nodes
+        reasons.append(f"node {name} was not read{' (the earlier export stands in)' * is_known}")
+    return "; ".join(reasons)
+
+
+def _keep(file: Path) -> Path:
+    """Give a file a second name, or else another one."""
+    names = (file.with_name(f"{file.name}.{number}") for number in count(1))
+    kept = next(each for each in names if not each.exists())
+    try:
+        kept.hardlink_to(file)
+    except OSError:  # the file system has no links
+        file.rename(kept)
+    return kept
 
 
 def _contents(found: SwarmExport) -> str:
@@ -125,7 +190,7 @@ def _contents(found: SwarmExport) -> str:
         "image": len(found.images),
         "node": len(found.nodes),
     }
-    return ", ".join(counted(count, noun) for noun, count in counts.items())
+    return ", ".join(counted(number, noun) for noun, number in counts.items())
 
 
 @migrate.command(
@@ -152,20 +217,24 @@ def _contents(found: SwarmExport) -> str:
 @click.option(
     "--volume",
     "volume_nodes",
-    type=ParsedType("name=node", _pair),
+    type=ParsedType("name=node,...", _pair),
     multiple=True,
-    help="Take the copy of a volume that this node of the swarm has; repeatable. [default: that of its tasks]",
+    help="Take the copies of a volume that these nodes of the swarm have; repeatable. [default: those of its tasks]",
 )
 @click.option(
     "--use-existing",
     multiple=True,
-    metavar="NAME",
-    help="Keep what the cluster has by this name, in place of the swarm's; repeatable.",
+    metavar="[KIND:]NAME",
+    help="Keep what the cluster has by this name, as in secret:key, in place of the swarm's; repeatable.",
 )
 @click.option(
     "--copy-live", is_flag=True, help="Also copy volumes whose writers run. Such a copy may be inconsistent."
 )
-@click.option("--start-anyway", is_flag=True, help="Also start services that still run in the swarm.")
+@click.option(
+    "--start-anyway",
+    is_flag=True,
+    help="Also start services that still run in the swarm, or were removed there.",
+)
 @click.option(
     "--with-registry-auth", is_flag=True, help="Send your registry logins to the nodes, for private images."
 )
@@ -176,8 +245,9 @@ def import_(
 ) -> None:
     """Create in this cluster what the export FILE has, or one STACK of it. Copy the volumes, and start the services.
 
-    Nothing is stopped in the swarm: the commands for that are printed. A service stays stopped while it runs there, or
-    its data has not moved, and the exit code is 1 then. Repeat the command: it does only what is left.
+    Nothing is stopped in the swarm: the commands for that are printed. A service stays stopped while it runs there,
+    has changed there since the export, or would lack its image or data, and the exit code is 1 then. Repeat the command:
+    it does only what is left.
     """
     passphrase = passphrase or _ask_passphrase(file, twice=False)
     given |= {key: dict(given[key]) for key in ("addresses", "renamed", "volume_nodes")}
@@ -191,17 +261,15 @@ def import_(
 
     async def work() -> list[str]:
         async with connect(host) as cluster:
-            store = await RecordStore.load(cluster, found.swarm_id)
             with MoveDisplay() as display:
-                tell = ImportCallbacks(
-                    display.print, lambda text: print_warnings([text]), display.show, reopen, login
-                )
-                outcome = await Importer(host, cluster, store, found, options, tell).run()
+                tell = ImportCallbacks(display.print, _warn, display.show, reopen, login)
+                outcome = await run_import(host, cluster, found, options, tell)
             failed = [] if options.plan else await _wait_for_services(cluster, outcome)
-            _print_commands(found, outcome)
+            _print_commands(host, outcome)
             return [*outcome.left, *failed]
 
-    left = run(work)
+    with one_login_per_host(), sigterm_interrupts():
+        left = run(work)
     if options.plan:
         _print_section("This would be left to do:", left)
         echo("\nThis is only a plan: nothing was changed.")
@@ -222,28 +290,76 @@ def _ask_passphrase(file: Path, *, twice: bool) -> str:
 
 
 async def _wait_for_services(cluster: ClusterClient, outcome: ImportOutcome) -> list[str]:
-    steps = [StackStep(StackAction.CREATE, "service", id, name) for name, id in outcome.started.items()]
+    steps = [
+        StackStep(StackAction.CREATE, "service", outcome.started[name], name)
+        for name in sorted(outcome.running)
+    ]
     _, missing = await stack_outcome(cluster, steps, quiet=not steps)
     return [f"service {name} does not run: {why}" for name, why in missing.items()]
 
 
-def _print_commands(found: SwarmExport, outcome: ImportOutcome) -> None:
+def _print_commands(host: Host, outcome: ImportOutcome) -> None:
     """Print what stops the services in the swarm, and the way back."""
-    address, running = found.address or "MANAGER", outcome.activity.running
-    stopping = [each for each in outcome.services if each.name in running]
-    _print_section("To stop these services in the swarm:", in_swarm(address, stopping, running=False))
-    started = [each for each in outcome.services if each.name in outcome.started]
-    written = {mount.name for each in started for mount in each.volumes if mount.writes}
-    back = [shlex.join(["covey", "service", "stop", *outcome.started])] if started else []
-    back += (
-        copy_back(each.volume, each.source.node.address, node_name(each.target))
-        for each in outcome.copies
-        if each.volume.name in written
-    )
-    if outcome.activity.is_off:
-        back.append("systemctl enable --now docker   # on the swarm's hosts, once Covey has stopped there")
-    back += in_swarm(address, outcome.services, running=True)
-    _print_section("The way back:", back)
+    manager = SwarmManager(outcome.export.address, outcome.swarm.uses_sudo)
+    for ready, title in (
+        (True, "To stop these services in the swarm:"),
+        (
+            False,
+            "Do not stop these yet, as they or others of their stack would not start here. Once you mean to:",
+        ),
+    ):
+        _print_section(title, in_swarm(manager, outcome.to_stop(ready=ready), running=False))
+    back = outcome.way_back(str(host.remote or f"unix://{host.daemon_socket}"))
+    _print_section("The way back:", back.commands())
+    _print_section("About the way back:", back.notes())
+
+
+def _ssh_address(text: str) -> str:
+    if not text.startswith("ssh://"):
+        raise InvalidArgument(f"{text!r} is no login; write it like ssh://root@HOST")
+    return docker_address(text)
+
+
+@migrate.command(
+    "copy-back",
+    epilog=example(
+        "covey migrate copy-back --node new1 --to ssh://root@web1 data /var/lib/docker/volumes/data/_data"
+    ),
+)
+@click.argument("volume")
+@click.argument("path")
+@click.option("--node", required=True, metavar="NODE", help="The node of this cluster that has the volume.")
+@click.option(
+    "--to",
+    "address",
+    type=ParsedType("login", _ssh_address),
+    help="The swarm's host. [default: this machine]",
+)
+@click.pass_obj
+def copy_back_(host: Host, volume: str, path: str, node: str, address: str | None) -> None:
+    """Copy a VOLUME back to its PATH on a host of the swarm. An import prints this command in its way back.
+
+    No container may have the volume, on either side. The files are replaced only once their copy is whole, and the old
+    ones stay beside them. Files that were copied back before are not copied again.
+    """
+    if not path.startswith("/") or not path.endswith(f"/{volume}/_data"):
+        raise click.UsageError(
+            f"{path} is not where Docker keeps {volume}; write it like /var/lib/docker/volumes/{volume}/_data"
+        )
+    name = RemoteAddress.parse(address).name if address else socket.gethostname()
+    there = SourceHost(SwarmNode("", name, address or "unix://"))
+
+    async def work() -> str:
+        async with connect(host) as cluster:
+            source = await find_node(cluster, host, node)
+            return await copy_back(cluster, source, SwarmVolume(volume, name, path), there, _warn)
+
+    with one_login_per_host(), sigterm_interrupts():
+        echo(run(work))
+
+
+def _warn(text: str) -> None:
+    print_warnings([text])
 
 
 def _print_section(title: str, lines: Iterable[str]) -> None:

@@ -1,6 +1,7 @@
 """A small client of Docker's Engine API, at the addresses that DOCKER_HOST can have. Its calls block."""
 
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -17,6 +18,7 @@ import msgspec
 
 from covey import limits
 from covey.client.remote_address import RemoteAddress
+from covey.client.ssh_tunnel import SUDO_REMEDY
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 
 from ..shell_commands import over_ssh
@@ -25,6 +27,14 @@ _ANSWER_TIMEOUT_S = 60.0
 _STREAM_TIMEOUT_S = 1800.0  # dockerd writes all of an image to its disk before it sends the first byte
 _PIECE_BYTES = 256 * 1024
 _PLAIN_PORT, _TLS_PORT = 2375, 2376
+_USES_SUDO = "covey: using sudo"
+_DIAL = f"""
+socket=${{DOCKER_HOST:-unix:///var/run/docker.sock}}
+socket=${{socket#unix://}}
+[ -e "$socket" ] && [ ! -w "$socket" ] && [ ! -e ~/.docker/contexts ] || exec docker system dial-stdio
+echo {_USES_SUDO} >&2
+exec sudo -n docker system dial-stdio
+"""
 
 
 def docker_address(text: str) -> str:
@@ -42,7 +52,7 @@ def docker_address(text: str) -> str:
 class DockerApi(HTTPConnection):
     """One dockerd. Raises `Unavailable` if it does not answer, and `NotFound` or `FailedPrecondition` with its words.
 
-    Paths have no version, so a daemon answers with all the fields that it has.
+    Requests are of the daemon's newest version of the API, so it answers with all the fields that it has.
     """
 
     def __init__(self, address: str) -> None:
@@ -50,6 +60,7 @@ class DockerApi(HTTPConnection):
         self.address = address
         self._ssh = ExitStack()
         self._ssh_errors = -1
+        self._prefix: str | None = None
 
     def __enter__(self) -> Self:
         return self
@@ -57,6 +68,15 @@ class DockerApi(HTTPConnection):
     def __exit__(self, *_: object) -> None:
         self.close()
         self._ssh.close()
+
+    @property
+    def uses_sudo(self) -> bool:
+        """Whether the login may not use Docker's socket itself."""
+        return _USES_SUDO in self._ssh_words()
+
+    def _ssh_words(self) -> str:
+        said = os.pread(self._ssh_errors, limits.program_error_chars_max, 0) if self._ssh_errors >= 0 else b""
+        return said.decode(errors="replace")
 
     def connect(self) -> None:
         """Connect. `HTTPConnection` calls this for the first request, and after the daemon has hung up."""
@@ -66,7 +86,7 @@ class DockerApi(HTTPConnection):
             self.sock.connect(self.address.removeprefix("unix://"))
         elif self.address.startswith("ssh://"):
             self.sock, far = socket.socketpair()
-            command = over_ssh(RemoteAddress.parse(self.address), ["docker", "system", "dial-stdio"])
+            command = over_ssh(RemoteAddress.parse(self.address), ["sh", "-c", _DIAL])
             self._ssh_errors = self._ssh.enter_context(tempfile.TemporaryFile()).fileno()  # noqa: SIM115
             with far:
                 ssh = subprocess.Popen(
@@ -76,7 +96,7 @@ class DockerApi(HTTPConnection):
             self._ssh.callback(ssh.kill)
         else:
             self._connect_tcp()
-        self.sock.settimeout(_ANSWER_TIMEOUT_S)
+        self.sock.settimeout(limits.ssh_login_timeout_s if self._ssh_errors >= 0 else _ANSWER_TIMEOUT_S)
 
     def _connect_tcp(self) -> None:
         parts, verifies = urlsplit(self.address), bool(os.environ.get("DOCKER_TLS_VERIFY"))
@@ -103,8 +123,14 @@ class DockerApi(HTTPConnection):
                 raise HTTPException("the answer is cut short")
 
     def _response(self, method: str, path: str, body: object, timeout_s: float) -> HTTPResponse:
+        if self._prefix is None:
+            self.request("GET", "/_ping")
+            with self.getresponse() as pong:
+                pong.read()
+                version = pong.getheader("Api-Version", "")
+            self._prefix = f"/v{version}" if re.fullmatch(r"[0-9]+\.[0-9]+", version) else ""
         data = None if body is None else msgspec.json.encode(body)
-        self.request(method, path, data, {"Content-Type": "application/json"})
+        self.request(method, self._prefix + path, data, {"Content-Type": "application/json"})
         self.sock.settimeout(timeout_s)
         response = self.getresponse()
         if response.status < HTTPStatus.MULTIPLE_CHOICES:
@@ -121,10 +147,9 @@ class DockerApi(HTTPConnection):
             yield
         except (OSError, HTTPException, msgspec.DecodeError) as error:
             self.close()
-            said = (
-                os.pread(self._ssh_errors, limits.program_error_chars_max, 0)
-                if self._ssh_errors >= 0
-                else b""
-            )
-            why = said.decode(errors="replace").strip() or str(error)
-            raise Unavailable(f"Docker at {self.address} does not answer: {why}") from error
+            why = self._ssh_words().replace(_USES_SUDO, "").strip() or str(error)
+            remedy = f"; only root can use its socket: {SUDO_REMEDY}" if self.uses_sudo else ""
+            raise Unavailable(f"Docker at {self.address} does not answer: {why}{remedy}") from error
+        except KeyboardInterrupt:
+            self.close()  # so that another request can clean up
+            raise

@@ -10,18 +10,19 @@ import json
 import struct
 import tarfile
 from collections.abc import Sequence
+from contextlib import suppress
 from secrets import token_hex
 from urllib.parse import quote
 
-from covey.errors import CoveyError, FailedPrecondition
+from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.io.waiting import Poll
 
 from ..exported import Json
+from ..history import ENDED
 from .docker_api import DockerApi
 
 READER_LABEL = "covey.migrate.reads-secrets"
 LIFETIME_S = 60
-ENDED = ("complete", "shutdown", "failed", "rejected", "orphaned", "remove")
 
 _START_TIMEOUT_S = 300.0  # it may have to pull its image
 _POLL_S = 0.2
@@ -44,15 +45,16 @@ def remove_ended_readers(docker: DockerApi, services: Sequence[Json]) -> None:
 def read_secrets(docker: DockerApi, node_id: str, secrets: Sequence[Json], image: str) -> dict[str, bytes]:
     """Return the data of secrets by id. `image` needs `sleep` and `tar`."""
     spec = _reader_spec(node_id, secrets, image)
-    service_id = docker.ask("/services/create", "POST", spec)["ID"]
     try:
+        service_id = docker.ask("/services/create", "POST", spec)["ID"]
         container = _wait_for_container(docker, service_id, image)
         for network in docker.ask(f"/containers/{container}/json")["NetworkSettings"]["Networks"]:
             docker.ask(f"/networks/{network}/disconnect", "POST", {"Container": container})
         archive = _output(docker, container, ["tar", "-cf", "-", "-C", "/run/secrets", "."], image)
     finally:
         try:
-            docker.ask(f"/services/{service_id}", "DELETE")
+            with suppress(NotFound):  # it was not created
+                docker.ask(f"/services/{spec['Name']}", "DELETE")
         except CoveyError as error:
             raise FailedPrecondition(
                 f"{error}; run `docker service rm {spec['Name']}`, and export again"

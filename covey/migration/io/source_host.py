@@ -1,14 +1,19 @@
-"""Reads the files of a host of the swarm, as root, with its `find` and GNU `tar`. That needs no running dockerd."""
+"""Reads the files of a host of the swarm, as root, with its `find` and GNU `tar`. That needs no running dockerd.
+
+Only `replace_files` writes, for the way back.
+"""
 
 import asyncio
 import hashlib
 import re
 import subprocess
-from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Sequence
+from contextlib import aclosing, asynccontextmanager
 from typing import NamedTuple
 
+from covey.archives.listing import FolderListing
 from covey.client.remote_address import RemoteAddress
+from covey.client.ssh_tunnel import log_in
 from covey.errors import FailedPrecondition
 from covey.io.piped_process import PipedProcess
 
@@ -34,14 +39,40 @@ _PACK = (
     ),
 )
 _TAR_SAW_CHANGES = 1
+_SURVEY = r'[ -e "$1" ] || exit 0; exec find -H "$1" -printf "%y %s %T@ %C@ %P\0"'
+_UNPACK = (
+    'rm -rf "$1.new" && mkdir "$1.new" && '
+    "exec tar --extract --file=- --preserve-permissions --numeric-owner "
+    '--xattrs --xattrs-include="*" --directory "$1.new"'
+)
+# Killed between its steps, it can be repeated: only the last one says that all is done.
+_SWAP = """set -e
+sync --file-system "$1.new"
+if [ -e "$1" ]; then
+    aside=$(mktemp -d "$1.before-$(date +%Y%m%d-%H%M%S)-XXX")
+    mv -T "$1" "$aside"
+    echo "aside=$aside"
+fi
+mv -T "$1.new" "$1"
+echo "$2" >"$1.returned"
+sync --file-system "$1"
+"""
 
 
 class FolderSurvey(NamedTuple):
-    """What a folder has. Its `fingerprint` changes with any write, as it has the times of change, which none can set."""
+    """What a folder has. Its `fingerprint` changes with any write, as it has the times of change, which none can set.
+
+    A copy has the same `listing`.
+    """
 
     fingerprint: str
     files: int
     size_bytes: int
+    listing: str = ""
+
+
+class MissingFolderError(FailedPrecondition):
+    """A host of the swarm has nothing at a path."""
 
 
 class SourceHost:
@@ -49,31 +80,72 @@ class SourceHost:
 
     def __init__(self, node: SwarmNode) -> None:
         self.node = node
+        self._login_problem: str | None = None
 
-    async def survey(self, volume: SwarmVolume) -> FolderSurvey:
-        """List the files of a volume, without reading them."""
+    async def survey(self, path: str) -> FolderSurvey:
+        """List the files of a folder, without reading them. Raises `MissingFolderError` if there is none."""
         total = files = size = 0
-        rest = b""
-        command = ["find", f"{volume.path}/", "-printf", r"%y %s %T@ %C@ %P\0"]
-        async with aclosing(self._output(command)) as pieces:
+        rest, listing = b"", FolderListing()
+        async with aclosing(self._output(["sh", "-c", _SURVEY, "sh", path])) as pieces:
             async for piece in pieces:
                 *entries, rest = (rest + piece).split(b"\0")
                 for entry in entries:
                     total ^= int.from_bytes(hashlib.sha256(entry).digest())  # in any order
                     if entry.startswith(b"f "):
-                        files, size = files + 1, size + int(entry.split()[1])
-        return FolderSurvey(f"{total:064x}", files, size)
+                        _, length, modified, _, name = entry.split(b" ", 4)
+                        files, size = files + 1, size + int(length)
+                        listing.add(name, int(length), int(modified.partition(b".")[0]))
+        if not total:
+            raise MissingFolderError(
+                f"the swarm's node {self.node.name} has no {path} any more; export again"
+            )
+        return FolderSurvey(f"{total:064x}", files, size, listing.hexdigest())
 
     def archive(self, volume: SwarmVolume, *, may_change: bool) -> AsyncGenerator[bytes, None]:
         """Yield the files of a volume. It raises after the last piece if the archive lacks anything."""
         return self._output([*_PACK, "--directory", volume.path, "."], _TAR_SAW_CHANGES if may_change else 0)
 
-    async def has_writer(self, volume: SwarmVolume) -> bool:
-        """Tell whether a container has a volume mounted for writing, be it of a service or not."""
+    async def check_tar(self) -> None:
+        """Raise the error now that `archive` would raise after the stop, if tar is not GNU's from version 1.28 on."""
+        await self._text([*_PACK, "--files-from=/dev/null"])
+
+    async def is_mounted(self, volume: SwarmVolume, *, for_writing: bool) -> bool:
+        """Tell whether a container has a volume, be it of a service or not."""
         mounts = (
             line.split() for line in (await self._text([*_MOUNTS, f"/{volume.name}/_data"])).splitlines()
         )
-        return any(f"/{volume.name}/_data/" in f"{each[3]}/" and each[5].startswith("rw") for each in mounts)
+        own = [each for each in mounts if f"/{volume.name}/_data/" in f"{each[3]}/"]
+        return any(each[5].startswith("rw") or not for_writing for each in own)
+
+    async def returned_digest(self, volume: SwarmVolume) -> str:
+        """Return the digest that `replace_files` was last given. Raises an error if Docker has no such volume."""
+        script = (
+            'cd "${1%/*}" || exit; [ ! -e "$1" ] || [ ! -e "$1.returned" ] || sed s/^/digest=/ "$1.returned"'
+        )
+        return _value("digest", await self._text(["sh", "-c", script, "sh", volume.path]))
+
+    async def unpack_beside(self, volume: SwarmVolume, archive: AsyncIterable[bytes]) -> str:
+        """Write an archive to a new folder beside a volume's, and return tar's warnings. The volume stays as it is."""
+        async with self._running(
+            ["sh", "-c", _UNPACK, "sh", volume.path], subprocess.PIPE, subprocess.DEVNULL
+        ) as tar:
+            try:
+                async for piece in archive:
+                    async with asyncio.timeout(_SILENCE_TIMEOUT_S):
+                        await tar.write(piece)
+            except BrokenPipeError:
+                pass  # its exit code says whether it has had all
+            tar.end_input()
+            async with asyncio.timeout(_SILENCE_TIMEOUT_S):
+                if code := await tar.wait():
+                    raise FailedPrecondition(
+                        f"tar on {self.node.name} has failed: {tar.errors() or code}; {volume.path} is as it was"
+                    )
+            return tar.errors()
+
+    async def replace_files(self, volume: SwarmVolume, digest: str) -> str:
+        """Give a volume the files of `unpack_beside`, and return where its old ones are."""
+        return _value("aside", await self._text(["sh", "-c", _SWAP, "sh", volume.path, digest]))
 
     async def written_since_export(self, names: Sequence[str]) -> list[str]:
         """Name those of some volumes that were made or written here after the export."""
@@ -94,16 +166,7 @@ class SourceHost:
             return b"".join([each async for each in pieces]).decode(errors="replace")
 
     async def _output(self, command: Sequence[str], tolerated: int = 0) -> AsyncGenerator[bytes, None]:
-        argv, address = [*_AS_ROOT, *command], self.node.address
-        if address.startswith("ssh://"):
-            argv = over_ssh(RemoteAddress.parse(address), argv)
-        elif not address.startswith("unix://"):
-            raise self._unreadable("it is neither this machine, nor has it an address for ssh")
-        try:
-            process = PipedProcess(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
-        except OSError as error:
-            raise self._unreadable(f"cannot run {argv[0]}: {error.strerror}") from error
-        try:
+        async with self._running(command, subprocess.DEVNULL, subprocess.PIPE) as process:
             while True:
                 async with asyncio.timeout(_SILENCE_TIMEOUT_S):
                     if not (piece := await process.read()):
@@ -112,6 +175,26 @@ class SourceHost:
                 yield piece
             if code not in (0, tolerated):
                 raise self._unreadable(process.errors() or f"{command[0]} ended with exit code {code}")
+
+    @asynccontextmanager
+    async def _running(self, command: Sequence[str], stdin: int, stdout: int) -> AsyncIterator[PipedProcess]:
+        argv, address = [*_AS_ROOT, *command], self.node.address
+        if address.startswith("ssh://"):
+            argv = over_ssh(RemoteAddress.parse(address), argv)
+            if (
+                self._login_problem is None
+            ):  # once, and here, as a `PipedProcess` has no terminal for a password
+                self._login_problem = await log_in(RemoteAddress.parse(address))
+            if self._login_problem:
+                raise self._unreadable(self._login_problem)
+        elif not address.startswith("unix://"):
+            raise self._unreadable("it is neither this machine, nor has it an address for ssh")
+        try:
+            process = PipedProcess(argv, stdin=stdin, stdout=stdout)
+        except OSError as error:
+            raise self._unreadable(f"cannot run {argv[0]}: {error.strerror}") from error
+        try:
+            yield process
         except TimeoutError:
             raise self._unreadable(f"no answer for {_SILENCE_TIMEOUT_S:g} s") from None
         finally:
@@ -121,5 +204,10 @@ class SourceHost:
         name = self.node.name
         return FailedPrecondition(
             f"the files of the swarm's node {name} cannot be read: {' '.join(why.split())}; that needs root, or sudo "
-            f"without a password, there or by a key for ssh (--node {name}=ssh://USER@HOST)"
+            f"without a password, there or by ssh (--node {name}=ssh://USER@HOST)"
         )
+
+
+def _value(name: str, output: str) -> str:
+    """Find the line `NAME=VALUE`, among what a login script may have printed."""
+    return next((line.partition("=")[2] for line in output.splitlines() if line.startswith(f"{name}=")), "")

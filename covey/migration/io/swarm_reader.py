@@ -2,8 +2,10 @@
 
 import base64
 import socket
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from covey.client.remote_address import RemoteAddress
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
@@ -12,23 +14,38 @@ from covey.model.states import FileKind
 
 from ..exported import Json, SwarmExport, SwarmFile, SwarmNode
 from ..inventory import DockerHost, Inventory, host_notes, node_names, volume_notes
+from ..shell_commands import SwarmManager
 from ..translation import Translation
 from .docker_api import DockerApi
+from .export_file import ExportReader
 from .secret_reader import is_reader, read_secrets, remove_ended_readers
 
 
 @dataclass(frozen=True, slots=True)
 class ExportOptions:
-    """`addresses` are those of nodes' daemons, by name. Secrets are read only if there is a `secrets_image`."""
+    """`addresses` are those of nodes' daemons, by name. Secrets are read only if there is a `secrets_image`.
+
+    The images of the services `saved` go into the export in any case.
+    """
 
     address: str
     addresses: Mapping[str, str] = field(default_factory=dict)
     skipped: Collection[str] = ()
     secrets_image: str = ""
+    saved: Collection[str] = ()
 
 
-def read_swarm(options: ExportOptions) -> tuple[SwarmExport, list[str]]:
-    """Return a swarm, and the names of all that will not move."""
+class SwarmReading(NamedTuple):
+    """A swarm, and `notes` on all that will not move. Of `unread` nodes, it has at most what was known earlier."""
+
+    export: SwarmExport
+    notes: list[str]
+    unread: list[str]
+    manager: SwarmManager
+
+
+def read_swarm(options: ExportOptions, earlier: SwarmExport | None) -> SwarmReading:
+    """Read a swarm. What it no longer shows is taken from an `earlier` export, if that is of the same swarm."""
     with DockerApi(options.address) as docker:
         own = docker.ask("/info").get("Swarm") or {}
         if not own.get("ControlAvailable"):
@@ -36,9 +53,14 @@ def read_swarm(options: ExportOptions) -> tuple[SwarmExport, list[str]]:
                 f"Docker at {options.address} is no manager of a swarm; name one with --from"
             )
         listed, notes = docker.ask("/nodes"), list[str]()
-        nodes, hosts = _read_nodes(listed, own["NodeID"], options, notes)
+        earlier = earlier if earlier is not None and earlier.swarm_id == own["Cluster"]["ID"] else None
+        nodes, hosts = _read_nodes(listed, own["NodeID"], options, earlier, notes)
         services = docker.ask("/services")
-        inventory = Inventory(nodes, hosts, docker.ask("/tasks"))
+        if unknown := sorted(set(options.saved) - {each["Spec"]["Name"] for each in services}):
+            raise InvalidArgument(
+                f"--save-image {unknown[0]}: the swarm has no such service; `docker service ls` lists them"
+            )
+        inventory = Inventory(nodes, hosts, docker.ask("/tasks"), earlier, options.saved)
         by_name = sorted(services, key=lambda each: each["Spec"]["Name"])
         exported = tuple(inventory.service(each) for each in by_name if not is_reader(each))
         networks = [each for each in docker.ask("/networks") if each["Scope"] == "swarm"]
@@ -63,51 +85,76 @@ def read_swarm(options: ExportOptions) -> tuple[SwarmExport, list[str]]:
             address_pools=tuple(own["Cluster"].get("DefaultAddrPool") or ("10.0.0.0/8",)),
             subnet_size=own["Cluster"].get("SubnetSize") or 24,
         )
-    for network in networks:
-        if network["Ingress"] and (
-            set_ := sorted((network.get("Options") or {}).keys() - network_options.VNI)
-        ):
-            notes.append(
-                f"the options of the ingress network ({', '.join(set_)}): Covey has its own such network"
-            )
-    return export, [*Translation(export).all_notes(), *volume_notes(export), *inventory.notes, *notes]
+        manager = SwarmManager(options.address, docker.uses_sudo)
+    notes = [
+        *Translation(export).all_notes(),
+        *volume_notes(export),
+        *inventory.notes,
+        *notes,
+        *_ingress_notes(networks),
+    ]
+    return SwarmReading(export, notes, [each.name for each in nodes if each.name not in hosts], manager)
 
 
-def saved_images(export: SwarmExport) -> Iterator[Iterator[bytes]]:
-    """Yield the archive of each image. They are saved by id, as a name may stand for another image by now."""
+def _ingress_notes(networks: Sequence[Json]) -> Iterator[str]:
+    for network in (each for each in networks if each["Ingress"]):
+        if given := sorted((network.get("Options") or {}).keys() - network_options.VNI):
+            yield f"the options of the ingress network ({', '.join(given)}): Covey has its own such network"
+
+
+def saved_images(
+    export: SwarmExport,
+    earlier: SwarmExport | None,
+    open_earlier: Callable[[], AbstractContextManager[ExportReader]],
+) -> Iterator[Iterator[bytes]]:
+    """Yield the archive of each image. They are saved by id, as a name may stand for another image by now.
+
+    Those that the `earlier` export has come from there: their node may be down.
+    """
     addresses = {each.name: each.address for each in export.nodes}
+    known = [each.id for each in earlier.images] if earlier else []
     for image in export.images:
-        with DockerApi(addresses[image.node]) as docker:
-            yield docker.stream(f"/images/{image.id}/get")
+        if image.id in known:
+            with open_earlier() as reader:
+                for _ in range(known.index(image.id)):
+                    reader.skip_part()
+                yield reader.part()
+        else:
+            with DockerApi(addresses[image.node]) as docker:
+                yield docker.stream(f"/images/{image.id}/get")
 
 
 def _read_nodes(
-    listed: Sequence[Json], own_id: str, options: ExportOptions, notes: list[str]
+    listed: Sequence[Json], own_id: str, options: ExportOptions, earlier: SwarmExport | None, notes: list[str]
 ) -> tuple[list[SwarmNode], dict[str, DockerHost]]:
     names = node_names(listed)
     if unknown := sorted({*options.addresses, *options.skipped} - set(names.values())):
         raise InvalidArgument(
             f"the swarm has no node {unknown[0]}; it has {', '.join(sorted(names.values()))}"
         )
+    read_before = {
+        (each.id, each.name): each for each in (earlier.nodes if earlier else ()) if each.data_root
+    }
     nodes, hosts = list[SwarmNode](), dict[str, DockerHost]()
     for each in sorted(listed, key=lambda each: names[each["ID"]]):
         name = names[each["ID"]]
-        address, info = options.addresses.get(name, ""), dict[str, str]()
-        if name in options.skipped or not (address or each["Status"]["State"] == "ready"):
+        address, before = options.addresses.get(name, ""), read_before.get((each["ID"], name))
+        is_up = each["Status"]["State"] == "ready" or (address and before is None)
+        data_root = read_at = ""
+        if name in options.skipped or not (is_up or before):
             notes.append(f"the volumes and images of node {name}: it is skipped, or down")
+        elif before is not None and not is_up:
+            address, data_root, read_at = address or before.address, before.data_root, before.read_at
         else:
             address = address or (
                 options.address if each["ID"] == own_id else _ssh_address(options.address, each)
             )
-            hosts[name] = _read_host(name, each["ID"], address)
-            info = hosts[name].info
-            notes += host_notes(name, hosts[name])
-        labels = each["Spec"].get("Labels") or {}
-        nodes.append(
-            SwarmNode(
-                each["ID"], name, address, info.get("DockerRootDir", ""), labels, info.get("SystemTime", "")
-            )
-        )
+            host = hosts[name] = _read_host(name, each["ID"], address)
+            data_root = host.info.get("DockerRootDir", "")
+            read_at = before.read_at if before else host.info.get("SystemTime", "")
+            notes += host_notes(name, host)
+        labels, is_manager = each["Spec"].get("Labels") or {}, each["Spec"].get("Role") == "manager"
+        nodes.append(SwarmNode(each["ID"], name, address, data_root, labels, read_at, is_manager))
     return nodes, hosts
 
 
@@ -145,7 +192,9 @@ def _network_names(docker: DockerApi, networks: Sequence[Json], services: Sequen
 
 def _files(docker: DockerApi, node_id: str, image: str, *, is_active: bool) -> Iterator[SwarmFile]:
     """Yield all configs and secrets. A template would come out filled in for the wrong service, so it is not read."""
-    yield from (SwarmFile(FileKind.CONFIG, each["Spec"]) for each in docker.ask("/configs"))
+    yield from (
+        SwarmFile(FileKind.CONFIG, each["Spec"], each["CreatedAt"]) for each in docker.ask("/configs")
+    )
     secrets = docker.ask("/secrets")
     plain = [
         each
@@ -160,4 +209,4 @@ def _files(docker: DockerApi, node_id: str, image: str, *, is_active: bool) -> I
     data = read_secrets(docker, node_id, plain, image) if plain else {}
     for each in secrets:
         encoded = base64.b64encode(data.get(each["ID"], b"")).decode()
-        yield SwarmFile(FileKind.SECRET, {**each["Spec"], "Data": encoded})
+        yield SwarmFile(FileKind.SECRET, {**each["Spec"], "Data": encoded}, each["CreatedAt"])

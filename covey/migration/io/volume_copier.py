@@ -1,6 +1,6 @@
 """Copies the volumes of a swarm's hosts to the nodes of the cluster."""
 
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 
@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.archives.digest import ArchiveDigest
-from covey.client.cluster import ClusterClient
 from covey.client.node_calls import call_node
 from covey.client.volume_moves import MoveStep
 from covey.client.volumes import find_volumes
@@ -23,7 +22,7 @@ from covey.wire.channel import Channel
 
 from ..exported import SwarmVolume
 from ..record import CopyReceipt
-from .record_store import RecordStore
+from .import_run import ImportRun
 from .source_host import FolderSurvey, SourceHost
 
 _REPORT_TIMEOUT_S = 60.0  # for a node to tell the managers of a volume
@@ -40,29 +39,27 @@ class VolumeTransfer:
     writers: Sequence[str] = ()
 
 
+class StillWrittenError(FailedPrecondition):
+    """A volume can be copied once the services that write to it are stopped."""
+
+
+class TwoCopiesError(FailedPrecondition):
+    """Both the swarm and the cluster may have written to a volume since its copy."""
+
+
 class VolumeCopier:
-    """Copies volumes, or with `plan` says which it would. With `live`, also those whose writers run."""
+    """Copies volumes, or in a plan says which it would. With `--copy-live`, also those whose writers run."""
 
-    def __init__(
-        self,
-        cluster: ClusterClient,
-        store: RecordStore,
-        say: Callable[[str], None],
-        show: Callable[[MoveStep], None],
-        *,
-        plan: bool,
-        live: bool,
-    ) -> None:
-        self._cluster = cluster
-        self._store = store
-        self._say, self._show = say, show
-        self._plan, self._live = plan, live
+    def __init__(self, run: ImportRun) -> None:
+        self._cluster, self._store = run.cluster, run.store
+        self._say, self._warn, self._show = run.tell.say, run.tell.warn, run.tell.show
+        self._plan, self._live = run.options.plan, run.options.copy_live
+        self._room_bytes = dict[str, int]()  # by node, after the volumes so far
 
-    async def bring(self, transfer: VolumeTransfer) -> None:
-        """See to it that the cluster has the present files of a volume. Raises an error that says why it has not."""
+    async def bring(self, transfer: VolumeTransfer, survey: FolderSurvey) -> None:
+        """See to it that the cluster has the files of this `survey`. Raises an error that says why it has not."""
         volume, source = transfer.volume, transfer.source
         receipt = self._receipts(volume).get(volume.node)
-        survey = await source.survey(volume)
         others = {each.node_id for node, each in self._receipts(volume).items() if node != volume.node}
         places = [
             each
@@ -75,9 +72,11 @@ class VolumeCopier:
         is_there = is_current and any(each.used for each in places)
         if not is_there:
             await self._refuse_used(transfer, receipt, places)
-        if not self._live and (transfer.writers or await source.has_writer(volume)):
+            await source.check_tar()
+            await self._warn_if_full(transfer, survey)
+        if not self._live and (transfer.writers or await source.is_mounted(volume, for_writing=True)):
             writers = listed(transfer.writers) or f"a container on {volume.node}"
-            raise FailedPrecondition(
+            raise (StillWrittenError if transfer.writers else FailedPrecondition)(
                 f"{writers} still writes to it in the swarm; stop that, or use --copy-live"
             )
         if is_there:
@@ -97,6 +96,20 @@ class VolumeCopier:
                 wanted = CreateVolume(name=volume.name, labels=volume.labels, options=volume.options)
                 await _ask(self._cluster.channel, NodeCallRequest(node_id=node.id, create_volume=wanted))
 
+    async def _warn_if_full(self, transfer: VolumeTransfer, survey: FolderSurvey) -> None:
+        """It is no error, since holes and compression may let the files fit."""
+        node = transfer.target
+        if node.id not in self._room_bytes:
+            request = NodeCallRequest(node_id=node.id, list_volumes=ListVolumes())
+            self._room_bytes[node.id] = (await _ask(self._cluster.channel, request)).volumes.free_bytes
+        if 0 <= (room := self._room_bytes[node.id]) < survey.size_bytes:
+            self._warn(
+                f"volume {transfer.volume.name} has {data_size(survey.size_bytes)}, and node {node_name(node)} will have "
+                f"room for {data_size(room)}; make room before you stop its services"
+            )
+        else:
+            self._room_bytes[node.id] -= survey.size_bytes
+
     def _receipts(self, volume: SwarmVolume) -> Mapping[str, CopyReceipt]:
         return self._store.record.copies.get(volume.name, {})
 
@@ -115,15 +128,18 @@ class VolumeCopier:
             if each.claims
             or each.former_claims
             or (receipt and receipt.released)
-            or each.node_id != target.id
+            or (each.node_id != target.id and each.used)
         ]
         if not used and await self._was_written(volume.name, target, receipt.digests if receipt else ()):
             used = [target.id]
         if used:
             node = node_name(await self._cluster.get_node(used[0]))
-            raise FailedPrecondition(
+            keep = f"To keep Covey's, add --use-existing volume:{volume.name}. " * any(
+                each.used for each in places
+            )
+            raise TwoCopiesError(
                 f"there are two copies that differ: {volume.path} on the swarm's node {volume.node}, and that on "
-                f"Covey's node {node}, which a task may have used. To keep Covey's, add --use-existing {volume.name}. "
+                f"Covey's node {node}, which a task may have used. {keep}"
                 f"To take the swarm's, stop its services and run `covey volume rm --force --node {node} {volume.name}`"
             )
 
@@ -135,7 +151,9 @@ class VolumeCopier:
             return False
         request = NodeCallRequest(node_id=node.id, list_volumes=ListVolumes(name=name, sizes=True))
         has_data = name in (await _ask(self._cluster.channel, request)).volumes.used
-        return bool(found.users) or (has_data and await self._digest(name, node) not in digests)
+        return bool(found.users) or (
+            has_data and await volume_digest(self._cluster.channel, name, node.id) not in digests
+        )
 
     async def _copy(self, transfer: VolumeTransfer, survey: FolderSurvey, text: str) -> None:
         volume, node, channel = transfer.volume, transfer.target, self._cluster.channel
@@ -153,7 +171,7 @@ class VolumeCopier:
             warnings = (await call.upload(pieces, limits.archive_message_bytes)).volumes.warnings
         self._show(MoveStep(f"verifying {volume.name}"))
         digest = self._receipts(volume)[volume.node].digests[-1]
-        if warnings or await self._digest(volume.name, node) != digest:
+        if warnings or await volume_digest(channel, volume.name, node.id) != digest:
             await _ask(
                 channel, NodeCallRequest(node_id=node.id, remove_volumes=RemoveVolumes(names=[volume.name]))
             )
@@ -179,14 +197,16 @@ class VolumeCopier:
                 digest.update(piece)
                 self._show(MoveStep(text, done := done + len(piece), survey.size_bytes))
                 yield piece
-        if not self._live and await transfer.source.survey(volume) != survey:
+        if not self._live and await transfer.source.survey(volume.path) != survey:
             raise FailedPrecondition(f"it changed during the copy; stop what writes to it on {volume.node}")
         receipt = self._receipts(volume)[volume.node]
         await self._note(volume, replace(receipt, digests=(*receipt.digests, digest.hexdigest())))
 
-    async def _digest(self, name: str, node: Node) -> str:
-        request = NodeCallRequest(node_id=node.id, digest_volume=DigestVolume(name=name))
-        return (await _ask(self._cluster.channel, request)).volume_digest.digest
+
+async def volume_digest(channel: Channel, name: str, node_id: str) -> str:
+    """Return the `ArchiveDigest` of a volume of the cluster."""
+    request = NodeCallRequest(node_id=node_id, digest_volume=DigestVolume(name=name))
+    return (await _ask(channel, request)).volume_digest.digest
 
 
 async def _ask(channel: Channel, request: NodeCallRequest) -> NodeCallResponse:

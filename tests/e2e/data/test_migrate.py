@@ -4,6 +4,8 @@
 """
 
 import base64
+import re
+import shlex
 import socket
 from pathlib import Path
 from typing import Any
@@ -134,9 +136,13 @@ def test_a_repeat_copies_what_has_changed_but_never_over_what_a_task_has_used(
     dev.covey("exec", "db", "touch", "/data/written")
     migration.program("systemctl", "true")
     migration.program("docker", "true")
+    assert "It leaves db stopped" in done
     migration.follow(done, "The way back:")
     assert files_of(data) == files_of(copy_on(dev, "w1"))
     assert (data / "written").exists()
+    (data / "newer").touch()
+    migration.follow(done, "The way back:")
+    assert (data / "newer").exists(), "a repeat leaves what the swarm has written since"
     assert "two copies that differ" in migration.run("import", *to, code=1)
     assert "start service" not in migration.run("import", "--use-existing", "data", *to), (
         "its owner stopped it"
@@ -175,3 +181,25 @@ def test_a_volume_whose_writer_runs_is_copied_only_on_request(dev: DevCluster, t
     assert not placed(dev, "db")
     migration.run("import", "--to", "old=w1", "--copy-live")
     assert files_of(copy_on(dev, "w1")) == files_of(data)
+
+
+@pytest.mark.campaign
+def test_the_remedies_of_a_held_service_start_it_with_its_data(dev: DevCluster, tmp_path: Path) -> None:
+    db, to = with_volume(dev, "db", "Global"), ("--to", "old=w1", "--use-existing", "data")
+    ignored = {"DriverConfig": {"Options": {"type": "none", "o": "bind", "device": str(tmp_path / "bin")}}}
+    db.spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"] = ignored
+    gone = service(dev, "gone", Image=f"{dev.tools}@sha256:{'1' * 64}")
+    huge = service(dev, "huge")
+    huge["TaskTemplate"]["Resources"] = {"Reservations": {"MemoryBytes": 2**50}}
+    migration, data = exported(dev, tmp_path, db, SwarmService(gone), SwarmService(huge, ("old",)))
+    assert "service gone is stopped: its image cannot be had" in migration.run("import", "--plan", *to)
+    said = migration.run("import", *to, code=1)
+    assert not placed(dev, "db", "gone")
+    assert "service huge is stopped: no node would take its tasks" in said
+    remedies = re.findall("`covey (service update --[^`]*)`", said)
+    assert [each.split()[2] for each in remedies] == ["--mount-add", "--constraint-add"]
+    for remedy in remedies:
+        dev.covey(*shlex.split(remedy))
+    migration.run("import", *to, code=1)
+    assert [task.node for task in dev.running("db")] == ["w1"]
+    assert dev.covey("exec", "db", "cat", "/data/owned") == (data / "owned").read_text()

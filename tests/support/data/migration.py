@@ -59,7 +59,7 @@ class Migration:
             ["bash", "-ec", "\n".join(commands)],
             env=self.variables,
             check=True,
-            timeout=120,
+            timeout=240,
             stdout=subprocess.DEVNULL,
         )
 

@@ -11,12 +11,14 @@ from covey.client.remote_address import RemoteAddress
 from covey.errors import Corrupt, InvalidArgument
 from covey.io.encrypted_file import Encryptor
 from covey.migration.exported import Json, SwarmExport, SwarmFile, SwarmImage, SwarmNode, SwarmService
-from covey.migration.inventory import DockerHost, Inventory, node_names, volume_notes
+from covey.migration.inventory import DockerHost, Inventory, image_names, node_names, volume_notes
 from covey.migration.io.export_file import open_export, read_export, write_export
 from covey.migration.options import ImportOptions
 from covey.migration.shell_commands import over_ssh
+from covey.migration.swarm_placement import harmed_by_drain
 from covey.migration.translation import Named, Translation
 from covey.model.difference import changes
+from covey.model.network_options import encrypted
 from covey.model.specs import ContainerSpec, IpamConfig, LogConfig, Mount, ServiceSpec, TaskSpec
 from covey.model.states import FileKind, MountKind
 
@@ -119,6 +121,72 @@ def test_an_image_is_saved_unless_a_registry_has_it(image: str, info: Json, save
     assert (export.services[0].image_id, export.services[0].image_digest) == (saved, digest)
 
 
+def test_an_image_with_two_names_keeps_both() -> None:
+    tasks = [task("1", "a"), task("2", "a", service="worker"), task("3", "a", service="other")]
+    hosts = {"a": host(runs={"1": ONE, "2": ONE, "3": TWO})}
+    export, _ = export_of(hosts, tasks, spec(), spec("worker", "worker:1"), spec("other", "worker:1"))
+    assert len(export.images) == 2
+    assert len(set(image_names(export).values())) == 3
+    export, _ = export_of(hosts, tasks, spec(), spec("worker", "worker:1"))
+    assert image_names(export) == {"db": "app:1", "worker": "worker:1"}
+
+
+def test_an_image_of_a_registry_is_saved_on_request_and_from_then_on() -> None:
+    service = {"ID": "db", "Spec": spec(image=f"app:1@{DIGEST}")}
+    first = Inventory(NODES, {"a": host(runs={"1": ONE}, pulled=True)}, [task("1", "a")], saved=["db"])
+    earlier = SwarmExport(
+        "s", "", "here", NODES, (first.service(service),), images=tuple(first.images.values())
+    )
+    later = Inventory(NODES, {}, [], earlier)
+    assert (later.service(service).image_id, later.images) == (ONE, {ONE: SwarmImage(ONE, "app:1", "a")})
+
+
+@pytest.mark.parametrize(
+    ("policy", "states", "has_ended"),
+    [
+        ({"Condition": "none"}, ["complete"], True),
+        ({"Condition": "none"}, ["failed"], True),
+        ({"Condition": "on-failure"}, ["failed", "complete"], True),
+        ({"Condition": "any", "MaxAttempts": 1}, ["failed", "failed"], True),
+        ({"Condition": "on-failure"}, ["failed", "ready"], False),
+        ({"Condition": "none"}, ["running"], False),
+        ({"Condition": "none"}, [], False),
+        ({}, ["complete"], False),
+    ],
+)
+def test_a_service_has_ended_if_no_task_is_to_follow(
+    policy: Json, states: list[str], has_ended: bool
+) -> None:
+    tasks = [task(str(number), "a", state) for number, state in enumerate(states)]
+    assert export_of({}, tasks, spec(RestartPolicy=policy))[0].services[0].has_ended == has_ended
+
+
+def test_a_drain_harms_what_has_data_on_the_node_and_may_run_elsewhere() -> None:
+    def binding(name: str, path: str) -> Json:
+        return spec(
+            name, ContainerSpec={"Image": "app", "Mounts": [{"Type": "bind", "Source": path, "Target": "/b"}]}
+        )
+
+    specs = [
+        spec(volume="data"),
+        binding("site", "/srv/site"),
+        binding("clock", "/etc/localtime"),
+        spec("web"),
+        spec("pinned", volume="data", Placement={"Constraints": ["node.hostname==a"]}),
+        spec("agent", volume="data") | {"Mode": {"Global": {}}},
+    ]
+    tasks = [task(each["Name"], "a", service=each["Name"]) for each in specs]
+    export, _ = export_of({"a": host("data")}, tasks, *specs)
+    assert [[each.name for each in harmed_by_drain(export, node)] for node in "ab"] == [["db", "site"], []]
+
+
+def test_a_network_is_encrypted_whatever_the_option_says() -> None:
+    network = {"Name": "front", "Driver": "overlay", "Options": {"encrypted": "false"}}
+    translation = Translation(SwarmExport("s", "", "here", networks=(network,)))
+    assert [encrypted(each.options) for each in translation.networks.values()] == [True]
+    assert translation.notes[0].startswith("encrypted=false of network front: Docker encrypts")
+
+
 def test_a_host_that_has_joined_twice_is_its_ready_node() -> None:
     nodes = [
         {"ID": id, "Description": {"Hostname": "a"}, "Status": {"State": id}} for id in ("down", "ready")
@@ -147,7 +215,9 @@ def test_a_network_loses_what_the_swarm_has_assigned(subnet: str, kept: bool) ->
         "IPAM": {"Config": [{"Subnet": f"{subnet}.0/24", "Gateway": f"{subnet}.1"}]},
         "Options": {"com.docker.network.driver.overlay.vxlanid_list": "4097", "encrypted": ""},
     }
-    (made,) = Translation(SwarmExport("s", "", "here", networks=(network,))).networks.values()
+    translation = Translation(SwarmExport("s", "", "here", networks=(network,)))
+    (made,) = translation.networks.values()
+    assert any(f"{subnet}.0/24 of front" in each for each in translation.all_notes()) != kept
     assert (made.options, made.ipam) == ({"encrypted": ""}, (IpamConfig(f"{subnet}.0/24"),) * kept)
 
 

@@ -1,0 +1,111 @@
+"""What a swarm forgets when a service is stopped for the move, and whether a spec has changed otherwise. Pure.
+
+`docker service scale NAME=0` loses the number, and deletes the tasks, which alone say where the data is and whether the
+service has ended. So each export and each import hands its `History` of a service on to the next.
+"""
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from .exported import Json, MountedVolume, SwarmService
+
+STOP_CONSTRAINT = "node.id==moved-to-covey"
+"""Stops a global service, which has no number."""
+
+ENDED = ("complete", "shutdown", "failed", "rejected", "orphaned", "remove")
+"""The states of a task that runs no more."""
+
+_ORDERED = ("Command", "Args", "Test", "Preferences")
+
+
+class History(Struct, frozen=True):
+    """These fields of a `SwarmService`, as they were last seen. It is stored: add fields, but do not rename them."""
+
+    replicas: int = 0
+    nodes: tuple[str, ...] = ()
+    volumes: tuple[MountedVolume, ...] = ()
+    has_ended: bool = False
+    former_nodes: tuple[str, ...] = ()
+
+
+def history_of(service: SwarmService) -> History:
+    """Return what is to be remembered of a service."""
+    return History(
+        service.replicas or 0, service.nodes, service.volumes, service.has_ended, service.former_nodes
+    )
+
+
+def has_stop_constraint(service: SwarmService) -> bool:
+    """Tell whether a spec has the constraint with which the move stops a service."""
+    return STOP_CONSTRAINT in service.constraints
+
+
+def before_stop(service: SwarmService, earlier: History | None) -> SwarmService:
+    """Return a service as it was before it was stopped for the move, with what is known of its earlier tasks."""
+    spec, is_stopped = service.spec, service.is_stopped
+    if has_stop_constraint(service):
+        task = spec["TaskTemplate"]
+        placement = {
+            **task["Placement"],
+            "Constraints": [each for each in service.constraints if each != STOP_CONSTRAINT],
+        }
+        spec, is_stopped = {**spec, "TaskTemplate": {**task, "Placement": placement}}, True
+    if earlier is None:
+        return replace(service, spec=spec, is_stopped=is_stopped)
+    if service.was_interrupted and not earlier.has_ended:  # by the drain of its node
+        service = replace(service, has_ended=False)
+    if service.replicas == 0 and earlier.replicas:
+        mode = {"Replicated": {"Replicas": service.previous_replicas or earlier.replicas}}
+        spec, is_stopped = {**spec, "Mode": mode}, True
+    if is_stopped or not service.nodes:  # while it stops, some of its tasks are gone already
+        service = replace(
+            service,
+            nodes=tuple(sorted({*service.nodes, *earlier.nodes})),
+            volumes=tuple(_with_earlier_volumes(service, earlier)),
+            has_ended=service.has_ended or earlier.has_ended,
+        )
+    former = {*service.former_nodes, *earlier.former_nodes, *earlier.nodes} - {*service.nodes}
+    return replace(service, spec=spec, is_stopped=is_stopped, former_nodes=tuple(sorted(former)))
+
+
+def _with_earlier_volumes(service: SwarmService, earlier: History) -> Iterator[MountedVolume]:
+    for mount in service.volumes:
+        if "{{" in mount.name:  # only its tasks knew the names
+            yield from [each for each in earlier.volumes if each.target == mount.target] or [mount]
+        else:
+            nodes = {node for each in earlier.volumes if each.name == mount.name for node in each.nodes}
+            yield replace(mount, nodes=tuple(sorted({*nodes, *mount.nodes})))
+    targets = {each.target for each in service.volumes}
+    yield from (each for each in earlier.volumes if each.anonymous and each.target not in targets)
+
+
+def changed_settings(one: SwarmService, other: SwarmService) -> list[str]:
+    """Name the settings in which two specs differ, such as `Image` and `Env`."""
+    first, second = settings_of(one), settings_of(other)
+    return sorted(name for name in first.keys() | second.keys() if first.get(name) != second.get(name))
+
+
+def settings_of(service: SwarmService) -> Json:
+    """Return the settings of a spec by name, in a form that `docker service update` leaves as it is.
+
+    That command sorts lists, and fills in empty objects, also those that it is not told to change.
+    """
+    task = dict(service.spec["TaskTemplate"])
+    container = task.pop("ContainerSpec", {})
+    found = {**service.spec, **task, **container, "Labels": service.spec.get("Labels"), "TaskTemplate": None}
+    return dict(_plain({**found, "ContainerLabels": container.get("Labels")}))
+
+
+def _plain(value: Any, name: str = "") -> Any:
+    if isinstance(value, dict):
+        if name.endswith("Labels"):  # one may have no value
+            return value
+        return {key: kept for key, each in value.items() if (kept := _plain(each, key))}
+    if isinstance(value, list):
+        items = [_plain(each) for each in value]
+        return items if name in _ORDERED else sorted(items, key=lambda each: json.dumps(each, sort_keys=True))
+    return value

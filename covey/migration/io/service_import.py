@@ -1,0 +1,256 @@
+"""Creates the services of an import stopped, keeps those up to the newest export, and starts what `start_rule` allows."""
+
+import dataclasses
+import hashlib
+from collections.abc import Collection, Mapping
+from enum import Enum, auto
+
+import msgspec
+from msgspec.structs import replace
+
+from covey import limits
+from covey.client.actions import plan_stop_or_start
+from covey.client.cluster_images import ClusterImages
+from covey.client.views import PlanAction, ServiceDetail
+from covey.errors import Refused, Unavailable, Unsupported
+from covey.io.waiting import poll_until
+from covey.model.specs import ServiceSpec
+
+from ..history import changed_settings, settings_of
+from ..inventory import image_names
+from ..record import ServiceReceipt
+from ..start_rule import StartFacts, Verdict, VolumeFacts, decide
+from ..translation import SERVICE, Named, Translation, needs
+from .import_run import ImportRun
+from .mount_facts import bound_folders, filled_anonymous_volumes
+
+_REMOVAL_POLL_S = 0.1
+
+
+class _State(Enum):
+    MISSING = auto()
+    OUTDATED = auto()  # held, and made from an older export
+    HELD = auto()
+    STARTED = auto()  # from now on it is its owner's
+    FOREIGN = auto()
+
+
+class ServiceImport:
+    """The services of one import; `present` are the cluster's, by name. Call `read`, and later `bring`.
+
+    Then `verdicts` has those that were held so far, `started` the ids of all that have run in the cluster, and `running`
+    the names of those that should now.
+    """
+
+    def __init__(self, run: ImportRun, wanted: Translation, present: Mapping[str, ServiceDetail]) -> None:
+        self._run, self._wanted, self._present = run, wanted, present
+        self._states = dict[str, _State]()
+        self._outdated = dict[str, str]()  # why a held service cannot be brought up to the export
+        self._image_names = image_names(run.export)
+        self._checks_images = True
+        self.left = list[str]()
+        self.verdicts = dict[str, Verdict]()
+        self.started = dict[str, str]()
+        self.running = set[str]()
+
+    async def read(self) -> None:
+        """Find out what is to become of each service. Nothing changes."""
+        self._states = {name: await self._state_of(name) for name in self._wanted.services}
+
+    @property
+    def to_create(self) -> list[str]:
+        """The names of the services that are to be made from this export."""
+        return [name for name, state in self._states.items() if state in (_State.MISSING, _State.OUTDATED)]
+
+    async def _state_of(self, name: str) -> _State:
+        record, detail = self._run.record, self._present.get(name)
+        if detail is None:
+            return _State.MISSING
+        if not record.has_made(Named(SERVICE, name), detail.service.id):
+            return _State.FOREIGN
+        if detail.service.pending_delete:
+            return _State.OUTDATED
+        if (
+            not detail.service.stopped
+            or name not in record.held
+            or await self._run.cluster.tasks(detail.service.id)
+        ):
+            return _State.STARTED
+        before, now = record.receipts.get(name, ServiceReceipt()), self._receipt(name)
+        is_edited = detail.revision.number > 1
+        if before.digest == now.digest or (is_edited and not before.digest):
+            return _State.OUTDATED if now.has_login > before.has_login and not is_edited else _State.HELD
+        if now.version < before.version:
+            self._outdated[name] = (
+                "it was made from a newer export than this; import that one, or export again"
+            )
+        elif is_edited:
+            self._outdated[name] = (
+                f"it was changed here, and the export or --to has changed, too; run `covey service rm {name}`, repeat "
+                "the import, and make your changes again"
+            )
+        return _State.HELD if name in self._outdated else _State.OUTDATED
+
+    def _receipt(self, name: str) -> ServiceReceipt:
+        source, spec = self._wanted.sources[name], self._wanted.services[name]
+        made_from = (
+            settings_of(source),
+            source.image_id,
+            source.image_digest,
+            sorted(spec.task.placement.constraints),
+        )
+        digest = hashlib.sha256(msgspec.json.encode(made_from, order="deterministic")).hexdigest()[:32]
+        has_login = not source.image_id and self._run.tell.login(spec.task.container.image) is not None
+        return ServiceReceipt(digest, source.version, has_login)
+
+    async def bring(
+        self, parts: Collection[Named], digests: Mapping[str, str], volumes: Mapping[str, VolumeFacts]
+    ) -> None:
+        """Create and start the services. The cluster has the `parts`, and the saved images, whose `digests` are by id."""
+        ids = dict[str, str]()
+        for name, state in self._states.items():
+            if state is _State.STARTED:
+                self._leave_alone(name)
+            elif state is not _State.FOREIGN:
+                spec, detail = self._new_spec(name, digests), self._present.get(name)
+                if detail is not None and state is _State.HELD:
+                    spec, ids[name] = detail.revision.spec, detail.service.id
+                elif lacking := [str(each) for each in needs(spec) if each not in parts]:
+                    self.left.append(f"service {name} is not created: it needs {', '.join(lacking)}")
+                    continue
+                facts = await self._facts(spec, ids.get(name, ""), volumes)
+                try:
+                    ids[name] = ids.get(name) or await self._create(spec, detail, decide(facts))
+                except Refused as error:
+                    self.left.append(f"service {name} is not created: {error}")
+                    continue
+                self._run.record.made[str(Named(SERVICE, name))] = ids[name]
+                self.verdicts[name] = decide(
+                    dataclasses.replace(facts, no_node=await self._why_no_node(ids[name]))
+                )
+        for name, verdict in self.verdicts.items():
+            self._report(name, verdict)
+            if verdict.starts:
+                await self._start(name, ids[name])
+        await self._run.save()
+
+    def _leave_alone(self, name: str) -> None:
+        detail, record, source = self._present[name], self._run.record, self._wanted.sources[name]
+        record.held.discard(name)
+        record.made[str(Named(SERVICE, name))] = self.started[name] = detail.service.id
+        if not detail.service.stopped and not detail.revision.spec.mode.kind.job and not source.has_ended:
+            self.running.add(name)
+        live = (self._run.swarm.services or {}).get(name, source)
+        made_from = record.receipts.get(name, self._receipt(name)).digest
+        if changed_settings(source, live) or made_from != self._receipt(name).digest:
+            self._run.tell.warn(
+                f"service {name} has started here, so it does not get what has changed in the swarm since"
+            )
+
+    def _new_spec(self, name: str, digests: Mapping[str, str]) -> ServiceSpec:
+        """Return the spec of the export, with the image that the service ran."""
+        source, spec = self._wanted.sources[name], self._wanted.services[name]
+        container = spec.task.container
+        if source.image_id:  # a plan loads none
+            container = replace(
+                container, image=self._image_names[name], image_digest=digests.get(source.image_id, "")
+            )
+        else:
+            container = replace(container, registry_auth=self._run.tell.login(container.image))
+        return replace(spec, task=replace(spec.task, container=container))
+
+    async def _facts(self, spec: ServiceSpec, id: str, volumes: Mapping[str, VolumeFacts]) -> StartFacts:
+        run, source = self._run, self._wanted.sources[spec.name]
+        return StartFacts(
+            source,
+            spec,
+            run.swarm,
+            list(run.nodes.values()),
+            run.targets,
+            outdated=self._outdated.get(spec.name, ""),
+            image_problem="" if source.image_id and not id else await self._image_problem(spec, id),
+            volumes=volumes,
+            anonymous=await filled_anonymous_volumes(run, source),
+            folders=await bound_folders(run, source, spec),
+            start_anyway=run.options.start_anyway,
+        )
+
+    async def _why_no_node(self, id: str) -> str:
+        """Ask the scheduler. A plan has not made the labels, images and volumes that it would need for that."""
+        if self._run.options.plan:
+            return ""
+        cluster = self._run.cluster
+        steps = (await plan_stop_or_start(cluster, await cluster.get_service(id), stopped=False)).steps
+        return steps[0].reason if steps and all(each.action is PlanAction.WAIT for each in steps) else ""
+
+    async def _image_problem(self, spec: ServiceSpec, id: str) -> str:
+        try:
+            return (
+                await ClusterImages(self._run.cluster.channel).why_missing(spec, id)
+                if self._checks_images
+                else ""
+            )
+        except Unsupported:
+            self._checks_images = False
+            self._run.tell.warn(
+                "it is not known whether the registries have the images: the managers run an older release"
+            )
+            return ""
+
+    async def _create(self, spec: ServiceSpec, old: ServiceDetail | None, verdict: Verdict) -> str:
+        """Create a service stopped. An `old` one is removed, since a failed update would roll back to its release."""
+        run, name, key = self._run, spec.name, str(Named(SERVICE, spec.name))
+        run.tell.say(f"create {key}{' anew' if old else ''}{'' if verdict.starts else ', stopped'}")
+        if run.options.plan:
+            return ""
+        if old is not None:
+            await self._remove(old)
+        run.record.made[key], run.record.receipts[name] = "", self._receipt(name)
+        run.record.held.add(name)
+        await run.save()
+        container = spec.task.container
+        try:
+            resolves = not container.image_digest and "@" not in container.image
+            id, warnings = await run.cluster.create_service(spec, resolves, stopped=True)
+        except Refused:
+            del run.record.made[key]
+            raise
+        for warning in warnings:
+            run.tell.warn(warning if warning.startswith(f"{key}:") else f"{key}: {warning}")
+        return id
+
+    async def _remove(self, old: ServiceDetail) -> None:
+        cluster = self._run.cluster
+        if not old.service.pending_delete:
+            await cluster.remove_service(old.service.id)
+
+        async def is_gone() -> bool:
+            return old.service.name not in await cluster.service_names()
+
+        if not await poll_until(is_gone, _REMOVAL_POLL_S, limits.converge_reconnect_s):
+            raise Unavailable(f"service {old.service.name} is still being removed; repeat the command")
+
+    def _report(self, name: str, verdict: Verdict) -> None:
+        obstacles = ". Also, ".join(each.text for each in verdict.obstacles)
+        for doubt in verdict.unknown:
+            self._run.tell.warn(f"of service {name} it is not known {doubt}")
+        if verdict.at_rest:
+            self._run.tell.warn(
+                f"service {name} stays stopped: {verdict.at_rest}{obstacles and '. But '}{obstacles}"
+            )
+        elif obstacles:
+            self.left.append(f"service {name} is stopped: {obstacles}")
+
+    async def _start(self, name: str, id: str) -> None:
+        run = self._run
+        run.tell.say(f"start service {name}")
+        self.started[name] = id
+        self.running.add(name)
+        if run.options.plan:
+            return
+        for mount in self._wanted.sources[name].volumes:
+            copies = run.record.copies.get(mount.name, {})
+            copies |= {node: replace(each, released=True) for node, each in copies.items()}
+        await run.save()
+        await run.cluster.start_service(id)
+        run.record.held.discard(name)

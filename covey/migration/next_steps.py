@@ -1,0 +1,108 @@
+"""What an import tells people to do next: which services to stop in the swarm, and the way back. Pure."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from covey.model.objects import Node
+from covey.model.volume_doubts import NodeNames
+
+from .exported import SwarmExport, SwarmService, SwarmVolume
+from .record import ImportRecord
+from .shell_commands import WayBack
+from .start_rule import SwarmActivity, Verdict, VolumeFacts
+
+
+@dataclass(frozen=True, slots=True)
+class ImportOutcome:
+    """What is `left` to do, and what has become of the `services` that were to move.
+
+    `verdicts` are of those that were held so far. `started` has the ids of all that have run in the cluster, and
+    `running` the names of those that should now. The swarm's nodes `freed` are among the cluster's `nodes`.
+    """
+
+    export: SwarmExport
+    swarm: SwarmActivity
+    record: ImportRecord
+    left: Sequence[str]
+    services: Sequence[SwarmService]
+    verdicts: Mapping[str, Verdict]
+    started: Mapping[str, str]
+    running: Collection[str]
+    volumes: Mapping[str, VolumeFacts]
+    nodes: Sequence[Node]
+    freed: Collection[str]
+
+    def to_stop(self, *, ready: bool) -> list[SwarmService]:
+        """List the services that still run in the swarm, and then start in the cluster; or those that would not yet."""
+        unready = self._unready()
+        return [
+            each
+            for each in self._created()
+            if each.name in self.swarm.running and (each.name not in unready) == ready
+        ]
+
+    def _created(self) -> list[SwarmService]:
+        return [each for each in self.services if each.name in self.verdicts or each.name in self.started]
+
+    def _unready(self) -> set[str]:
+        """Name the services that would not start, and those that share a stack or a volume with one of them."""
+        ready = {*self.started, *(name for name, each in self.verdicts.items() if each.is_ready)}
+        unready = [each for each in self.services if each.name not in ready]
+        # Only a stop that is printed lets a volume be copied.
+        unready += (
+            each
+            for each in self.export.services
+            if each not in self.services and each.name in self.swarm.running and _written(each)
+        )
+        for one in unready:  # it grows
+            unready += (each for each in self.services if each not in unready and _belong_together(one, each))
+        return {each.name for each in unready}
+
+    def way_back(self, host: str) -> WayBack:
+        """Return what undoes the import, and the stop of the services that are ready for it."""
+        stopping, live = self.to_stop(ready=True), self.swarm.services
+        returning = [
+            each
+            for each in self.services
+            if not (live or {}).get(each.name, each).has_ended
+            and (each.replicas or each.is_global)
+            and (each in stopping or live is None or (each.name in live and live[each.name].is_stopped))
+        ]
+        copies = list(self._copies_back())
+        data_nodes = {
+            each.name: {node for mount in each.volumes for node in self._taken_from(mount.name)}
+            for each in returning
+        }
+        return WayBack(
+            host, self.export, self.swarm, list(self.started), returning, copies, data_nodes, self.freed
+        )
+
+    def _taken_from(self, volume: str) -> Collection[str]:
+        return (
+            self.volumes.get(volume, VolumeFacts()).copies.keys() or self.record.copies.get(volume, {}).keys()
+        )
+
+    def _copies_back(self) -> Iterator[tuple[SwarmVolume, str]]:
+        """Yield the volumes that the cluster has written, but not where the swarm's may be newer, as after a trial."""
+        names = NodeNames(self.nodes)
+        for name in sorted(
+            {name for each in self.services if each.name in self.started for name in _written(each)}
+        ):
+            in_swarm = any(
+                each.name in self.swarm.running and mount.writes for each, mount in self.export.users(name)
+            )
+            if in_swarm or self.volumes.get(name, VolumeFacts()).is_disputed:
+                continue
+            copies = self.export.copies(name)
+            for node, receipt in self.record.copies.get(name, {}).items():
+                if node in copies and node in self._taken_from(name):
+                    yield copies[node], names.typed(receipt.node_id)
+
+
+def _written(service: SwarmService) -> set[str]:
+    return {each.name for each in service.volumes if each.writes and not each.anonymous}
+
+
+def _belong_together(one: SwarmService, other: SwarmService) -> bool:
+    shares = not _written(one).isdisjoint(each.name for each in other.volumes)
+    return shares or bool(one.stack and one.stack == other.stack)

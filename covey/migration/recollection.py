@@ -1,0 +1,41 @@
+"""Completes an export, and what the swarm says now, with what earlier imports have seen; the record learns of both."""
+
+import dataclasses
+
+from msgspec.structs import replace
+
+from .exported import SwarmExport, SwarmService
+from .history import before_stop, history_of
+from .record import ImportRecord
+from .start_rule import SwarmActivity
+
+
+def with_first_times(export: SwarmExport, record: ImportRecord) -> SwarmExport:
+    """Return an export whose nodes have the times of the first one that was imported."""
+    for node in (each for each in export.nodes if each.read_at):
+        record.read_at[node.id] = min(node.read_at, record.read_at.get(node.id, node.read_at))
+    nodes = (
+        replace(each, read_at=record.read_at[each.id]) if each.read_at else each for each in export.nodes
+    )
+    return replace(export, nodes=tuple(nodes))
+
+
+def with_histories(
+    export: SwarmExport, swarm: SwarmActivity, record: ImportRecord
+) -> tuple[SwarmExport, SwarmActivity]:
+    """Return both with their services as before the stop."""
+    services, live = list[SwarmService](), dict(swarm.services or {})
+    for exported in export.services:
+        name, earlier = exported.name, record.histories.get(exported.name)
+        service = last = before_stop(exported, earlier)
+        has_ended = service.has_ended or (
+            earlier is not None and earlier.has_ended
+        )  # perhaps since the export
+        if name in live:
+            last = live[name] = before_stop(live[name], replace(history_of(service), has_ended=has_ended))
+        else:
+            service = last = replace(service, has_ended=has_ended)
+        services.append(service)
+        record.histories[name] = history_of(last)
+    now = swarm if swarm.services is None else dataclasses.replace(swarm, services=live)
+    return replace(export, services=tuple(services)), now

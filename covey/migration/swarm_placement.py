@@ -1,0 +1,80 @@
+"""Where the swarm may start a service. It knows nothing of data, so a task on another node gets an empty volume. Pure."""
+
+import re
+from collections.abc import Iterator
+from posixpath import normpath
+
+from covey.errors import InvalidArgument
+from covey.model import constraint
+from covey.model.objects import Node, NodeDescription
+from covey.model.specs import NodeSpec
+from covey.model.states import NodeRole
+from covey.model.volumes import is_shared, mounted_type
+
+from .exported import SwarmExport, SwarmNode, SwarmService
+
+_SYSTEM_PATH = re.compile(
+    r"/(bin|boot|dev|lib|lib64|proc|run|sbin|sys|usr/(bin|lib|lib64|sbin|src|share/(ca-certificates|zoneinfo))"
+    r"|var/(log|run|lib/containerd|lib/docker/containers)|etc/(ca-certificates|pki|ssl/certs))(/.*)?"
+    r"|/|/(etc|tmp|usr|var|var/lib/docker|var/lib/docker/volumes)|.*\.sock"
+    r"|/etc/(group|hostname|hosts|localtime|machine-id|os-release|passwd|resolv\.conf|ssl|timezone)"
+)
+_EXPORTED_KEYS = ("node.id", "node.hostname", "node.role", "node.labels.")
+
+
+def is_system_path(path: str) -> bool:
+    """Tell whether each host has a file of its own at a path, which is no service's data."""
+    return _SYSTEM_PATH.fullmatch(normpath(path)) is not None
+
+
+def local_data(export: SwarmExport, service: SwarmService) -> list[str]:
+    """Name the volumes and bound folders that keep a service's data on its node."""
+    names = (each.name for each in service.volumes if not each.anonymous and is_local(export, each.name))
+    return [*dict.fromkeys(names), *(path for path, _ in bound_data(service))]
+
+
+def is_local(export: SwarmExport, volume: str) -> bool:
+    """Tell whether a volume has its files on a node's disk."""
+    copies = export.copies(volume).values()
+    return not any(each.driver != "local" or is_shared(mounted_type(each.options)) for each in copies)
+
+
+def bound_data(service: SwarmService) -> Iterator[tuple[str, bool]]:
+    """Yield the paths that a service binds, but for the system's, each with whether it may write there."""
+    for mount in service.spec["TaskTemplate"].get("ContainerSpec", {}).get("Mounts") or ():
+        if mount.get("Type", "bind") == "bind" and not is_system_path(mount.get("Source", "/")):
+            yield mount["Source"], not mount.get("ReadOnly")
+
+
+def allowed_nodes(export: SwarmExport, service: SwarmService) -> list[SwarmNode]:
+    """List the nodes that a service's constraints allow. Those about what an export lacks allow all."""
+    try:
+        rules = [
+            each for each in map(constraint.parse, service.constraints) if each.key.startswith(_EXPORTED_KEYS)
+        ]
+    except InvalidArgument:
+        rules = []
+    return [node for node in export.nodes if all(rule.holds(_as_node(node)) for rule in rules)]
+
+
+def _as_node(node: SwarmNode) -> Node:
+    role = NodeRole.MANAGER if node.is_manager else NodeRole.WORKER
+    return Node(
+        id=node.id,
+        role=role,
+        spec=NodeSpec(labels=node.labels),
+        description=NodeDescription(hostname=node.name),
+    )
+
+
+def harmed_by_drain(export: SwarmExport, node: str) -> list[SwarmService]:
+    """List the services that the drain of a node would start elsewhere, without their data."""
+    return [
+        each
+        for each in export.services
+        if each.replicas
+        and node in each.nodes
+        and not (each.has_ended or each.is_stopped)
+        and local_data(export, each)
+        and any(other.name != node for other in allowed_nodes(export, each))
+    ]

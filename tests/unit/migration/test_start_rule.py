@@ -1,0 +1,226 @@
+"""When an imported service starts, and what is said if it does not."""
+
+import subprocess
+from dataclasses import replace as with_facts
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from covey.migration.exported import MountedVolume, SwarmExport, SwarmNode, SwarmService, SwarmVolume
+from covey.migration.history import STOP_CONSTRAINT, before_stop, changed_settings, history_of
+from covey.migration.next_steps import ImportOutcome
+from covey.migration.record import CopyReceipt, ImportRecord
+from covey.migration.start_rule import (
+    FolderFacts,
+    Obstacle,
+    StartFacts,
+    SwarmActivity,
+    Verdict,
+    VolumeFacts,
+    decide,
+)
+from covey.migration.translation import Translation
+from covey.model.objects import Node, NodeDescription
+
+H1, H2 = (Node(id=f"id-{name}", description=NodeDescription(hostname=name)) for name in ("h1", "h2"))
+DATA = {"Type": "volume", "Source": "data", "Target": "/data"}
+BIND = {"Type": "bind", "Source": "/srv/site", "Target": "/site"}
+COPIED = VolumeFacts(copies={"h1": H1}, has_files=True, options={})
+
+
+def service(*mounts: dict[str, Any], name: str = "db", mode: Any = None, **task: Any) -> SwarmService:
+    task = {"ContainerSpec": {"Image": "app:1", "Mounts": list(mounts)}, **task}
+    spec = {"Name": name, "Mode": mode or {"Replicated": {"Replicas": 2}}, "TaskTemplate": task}
+    volumes = (MountedVolume("data", "/data", ("h1",)) for each in mounts if each["Type"] == "volume")
+    return SwarmService(spec, ("h1",), tuple(volumes), version=7)
+
+
+def facts(source: SwarmService, live: SwarmService | None = None, **more: Any) -> StartFacts:
+    spec = Translation(SwarmExport("s", "", "", services=(source,))).services[source.name]
+    swarm = SwarmActivity(services={source.name: live or source})
+    return with_facts(
+        StartFacts(source, spec, swarm, [H1, H2], {"h1": H1, "h2": H2}, volumes={"data": COPIED}), **more
+    )
+
+
+def said(given: StartFacts) -> str:
+    verdict = decide(given)
+    assert verdict.starts != bool(verdict.at_rest or verdict.obstacles)
+    return " ".join([verdict.at_rest, *(each.text for each in verdict.obstacles)]).strip()
+
+
+def folder(in_swarm: str | None, **in_cluster: str | None) -> list[FolderFacts]:
+    return [
+        FolderFacts("/srv/site", {"h1": in_swarm}, {f"id-{node}": each for node, each in in_cluster.items()})
+    ]
+
+
+ON_H1 = {"Constraints": ["node.hostname==h1"]}
+GLOBAL = {"Global": {}}
+WITH_OPTIONS = DATA | {
+    "VolumeOptions": {"DriverConfig": {"Options": {"type": "none", "o": "bind", "device": "/d"}}}
+}
+NEVER = {"Condition": "none"}
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        facts(service(DATA)),
+        facts(service(DATA, mode=GLOBAL, Placement=ON_H1)),
+        facts(service(DATA, mode=GLOBAL), volumes={"data": with_facts(COPIED, has_files=False)}),
+        facts(service(BIND), folders=folder("a", h1="a", h2="a")),
+        facts(service(BIND), folders=folder("", h1="")),
+        facts(service(BIND, Placement=ON_H1), folders=folder("a", h1="a", h2="")),
+        facts(service(), swarm=SwarmActivity(frozenset({"db"}), services={}), start_anyway=True),
+        facts(service(RestartPolicy=NEVER), swarm=SwarmActivity(is_off=True)),
+    ],
+)
+def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> None:
+    assert decide(given) == Verdict()
+
+
+@pytest.mark.parametrize(
+    ("given", "words"),
+    [
+        (facts(service(), replace(service(), has_ended=True)), "it has ended"),
+        (facts(replace(service(), has_ended=True), swarm=SwarmActivity(is_off=True)), "it has ended"),
+        (
+            facts(replace(service(RestartPolicy=NEVER), version=0), swarm=SwarmActivity(is_off=True)),
+            "may have ended",
+        ),
+        (facts(service(mode={"Replicated": {"Replicas": 0}})), "0 replicas"),
+        (facts(service(), swarm=SwarmActivity(services={})), "removed from the swarm"),
+        (
+            facts(service(), service(ForceUpdate=1), start_anyway=True),
+            "changed in the swarm since the export (ForceUpdate)",
+        ),
+        (
+            facts(service(), no_node="no node allows CAP_SYS_ADMIN"),
+            "no node would take its tasks (no node allows",
+        ),
+        (facts(service(), image_problem="no such manifest"), "--save-image db"),
+        (facts(service(Placement={"Constraints": ["node.labels.a==b"]})), "no active node"),
+        (facts(service(WITH_OPTIONS)), "--mount-add type=volume,source=data,target=/data db"),
+        (facts(service(DATA, mode=GLOBAL)), "on h2 it would start without"),
+        (facts(service(DATA, Placement={"Constraints": ["node.hostname==h2"]})), "exclude node h1"),
+        (
+            facts(
+                service(DATA, Placement=ON_H1),
+                volumes={"data": VolumeFacts(has_files=True, also_on=frozenset({H2.id}))},
+            ),
+            "on h1 it would start without",
+        ),
+        (
+            facts(
+                service(DATA),
+                volumes={"data": VolumeFacts(has_files=True, also_on=frozenset({H2.id}), is_mounted=True)},
+            ),
+            "--constraint-add node.hostname==h2 db",
+        ),
+        (facts(service(BIND), folders=folder("a", h1="a", h2="")), "missing or empty on h2"),
+        (facts(service(BIND), folders=folder(None, h1="a", h2="")), "missing or empty on h2"),
+        (facts(service(BIND), folders=folder("a", h1="b", h2="a")), "on h1 has other files"),
+        (facts(service(BIND), folders=folder("", h2="")), "is missing on h1"),
+        (facts(service(), anonymous={"/cache"}), "anonymous"),
+    ],
+)
+def test_a_service_is_held_with_the_reason(given: StartFacts, words: str) -> None:
+    assert words in said(given)
+
+
+def test_what_cannot_be_known_is_a_warning() -> None:
+    old = replace(service(BIND, RestartPolicy={"Condition": "on-failure"}), version=0)
+    verdict = decide(facts(old, swarm=SwarmActivity(is_off=True), folders=folder("a", h1="a", h2=None)))
+    assert verdict.starts
+    assert ["ended" in verdict.unknown[0], "listed on h2" in verdict.unknown[1]] == [True, True]
+
+
+def test_only_what_the_stop_settles_leaves_a_service_ready_for_it() -> None:
+    running = SwarmActivity(frozenset({"db"}), services={"db": service(DATA)})
+    waiting = {"data": with_facts(COPIED, problem="it is written", waits_for_stop=True)}
+    given = facts(service(DATA), swarm=running, volumes=waiting)
+    assert (decide(given).starts, decide(given).is_ready) == (False, True)
+    assert not decide(with_facts(given, image_problem="gone")).is_ready
+    assert not decide(with_facts(given, volumes={"data": VolumeFacts("no such node")})).is_ready
+
+
+def test_the_stop_is_no_change_and_loses_nothing() -> None:
+    before = service(DATA)
+    stopped = replace(
+        service(DATA, mode={"Replicated": {"Replicas": 0}}),
+        nodes=(),
+        volumes=(MountedVolume("data", "/data"),),
+    )
+    assert before_stop(stopped, history_of(before)) == replace(before, is_stopped=True)
+    assert changed_settings(
+        before, before_stop(replace(stopped, previous_replicas=5), history_of(before))
+    ) == ["Mode"]
+    everywhere = service(DATA, BIND, mode=GLOBAL)
+    rewritten = service(
+        BIND, DATA, mode=GLOBAL, Placement={"Constraints": [STOP_CONSTRAINT]}, Resources={"Limits": {}}
+    )
+    assert changed_settings(everywhere, before_stop(rewritten, None)) == []
+
+
+def test_a_service_that_a_drain_has_ended_was_meant_to_run() -> None:
+    running = service(RestartPolicy=NEVER)
+    drained = replace(running, has_ended=True, was_interrupted=True)
+    assert [before_stop(drained, each).has_ended for each in (None, history_of(running))] == [True, False]
+
+
+def outcome(swarm: SwarmActivity, *services: SwarmService, **more: Any) -> ImportOutcome:
+    nodes = tuple(SwarmNode(f"id{name}", name, f"ssh://root@{name}", "/docker") for name in ("h1", "h2"))
+    export = SwarmExport(
+        "s", "ssh://h2", "", nodes, services, volumes=(SwarmVolume("data", "h1", "/docker/data/_data"),)
+    )
+    record = ImportRecord(copies={"data": {"h1": CopyReceipt(H1.id)}})
+    plain = ImportOutcome(export, swarm, record, [], services, {}, {}, (), {"data": COPIED}, [H1], ["h1"])
+    return with_facts(plain, **more)
+
+
+def test_no_stop_is_advised_for_a_stack_that_would_not_start() -> None:
+    def of_shop(name: str) -> SwarmService:
+        made = service(name=name)
+        return replace(made, spec=made.spec | {"Labels": {"com.docker.stack.namespace": "shop"}})
+
+    services = of_shop("web"), of_shop("not_created"), service(name="alone"), service(name="held")
+    verdicts = {"web": Verdict(), "alone": Verdict(), "held": Verdict(obstacles=(Obstacle("no image"),))}
+    done = outcome(SwarmActivity(frozenset(each.name for each in services)), *services, verdicts=verdicts)
+    assert [[each.name for each in done.to_stop(ready=ready)] for ready in (True, False)] == [
+        ["alone"],
+        ["web", "held"],
+    ]
+
+
+@pytest.mark.parametrize("failing", range(7))
+def test_the_way_back_starts_nothing_after_a_failure(failing: int) -> None:
+    db = service(DATA)
+    idle = frozenset({"h1"})
+    swarm = SwarmActivity(services={"db": replace(db, is_stopped=True)}, down=idle, drained=idle)
+    lines = outcome(swarm, db, started={"db": "id"}).way_back("ssh://root@h1").commands()
+    programs = "".join(
+        f'{name}() {{ echo "$*"; [ $((n += 1)) != {failing + 1} ]; }}\n'
+        for name in ("covey", "ssh", "docker")
+    )
+    done = subprocess.run(
+        ["sh", "-c", programs + "\n".join(lines)], capture_output=True, text=True, check=False
+    )
+    steps = (
+        "-H ssh://root@h1 service stop db",
+        "copy-back --node h1 --to ssh://root@h1 data /docker/data/_data",
+        "coveyd --stop-tasks && systemctl enable --now docker.socket docker",
+        "node update --availability active idh1",
+        "--constraint-add node.hostname==h1 db",
+        "service scale db=2",
+    )
+    assert [
+        step in line for step, line in zip(steps[: failing + 1], done.stdout.splitlines(), strict=True)
+    ] == [True] * min(failing + 1, 6)
+
+
+def test_the_data_of_a_trial_does_not_go_back() -> None:
+    db = service(DATA)
+    trial = outcome(SwarmActivity(frozenset({"db"}), services={"db": db}), db, started={"db": "id"})
+    assert not trial.way_back("ssh://h1").copies
