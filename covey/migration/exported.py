@@ -58,13 +58,27 @@ class SwarmImage(Struct, frozen=True):
     node: str
 
 
+class LastRun(Struct, frozen=True):
+    """What the last tasks of a service have shown at the swarm's `index`, which rises with each change; 0 if nothing.
+
+    It `has_ended` if none of them is restarted, and `was_interrupted` if none has ended by itself. It `is_half_updated`
+    if one runs with another image or environment than the spec's. `image` is Docker's id of what they run, if no digest
+    pins that.
+    """
+
+    index: int = 0
+    has_ended: bool = False
+    was_interrupted: bool = False
+    is_half_updated: bool = False
+    image: str = ""
+
+
 class SwarmService(Struct, frozen=True):
     """A service, and the `nodes` of its tasks. Its image is the saved one `image_id`, or a registry's.
 
-    `version` is Docker's of the service, and 0 in the exports of release 0.4.0, which lack all that follows it. It
-    `has_ended` if the swarm restarts none of its tasks, and `was_interrupted` if none of those has ended by itself.
-    If it `is_stopped` for the move, `spec` is as it was before
-    (`history`). `previous_replicas` is of the spec before this one. Earlier tasks were seen on `former_nodes`.
+    `version` is Docker's of the service, and 0 in the exports of release 0.4.0, which lack all that follows it. If it
+    `is_stopped` for the move, `spec` is as it was before (`history`). `previous_replicas` is of the spec before this
+    one. Earlier tasks were seen on `former_nodes`. `pulled_id` is Docker's id of the image with `image_digest`.
     """
 
     spec: Json
@@ -73,11 +87,16 @@ class SwarmService(Struct, frozen=True):
     image_id: str = ""
     image_digest: str = ""
     version: int = 0
-    has_ended: bool = False
-    was_interrupted: bool = False
+    last_run: LastRun = LastRun()
     is_stopped: bool = False
     previous_replicas: int = 0
     former_nodes: tuple[str, ...] = ()
+    pulled_id: str = ""
+
+    @property
+    def unpinned_image(self) -> str:
+        """Docker's id of the image that the export has found by its tag."""
+        return "" if "@" in self.image else self.image_id or self.pulled_id
 
     @property
     def name(self) -> str:

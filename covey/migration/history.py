@@ -11,7 +11,7 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from .exported import Json, MountedVolume, SwarmService
+from .exported import Json, LastRun, MountedVolume, SwarmService
 
 STOP_CONSTRAINT = "node.id==moved-to-covey"
 """Stops a global service, which has no number."""
@@ -28,14 +28,14 @@ class History(Struct, frozen=True):
     replicas: int = 0
     nodes: tuple[str, ...] = ()
     volumes: tuple[MountedVolume, ...] = ()
-    has_ended: bool = False
+    last_run: LastRun = LastRun()
     former_nodes: tuple[str, ...] = ()
 
 
 def history_of(service: SwarmService) -> History:
     """Return what is to be remembered of a service."""
     return History(
-        service.replicas or 0, service.nodes, service.volumes, service.has_ended, service.former_nodes
+        service.replicas or 0, service.nodes, service.volumes, service.last_run, service.former_nodes
     )
 
 
@@ -56,8 +56,7 @@ def before_stop(service: SwarmService, earlier: History | None) -> SwarmService:
         spec, is_stopped = {**spec, "TaskTemplate": {**task, "Placement": placement}}, True
     if earlier is None:
         return replace(service, spec=spec, is_stopped=is_stopped)
-    if service.was_interrupted and not earlier.has_ended:  # by the drain of its node
-        service = replace(service, has_ended=False)
+    service = replace(service, last_run=_later(service.last_run, earlier.last_run))
     if service.replicas == 0 and earlier.replicas:
         mode = {"Replicated": {"Replicas": service.previous_replicas or earlier.replicas}}
         spec, is_stopped = {**spec, "Mode": mode}, True
@@ -66,10 +65,16 @@ def before_stop(service: SwarmService, earlier: History | None) -> SwarmService:
             service,
             nodes=tuple(sorted({*service.nodes, *earlier.nodes})),
             volumes=tuple(_with_earlier_volumes(service, earlier)),
-            has_ended=service.has_ended or earlier.has_ended,
         )
     former = {*service.former_nodes, *earlier.former_nodes, *earlier.nodes} - {*service.nodes}
     return replace(service, spec=spec, is_stopped=is_stopped, former_nodes=tuple(sorted(former)))
+
+
+def _later(one: LastRun, other: LastRun) -> LastRun:
+    first, last = (other, one) if one.index >= other.index else (one, other)
+    if last.was_interrupted and first.index and not first.has_ended:  # by the drain of its node
+        last = replace(last, has_ended=False)
+    return replace(last, image=last.image or first.image * (first.index == last.index))
 
 
 def _with_earlier_volumes(service: SwarmService, earlier: History) -> Iterator[MountedVolume]:

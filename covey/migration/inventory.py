@@ -1,7 +1,7 @@
 """Finds in Docker's answers which copies of volumes and which images the services have, and what will not move. Pure."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -10,10 +10,20 @@ from covey.errors import InvalidArgument
 from covey.model import reference, template
 from covey.model.names import listed
 
-from .exported import Json, MountedVolume, SwarmExport, SwarmImage, SwarmNode, SwarmService, SwarmVolume
+from .exported import (
+    Json,
+    LastRun,
+    MountedVolume,
+    SwarmExport,
+    SwarmImage,
+    SwarmNode,
+    SwarmService,
+    SwarmVolume,
+)
 from .history import ENDED, before_stop, has_stop_constraint, history_of
 
 _TASK_LABEL = "com.docker.swarm.task.id"
+_SERVICE_LABEL = "com.docker.swarm.service.name"
 _HAVE_RUN = ("running", "complete", "shutdown", "failed", "orphaned")
 _LOOPBACK = ("localhost", "127.0.0.1", "[::1]")
 
@@ -46,8 +56,7 @@ def node_names(nodes: Sequence[Json]) -> dict[str, str]:
 class Inventory:
     """Describes the services of one swarm. `hosts` are by the names of nodes; `notes` name what will not move.
 
-    What the swarm no longer shows is taken from an `earlier` export. The images of the services `saved` go into the
-    export even if a registry should have them.
+    What the swarm no longer shows is taken from an `earlier` export.
     """
 
     def __init__(
@@ -56,10 +65,8 @@ class Inventory:
         hosts: Mapping[str, DockerHost],
         tasks: Sequence[Json],
         earlier: SwarmExport | None = None,
-        saved: Collection[str] = (),
     ) -> None:
         self._earlier = earlier or SwarmExport("", "", "")
-        self._saved = saved
         self._nodes = {each.id: each for each in nodes}
         self._hosts = hosts
         self._tasks = tasks
@@ -82,8 +89,17 @@ class Inventory:
             previous_replicas=SwarmService(service.get("PreviousSpec") or spec).replicas or 0,
         )
         has_ended = self._has_ended(found, service["ID"], tasks)
-        by_itself = any(each["Status"]["State"] in ("complete", "failed") for each in tasks)
-        return replace(found, has_ended=has_ended, was_interrupted=has_ended and not by_itself)
+        if not tasks or ((found.replicas == 0 or has_stop_constraint(found)) and not has_ended):
+            return found
+        running = [each for each in tasks if each["Status"]["State"] == each["DesiredState"] == "running"]
+        last_run = LastRun(
+            max(found.version, *(each.get("Version", {}).get("Index", 1) for each in tasks)),
+            has_ended,
+            was_interrupted=has_ended
+            and all(each["Status"]["State"] not in ("complete", "failed") for each in tasks),
+            is_half_updated=not all(_is_of_spec(each, spec) for each in running),
+        )
+        return replace(found, last_run=last_run)
 
     def _has_ended(self, service: SwarmService, id: str, last: Sequence[Json]) -> bool:
         """Tell whether tasks have run, and none is to follow, although nobody has stopped the service."""
@@ -102,8 +118,8 @@ class Inventory:
             )
         return bool(last)
 
-    def service(self, service: Json) -> SwarmService:
-        """Describe a service, and add its image to `images` if no registry has that."""
+    def service(self, service: Json, *, save: bool = False) -> SwarmService:
+        """Describe a service, and add its image to `images` if no registry has that, or to `save` it anyway."""
         tasks = self._last_tasks(service["ID"])
         earlier = next(
             (each for each in self._earlier.services if each.name == service["Spec"]["Name"]), None
@@ -116,7 +132,7 @@ class Inventory:
                     f"port {port['PublishedPort']} of service {found.name}: the swarm chose it, and Covey chooses anew"
                 )
         try:
-            return self._with_image(found, tasks, earlier)
+            return self._with_image(found, tasks, earlier, save=save)
         except InvalidArgument:  # the translation names it
             return found
 
@@ -208,19 +224,19 @@ class Inventory:
         )
 
     def _with_image(
-        self, service: SwarmService, tasks: Sequence[Json], earlier: SwarmService | None
+        self, service: SwarmService, tasks: Sequence[Json], earlier: SwarmService | None, *, save: bool
     ) -> SwarmService:
         """Say which image a service has. One that its spec pins is a registry's, unless that runs in the swarm itself."""
         image = reference.parse(service.image)
         earlier = earlier if earlier is not None and _image_key(earlier) == _image_key(service) else None
         must_save = (
             f"{image.registry}:".startswith(tuple(f"{each}:" for each in _LOOPBACK))
-            or service.name in self._saved
+            or save
             or bool(earlier and earlier.image_id)
         )
         if image.digest and not must_save:
             return service
-        found = self._running_images(tasks)
+        found = self._running_images([each for each in tasks if _is_of_spec(each, service.spec)])
         if (
             not found
             and earlier is not None
@@ -229,7 +245,12 @@ class Inventory:
             # That is what its last task ran, whatever has the name by now.
             for saved in (each for each in self._earlier.images if each.id == earlier.image_id):
                 self._add_image(saved)
-            return replace(service, image_id=earlier.image_id, image_digest=earlier.image_digest)
+            return replace(
+                service,
+                image_id=earlier.image_id,
+                image_digest=earlier.image_digest,
+                pulled_id=earlier.pulled_id,
+            )
         if not (found := found or self._named_images(image)):
             self.notes.append(
                 f"image {image.familiar} of service {service.name}: no node has it, so Covey will ask its registry"
@@ -244,7 +265,7 @@ class Inventory:
         pulled = [reference.parse(each) for each in chosen.get("RepoDigests") or () if "<none>" not in each]
         digests = [each.digest for each in pulled if each.name == image.name]
         if digests and self._hosts[node].knows_registries and not must_save:
-            return replace(service, image_digest=digests[0])
+            return replace(service, image_digest=digests[0], pulled_id=chosen["Id"])
         self._add_image(SwarmImage(chosen["Id"], _tag_of(service), node))
         return replace(service, image_id=chosen["Id"])
 
@@ -274,6 +295,15 @@ class Inventory:
         return sorted(named, key=lambda each: each[1].get("Created", 0))
 
 
+def _is_of_spec(task: Json, spec: Json) -> bool:
+    """Tell whether a task is of the release that its service should have. After a failed update, some are not."""
+    wanted = spec["TaskTemplate"].get("ContainerSpec", {})
+    own = task.get("Spec", {}).get("ContainerSpec", wanted)
+    return own.get("Image") == wanted.get("Image") and {*(own.get("Env") or ())} == {
+        *(wanted.get("Env") or ())
+    }
+
+
 def _image_key(service: SwarmService) -> tuple[str, int]:
     """People give a tag's new image to a service by `docker service update --force`."""
     return service.image, service.spec["TaskTemplate"].get("ForceUpdate", 0)
@@ -295,6 +325,13 @@ def image_names(export: SwarmExport) -> dict[str, str]:
         names[service.name] = _free_name(_tag_of(service), service.image_id, taken)
         taken[names[service.name]] = service.image_id
     return names
+
+
+def running_images(containers: Sequence[Json], service: str) -> list[str]:
+    """List Docker's ids of the images that a service runs in these containers."""
+    return [
+        each["ImageID"] for each in containers if (each.get("Labels") or {}).get(_SERVICE_LABEL) == service
+    ]
 
 
 def host_notes(node: str, host: DockerHost) -> Iterator[str]:

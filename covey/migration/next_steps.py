@@ -17,7 +17,8 @@ class ImportOutcome:
     """What is `left` to do, and what has become of the `services` that were to move.
 
     `verdicts` are of those that were held so far. `started` has the ids of all that have run in the cluster, and
-    `running` the names of those that should now. The swarm's nodes `freed` are among the cluster's `nodes`.
+    `running` the names of those that should now. The `outdated` have started, but could not take the place of
+    the swarm's. The move `is_in_place` if swarm and cluster are one and the same host.
     """
 
     export: SwarmExport
@@ -30,7 +31,8 @@ class ImportOutcome:
     running: Collection[str]
     volumes: Mapping[str, VolumeFacts]
     nodes: Sequence[Node]
-    freed: Collection[str]
+    is_in_place: bool = False
+    outdated: Collection[str] = ()
 
     def to_stop(self, *, ready: bool) -> list[SwarmService]:
         """List the services that still run in the swarm, and then start in the cluster; or those that would not yet."""
@@ -46,7 +48,12 @@ class ImportOutcome:
 
     def _unready(self) -> set[str]:
         """Name the services that would not start, and those that share a stack or a volume with one of them."""
-        ready = {*self.started, *(name for name, each in self.verdicts.items() if each.is_ready)}
+        ready = {name for name, each in self.verdicts.items() if each.is_ready}
+        for service in (
+            each for each in self.services if each.name in self.started and each.name not in self.outdated
+        ):
+            if not any(self.volumes.get(each.name, VolumeFacts()).is_disputed for each in service.volumes):
+                ready.add(service.name)
         unready = [each for each in self.services if each.name not in ready]
         # Only a stop that is printed lets a volume be copied.
         unready += (
@@ -61,20 +68,24 @@ class ImportOutcome:
     def way_back(self, host: str) -> WayBack:
         """Return what undoes the import, and the stop of the services that are ready for it."""
         stopping, live = self.to_stop(ready=True), self.swarm.services
-        returning = [
-            each
-            for each in self.services
-            if not (live or {}).get(each.name, each).has_ended
-            and (each.replicas or each.is_global)
-            and (each in stopping or live is None or (each.name in live and live[each.name].is_stopped))
-        ]
+
+        def returns(service: SwarmService) -> bool:
+            now = service if live is None else live.get(service.name)
+            if now is None or now.last_run.has_ended or not (service.replicas or service.is_global):
+                return False
+            has_left = (
+                service.name in self.started and service.name not in self.swarm.running
+            )  # as by a drain
+            return live is None or now.is_stopped or has_left or service in stopping
+
+        returning = list(filter(returns, self.services))
         copies = list(self._copies_back())
         data_nodes = {
             each.name: {node for mount in each.volumes for node in self._taken_from(mount.name)}
             for each in returning
         }
         return WayBack(
-            host, self.export, self.swarm, list(self.started), returning, copies, data_nodes, self.freed
+            host, self.export, self.swarm, list(self.started), returning, copies, data_nodes, self.is_in_place
         )
 
     def _taken_from(self, volume: str) -> Collection[str]:

@@ -28,13 +28,8 @@ def with_histories(
     for exported in export.services:
         name, earlier = exported.name, record.histories.get(exported.name)
         service = last = before_stop(exported, earlier)
-        has_ended = service.has_ended or (
-            earlier is not None and earlier.has_ended
-        )  # perhaps since the export
         if name in live:
-            last = live[name] = before_stop(live[name], replace(history_of(service), has_ended=has_ended))
-        else:
-            service = last = replace(service, has_ended=has_ended)
+            last = live[name] = before_stop(live[name], history_of(service))
         services.append(service)
         record.histories[name] = history_of(last)
     now = swarm if swarm.services is None else dataclasses.replace(swarm, services=live)

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from covey.client.remote_address import RemoteAddress
@@ -15,6 +15,10 @@ from .start_rule import SwarmActivity
 from .swarm_placement import allowed_nodes, bound_data, is_local, local_data
 
 _MANAGER_WAIT_S = 300
+_REVIVE = (
+    "if command -v coveyd; then systemctl disable --now coveyd && coveyd --stop-tasks; fi && "
+    "systemctl enable --now docker.socket docker"
+)
 
 
 def over_ssh(address: RemoteAddress, command: Sequence[str], *, shared: bool = True) -> list[str]:
@@ -53,7 +57,8 @@ class WayBack:
     """What undoes an import into the cluster at `host`.
 
     `started` names the cluster's services that have run, and `returning` are those that the swarm is to run again.
-    `copies` has the volumes that go back, each with its node in the cluster. The swarm's nodes `freed` are Covey's now.
+    `copies` has the volumes that go back, each with its node in the cluster.
+    `data_nodes` are by service, where they are not the nodes of its tasks. `is_in_place` is as in `ImportOutcome`.
     """
 
     host: str
@@ -62,10 +67,8 @@ class WayBack:
     started: Sequence[str] = ()
     returning: Sequence[SwarmService] = ()
     copies: Sequence[tuple[SwarmVolume, str]] = ()
-    data_nodes: Mapping[str, Collection[str]] | None = (
-        None  # by service, where that is not the nodes of its tasks
-    )
-    freed: Collection[str] = ()
+    data_nodes: Mapping[str, Collection[str]] = field(default_factory=dict)
+    is_in_place: bool = False
 
     @property
     def _manager(self) -> SwarmManager:
@@ -92,13 +95,13 @@ class WayBack:
             yield shlex.join([*covey, "migrate", "copy-back", "--node", node, *to, volume.name, volume.path])
 
     def _nodes_of(self, service: SwarmService) -> Collection[str]:
-        return (self.data_nodes or {}).get(service.name) or service.nodes
+        return self.data_nodes.get(service.name) or service.nodes
 
     def _needed_nodes(self) -> list[SwarmNode]:
         """List the nodes without which a service could not run as before."""
         if self.swarm.is_off:
             return list(self.export.nodes) if self.returning else []
-        needed, idle = set[str](), self.swarm.down | self.swarm.drained
+        needed, idle = set[str](), self.swarm.down | self.swarm.drained | self.swarm.removed
         for service in self.returning:
             if local_data(self.export, service) or idle >= {
                 each.name for each in allowed_nodes(self.export, service)
@@ -107,12 +110,15 @@ class WayBack:
         return [each for each in self.export.nodes if each.name in needed]
 
     def _off_nodes(self) -> list[SwarmNode]:
-        return [each for each in self._needed_nodes() if self.swarm.is_off or each.name in self.swarm.down]
+        return [
+            each
+            for each in self._needed_nodes()
+            if self.swarm.is_off or each.name in self.swarm.down | self.swarm.removed
+        ]
 
     def _revive_hosts(self) -> Iterator[str]:
         for node in self._off_nodes():
-            leave = "systemctl disable --now coveyd && coveyd --stop-tasks && " * (node.name in self.freed)
-            yield _as_root(node, f"{leave}systemctl enable --now docker.socket docker")
+            yield _as_root(node, _REVIVE)
         if self.swarm.is_off and self.returning:
             waiting = f"until {self._manager.docker('node', 'ls')}; do sleep 10; done"
             yield shlex.join(["timeout", "--foreground", str(_MANAGER_WAIT_S), "sh", "-c", waiting])
@@ -133,20 +139,23 @@ class WayBack:
 
     def _keep_with_data(self) -> Iterator[str]:
         for service in self.returning:
-            if flags := [word for rule in self._confining(service) for word in ("--constraint-add", rule)]:
+            flags = [word for rule in self._confining(service) for word in ("--constraint-add", rule)]
+            now = (self.swarm.services or {}).get(service.name, service)
+            if now.last_run.was_interrupted and service not in self._waiting():
+                flags.append("--force")  # its policy restarts nothing
+            if flags:
                 yield self._manager.docker("service", "update", "--detach", *flags, service.name)
 
     def _not_returned(self, service: SwarmService) -> list[str]:
         """Name the data that a service may have written in the cluster, and that no command copies back."""
         if service.name not in self.started:
             return []
-        is_same_host = len(self.freed) == len(self.export.nodes) == 1
         copied, found = {volume.name for volume, _ in self.copies}, list[str]()
         for name in (each.name for each in service.volumes if each.writes and not each.anonymous):
             is_bound = any(each.options for each in self.export.copies(name).values())
-            if name not in copied and is_local(self.export, name) and not (is_bound and is_same_host):
+            if name not in copied and is_local(self.export, name) and not (is_bound and self.is_in_place):
                 found.append(f"volume {name}")
-        return found + [path for path, writes in bound_data(service) if writes and not is_same_host]
+        return found + [path for path, writes in bound_data(service) if writes and not self.is_in_place]
 
     def _waiting(self) -> list[SwarmService]:
         """List the services that it leaves stopped. One that still runs in the swarm has only had a trial."""
@@ -160,8 +169,16 @@ class WayBack:
         """Say what the commands do besides, and what they leave to people."""
         if self.started or self.returning:
             yield "After a failure, go on with the command that has failed."
-        if ending := [each.name for each in self._off_nodes() if each.name in self.freed]:
+        if ending := [each.name for each in self._off_nodes()]:
             yield f"It ends Covey on {listed(ending)}, with all that runs there, so go back with all its stacks at once."
+        if removed := [each.name for each in self._needed_nodes() if each.name in self.swarm.removed]:
+            yield f"{listed(removed)} was removed from the swarm; join it again while the last command waits."
+        if gone := [
+            name
+            for name in self.started
+            if self.swarm.services is not None and name not in self.swarm.services
+        ]:
+            yield f"The swarm no longer has {', '.join(gone)}; deploy that again afterwards, on the hosts with its data."
         if kept := [each.name for each in self.returning if self._confining(each)]:
             yield f"It adds constraints to {', '.join(kept)}, as the swarm would start tasks anywhere, on empty volumes."
         for service in self.returning:

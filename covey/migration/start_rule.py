@@ -24,7 +24,7 @@ class SwarmActivity:
     """What a manager of the swarm says now. `running` has the services that run or are about to.
 
     If none answers, there are no `services`, and either `unknown` says why, or it `is_off`: no node has a container.
-    `down` and `drained` are names of nodes. `uses_sudo`: the login at the manager needs that for Docker.
+    `down`, `drained` and `removed` are names of nodes. `uses_sudo`: the login at the manager needs that for Docker.
     """
 
     running: frozenset[str] = frozenset()
@@ -33,6 +33,7 @@ class SwarmActivity:
     services: Mapping[str, SwarmService] | None = None
     down: frozenset[str] = frozenset()
     drained: frozenset[str] = frozenset()
+    removed: frozenset[str] = frozenset()
     uses_sudo: bool = False
 
 
@@ -59,12 +60,13 @@ class FolderFacts:
     """A path that a service binds, with a `FolderListing` of each host: empty without files, None if it is unknown.
 
     `in_swarm` is by the names of the nodes that have had tasks, and empty for the system's files. `in_cluster` is by the
-    ids of the nodes that have the path.
+    ids of the nodes that have the path. `writers` are the cluster's other services that may have written there.
     """
 
     path: str
     in_swarm: Mapping[str, str | None] = field(default_factory=dict)
     in_cluster: Mapping[str, str | None] = field(default_factory=dict)
+    writers: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +150,7 @@ def _at_rest(facts: StartFacts) -> str:
             if spec.schedule
             else f"it is a job that has run in the swarm; {facts.start_command} runs it again"
         )
-    if last.has_ended:
+    if last.last_run.has_ended:
         return f"it has ended in the swarm, which does not restart it; {facts.start_command} runs it again"
     if spec.mode.kind is ServiceModeKind.REPLICATED and not spec.mode.replicas and not last.replicas:
         scale = f"covey service scale {spec.name}={last.previous_replicas or 1}"
@@ -189,10 +191,20 @@ def _of_spec(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
         yield Obstacle(facts.outdated)
     if facts.live is not None and (changed := changed_settings(facts.source, facts.live)):
         yield Obstacle(f"it has changed in the swarm since the export ({', '.join(changed)}); export again")
+    last_run = (facts.live or facts.source).last_run
+    if last_run.is_half_updated:
+        yield Obstacle(
+            "its update in the swarm is under way or has failed, so tasks run another release than its spec's; finish it "
+            f"or roll it back there, and export again. For the spec's release, use {facts.start_command}"
+        )
+    elif facts.source.unpinned_image and last_run.image not in ("", facts.source.unpinned_image):
+        yield Obstacle(
+            "its tasks have got another image by its tag; export again, and to a new file if it is stopped"
+        )
     if facts.image_problem:
         yield Obstacle(
-            f"its image cannot be had ({facts.image_problem}); use `covey login` if it is private, or export again with "
-            f"--save-image {name}"
+            f"its image cannot be had ({facts.image_problem}); use `covey login` if it is private, export again with "
+            f"--save-image {name} while a node with it is up, or give it another with `covey service update --image`"
         )
     if facts.source.nodes and not any(each.spec.availability is Availability.ACTIVE for each in allowed):
         wanted = ", ".join(facts.spec.task.placement.constraints) or "none"
@@ -297,10 +309,18 @@ def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) 
         yield Obstacle(f"{path} {state} on {names}; copy it there{source} with `rsync -a`{remedy}")
     elif allowed and not any(each.id in folder.in_cluster for each in allowed):
         yield Obstacle(f"no node has {path}; copy it there")
-    if other := [each for each in needed if each not in empty and _differs(facts, folder, had, each)]:
+    other = [each for each in needed if each not in empty and _differs(facts, folder, had, each)]
+    differs = f"{path} on {listed([node_name(each) for each in other])} has other files, sizes or times than in the swarm"
+    if other and folder.writers:
         yield Obstacle(
-            f"{path} on {listed([node_name(each) for each in other])} has other files, sizes or times than in the swarm; "
-            f"once that writes no more, copy it there{source} with `rsync -a`, or {_keep_off(facts, other, allowed)}",
+            f"{differs}, and {listed(folder.writers)} may have written there; copy what only the swarm has, without "
+            f"overwriting, and then use {facts.start_command}"
+        )
+    elif other:
+        rsync = shlex.join(["rsync", "-ab", "--delete", f"--backup-dir={path.rstrip('/')}.old"])
+        yield Obstacle(
+            f"{differs}; once that writes no more, copy it there{source} with `{rsync}`, or "
+            + _keep_off(facts, other, allowed),
             waits_for_stop=facts.spec.name in facts.swarm.running,
         )
 

@@ -14,10 +14,11 @@ from covey.model.volumes import is_shared, mounted_type
 from .exported import SwarmExport, SwarmNode, SwarmService
 
 _SYSTEM_PATH = re.compile(
-    r"/(bin|boot|dev|lib|lib64|proc|run|sbin|sys|usr/(bin|lib|lib64|sbin|src|share/(ca-certificates|zoneinfo))"
-    r"|var/(log|run|lib/containerd|lib/docker/containers)|etc/(ca-certificates|pki|ssl/certs))(/.*)?"
-    r"|/|/(etc|tmp|usr|var|var/lib/docker|var/lib/docker/volumes)|.*\.sock"
-    r"|/etc/(group|hostname|hosts|localtime|machine-id|os-release|passwd|resolv\.conf|ssl|timezone)"
+    r"/(bin|boot|dev|lib|lib64|proc|(var/)?run(?!/media|/mount)|sbin|sys|usr/(bin|lib|lib64|sbin|src/linux[^/]*)"
+    r"|usr/share/(ca-certificates|zoneinfo)|var/(log/journal|lib/containerd|lib/docker/containers)"
+    r"|etc/(ca-certificates|pki/ca-trust|pki/tls/certs|ssl/certs))(/.*)?"
+    r"|/|/(etc|tmp|usr|usr/src|var|var/log|var/log/[^/]+\.log|var/log/syslog|var/lib/docker|var/lib/docker/volumes)"
+    r"|/etc/(group|hostname|hosts|localtime|machine-id|os-release|passwd|pki|resolv\.conf|ssl|timezone)|.*\.sock"
 )
 _EXPORTED_KEYS = ("node.id", "node.hostname", "node.role", "node.labels.")
 
@@ -74,7 +75,7 @@ def harmed_by_drain(export: SwarmExport, node: str) -> list[SwarmService]:
         for each in export.services
         if each.replicas
         and node in each.nodes
-        and not (each.has_ended or each.is_stopped)
+        and not (each.last_run.has_ended or each.is_stopped)
         and local_data(export, each)
         and any(other.name != node for other in allowed_nodes(export, each))
     ]

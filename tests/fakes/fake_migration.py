@@ -132,7 +132,12 @@ class ModelSwarm:
     def _task(service: ModelService) -> dict[str, Any]:
         status = {"State": service.state, "ContainerStatus": {"ContainerID": "c"}}
         wanted = "running" if service.state == "running" else "shutdown"
-        place = {"ServiceID": service.name, "NodeID": service.node, "Slot": 1}
+        place = {
+            "ServiceID": service.name,
+            "NodeID": service.node,
+            "Slot": 1,
+            "Version": {"Index": service.version},
+        }
         return {"ID": service.name, "CreatedAt": "", "Status": status, "DesiredState": wanted, **place}
 
 

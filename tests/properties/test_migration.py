@@ -30,6 +30,7 @@ class Move:
         self.exports = list[SwarmExport]()
         self.numbers = {name: [1] for name in self.swarm.services}  # the last is the right one
         self.has_forgotten = False
+        self.seen_ended = set[str]()  # the last that Covey has seen of them is that they had ended
         for each in self.swarm.services.values():
             self.swarm.write(each)
 
@@ -67,7 +68,7 @@ class Move:
 
     def complete(self, service: ModelService, _: int) -> None:
         if service.replicas and service.restart == "none":
-            service.state = "complete"
+            service.state, service.version = "complete", service.version + 1
 
     def delete_image(self, service: ModelService, _: int) -> None:
         self.swarm.deleted.add(service.image)
@@ -85,7 +86,12 @@ class Move:
         self.has_forgotten = True
         self._export(None)
 
+    def _look(self) -> None:
+        for each in (each for each in self.swarm.services.values() if each.replicas):
+            (self.seen_ended.add if each.state == "complete" else self.seen_ended.discard)(each.name)
+
     def _export(self, earlier: SwarmExport | None) -> None:
+        self._look()
         found = read_swarm(ExportOptions("ssh://h1"), earlier).export
         self.exports.append(msgspec.json.decode(msgspec.json.encode(found), type=SwarmExport))
 
@@ -95,12 +101,15 @@ class Move:
         )
 
     def import_(self, _: ModelService, number: int) -> None:
+        self._look()
         self.run(self.exports[-1], copy_live=number == 0)
 
     def import_older(self, _: ModelService, number: int) -> None:
+        self._look()
         self.run(self.exports[number % len(self.exports)])
 
     def import_and_die(self, _: ModelService, number: int) -> None:
+        self.seen_ended |= {name for name, each in self.swarm.services.items() if each.state == "complete"}
         self.cluster.steps_left = number + 1
         with suppress(Killed):
             self.run(self.exports[-1])
@@ -124,7 +133,8 @@ class Move:
         nodes = {name: each.node for name, each in self.swarm.services.items()}
         left = self.run(self.exports[-1], volume_nodes=nodes).left
         started = {self.cluster.details[id].service.name for id in self.cluster.started}
-        assert self.has_forgotten or "db" in started, left
+        meant = {name for name, each in self.swarm.services.items() if each.state == "running"}
+        assert self.has_forgotten or started == meant or ("db" in started and "seed" in self.seen_ended), left
 
 
 STEPS = st.tuples(
@@ -149,6 +159,8 @@ def story(words: str, service: str = "db") -> list[tuple[str, str, int]]:
 @example(story("import_ reschedule stop export_to_new_file import_"))
 @example(story("complete import_", "seed"))
 @example(story("import_ delete_image stop import_"))
+@example(story("complete export release import_ stop", "seed"))
+@example(story("complete import_ release export stop", "seed"))
 def test_a_service_starts_in_its_last_release_on_its_last_data_or_not_at_all(
     steps: list[tuple[str, str, int]],
 ) -> None:

@@ -16,6 +16,7 @@ PRODUCT = re.compile(r"(covey(?!/v1/)|manager|agent|node|gateway|devcluster)/.*\
 ALLOWED = {
     "covey/model/released_texts.py": "",  # what released versions send and have stored
     # The words of other programs:
+    "covey/migration/io/swarm_reader.py": "manifest unknown",
     "covey/model/cron.py": "Bad day-of-month",
     "covey/wire/channel.py": "_SENDING_FAILED",
     "covey/wire/gate.py": "SendStatusFromServerOperation",

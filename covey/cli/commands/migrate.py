@@ -164,10 +164,19 @@ def _why_keep_earlier(reading: SwarmReading, earlier: SwarmExport | None) -> str
         each.name for each in found.services if each.is_stopped or (each.replicas == 0 and not is_same)
     ]
     reasons = [f"it finds the stop of {listed(stopped)}"] if stopped else []
+    if earlier is not None and (gone := sorted(_names(earlier) - _names(found))):
+        reasons.append(f"the swarm no longer has {listed(gone)}")
     for name in reading.unread:
         is_known = name not in found.unread_nodes
         reasons.append(f"node {name} was not read{' (the earlier export stands in)' * is_known}")
     return "; ".join(reasons)
+
+
+def _names(export: SwarmExport) -> set[str]:
+    return {
+        *(f"node {each.name}" for each in export.nodes),
+        *(f"service {each.name}" for each in export.services),
+    }
 
 
 def _keep(file: Path) -> Path:

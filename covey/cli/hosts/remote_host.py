@@ -60,6 +60,7 @@ trap 'rm -rf "$folder"' EXIT
 _CHECK_FIT = f"""{_PATIENTLY}
 [ -z "$3" ] || dpkg --compare-versions "$3" le "$2" || exit {_IS_NEWER}
 patiently "$folder/log" timeout 120 apt-get -qq update
+patiently "$folder/check" apt-get -q check  # in the midst of an installation, nothing can be planned
 planned=$(apt-get -q --simulate --no-remove --no-install-recommends satisfy "$1" 2>&1) && exit
 tail -n 3 "$folder/log" >&2
 echo "$planned" | tail -n 10 >&2

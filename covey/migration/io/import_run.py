@@ -1,11 +1,12 @@
 """What the steps of one import share."""
 
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 
 from covey.client.cluster import ClusterClient
 from covey.client.volume_moves import MoveStep
+from covey.errors import FailedPrecondition
 from covey.model.objects import Node
 from covey.model.specs import RegistryAuth
 
@@ -55,6 +56,16 @@ class ImportRun:
     def targets(self) -> dict[str, Node]:
         """The cluster's nodes by the names of the swarm's."""
         return {name: self.nodes[id] for name, id in self.target_ids.items()}
+
+    async def freed_hosts(self, names: Iterable[str]) -> dict[str, str]:
+        """Find among some nodes of the swarm those whose hosts are the cluster's now, with their ids there."""
+        found = dict[str, str]()
+        for name in names:
+            with suppress(
+                FailedPrecondition
+            ):  # one that cannot be asked counts as another host, which is safe
+                found[name] = await self.hosts[name].own_node(self.nodes)
+        return {name: id for name, id in found.items() if id}
 
     async def save(self) -> None:
         """Store the record, unless this is a plan."""

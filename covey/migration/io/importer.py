@@ -44,7 +44,7 @@ async def run_import(
     target_ids = _target_ids(export, options, nodes)
     export = with_first_times(export, store.record)
     hosts = {each.name: SourceHost(each) for each in export.nodes}
-    export, swarm = with_histories(export, await find_activity(export, hosts), store.record)
+    export, swarm = with_histories(export, await find_activity(export, hosts, tell.warn), store.record)
     run = ImportRun(cluster, store, export, options, tell, swarm, hosts, nodes, target_ids)
     return await _Importer(host, run).run()
 
@@ -89,7 +89,7 @@ class _Importer:
             f"volume {name} is not copied: {each.problem}" for name, each in volumes.items() if each.problem
         )
         await services.bring(self._present, digests, volumes)
-        names = {node_name(each).lower() for each in run.nodes.values()}
+        may_be_in_place = len(run.hosts) == len(run.nodes) == 1
         return ImportOutcome(
             run.export,
             run.swarm,
@@ -103,7 +103,8 @@ class _Importer:
             running=services.running,
             volumes=volumes,
             nodes=await self._cluster.nodes(),
-            freed=[each.name for each in run.export.nodes if each.name.lower() in names],
+            is_in_place=may_be_in_place and bool(await run.freed_hosts(run.hosts)),
+            outdated=services.outdated,
         )
 
     # --- before anything changes ---

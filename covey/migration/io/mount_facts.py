@@ -1,9 +1,13 @@
 """Looks at the data of services that no import copies: anonymous volumes, and the folders that they bind."""
 
+from collections.abc import Sequence
+from pathlib import PurePosixPath
+
 from covey import limits
 from covey.client.volumes import ask_nodes
 from covey.errors import FailedPrecondition
 from covey.model.specs import ServiceSpec
+from covey.model.states import MountKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import HostPaths
 
@@ -38,8 +42,10 @@ async def _may_have_files(run: ImportRun, mount: MountedVolume) -> bool:
     return bool(mount.nodes) and mount.name not in blank
 
 
-async def bound_folders(run: ImportRun, service: SwarmService, spec: ServiceSpec) -> list[FolderFacts]:
-    """Describe the paths that a service binds, on the hosts of its tasks and on the nodes of the cluster."""
+async def bound_folders(
+    run: ImportRun, service: SwarmService, spec: ServiceSpec, others: Sequence[ServiceSpec]
+) -> list[FolderFacts]:
+    """Describe the paths that a service binds, on the hosts of its tasks and on the nodes. `others` have run there."""
     if not (paths := host_paths(run.export, spec)):
         return []
     live = (run.swarm.services or {}).get(service.name, service)
@@ -60,9 +66,23 @@ async def bound_folders(run: ImportRun, service: SwarmService, spec: ServiceSpec
             path,
             in_swarm.get(path, {}),
             {id: each.listings.get(path) for id, each in found.items() if path in each.paths},
+            [each.name for each in others if _writes_to(each, path)],
         )
         for path in paths
     ]
+
+
+def _writes_to(spec: ServiceSpec, path: str) -> bool:
+    mounts = (each for each in spec.task.container.mounts if not each.read_only)
+    written = (
+        each.source if each.kind is MountKind.BIND else each.volume_options.get("device", "")
+        for each in mounts
+    )
+    return any(
+        PurePosixPath(each).is_relative_to(path) or PurePosixPath(path).is_relative_to(each)
+        for each in written
+        if each.startswith("/") and not is_system_path(each)
+    )
 
 
 async def _listing(run: ImportRun, node: str, path: str) -> str | None:

@@ -39,19 +39,20 @@ class ServiceImport:
     """The services of one import; `present` are the cluster's, by name. Call `read`, and later `bring`.
 
     Then `verdicts` has those that were held so far, `started` the ids of all that have run in the cluster, and `running`
-    the names of those that should now.
+    the names of those that should now. Some of the started are `outdated`: stopped again, or of an older spec.
     """
 
     def __init__(self, run: ImportRun, wanted: Translation, present: Mapping[str, ServiceDetail]) -> None:
         self._run, self._wanted, self._present = run, wanted, present
         self._states = dict[str, _State]()
-        self._outdated = dict[str, str]()  # why a held service cannot be brought up to the export
+        self._stuck = dict[str, str]()  # why a held service cannot be brought up to the export
         self._image_names = image_names(run.export)
         self._checks_images = True
         self.left = list[str]()
         self.verdicts = dict[str, Verdict]()
         self.started = dict[str, str]()
         self.running = set[str]()
+        self.outdated = set[str]()
 
     async def read(self) -> None:
         """Find out what is to become of each service. Nothing changes."""
@@ -81,15 +82,13 @@ class ServiceImport:
         if before.digest == now.digest or (is_edited and not before.digest):
             return _State.OUTDATED if now.has_login > before.has_login and not is_edited else _State.HELD
         if now.version < before.version:
-            self._outdated[name] = (
-                "it was made from a newer export than this; import that one, or export again"
-            )
+            self._stuck[name] = "it was made from a newer export than this; import that one, or export again"
         elif is_edited:
-            self._outdated[name] = (
+            self._stuck[name] = (
                 f"it was changed here, and the export or --to has changed, too; run `covey service rm {name}`, repeat "
                 "the import, and make your changes again"
             )
-        return _State.HELD if name in self._outdated else _State.OUTDATED
+        return _State.HELD if name in self._stuck else _State.OUTDATED
 
     def _receipt(self, name: str) -> ServiceReceipt:
         source, spec = self._wanted.sources[name], self._wanted.services[name]
@@ -138,14 +137,24 @@ class ServiceImport:
         detail, record, source = self._present[name], self._run.record, self._wanted.sources[name]
         record.held.discard(name)
         record.made[str(Named(SERVICE, name))] = self.started[name] = detail.service.id
-        if not detail.service.stopped and not detail.revision.spec.mode.kind.job and not source.has_ended:
-            self.running.add(name)
         live = (self._run.swarm.services or {}).get(name, source)
+        is_at_rest = detail.revision.spec.mode.kind.job or live.last_run.has_ended
+        if not (detail.service.stopped or is_at_rest):
+            self.running.add(name)
         made_from = record.receipts.get(name, self._receipt(name)).digest
         if changed_settings(source, live) or made_from != self._receipt(name).digest:
-            self._run.tell.warn(
-                f"service {name} has started here, so it does not get what has changed in the swarm since"
-            )
+            state = "lacks what has changed in the swarm since"
+        elif detail.service.stopped and not is_at_rest:
+            state = f"was stopped; `covey service start {name}` starts it"
+        else:
+            return
+        remedy = f"To move it anew, run `covey service rm {name}`, and repeat the import"
+        text = f"service {name} has started here before, and {state}. {remedy}"
+        if name in self._run.swarm.running and detail.service.stopped:
+            self.left.append(text)
+        else:
+            self._run.tell.warn(text)
+        self.outdated.add(name)
 
     def _new_spec(self, name: str, digests: Mapping[str, str]) -> ServiceSpec:
         """Return the spec of the export, with the image that the service ran."""
@@ -161,17 +170,19 @@ class ServiceImport:
 
     async def _facts(self, spec: ServiceSpec, id: str, volumes: Mapping[str, VolumeFacts]) -> StartFacts:
         run, source = self._run, self._wanted.sources[spec.name]
+        held = (name for name, state in self._states.items() if state in (_State.HELD, _State.OUTDATED))
+        others = [self._present[name].revision.spec for name in sorted(self._present.keys() - set(held))]
         return StartFacts(
             source,
             spec,
             run.swarm,
             list(run.nodes.values()),
             run.targets,
-            outdated=self._outdated.get(spec.name, ""),
+            outdated=self._stuck.get(spec.name, ""),
             image_problem="" if source.image_id and not id else await self._image_problem(spec, id),
             volumes=volumes,
             anonymous=await filled_anonymous_volumes(run, source),
-            folders=await bound_folders(run, source, spec),
+            folders=await bound_folders(run, source, spec, others),
             start_anyway=run.options.start_anyway,
         )
 

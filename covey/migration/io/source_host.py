@@ -7,7 +7,7 @@ import asyncio
 import hashlib
 import re
 import subprocess
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterable, Sequence
 from contextlib import aclosing, asynccontextmanager
 from typing import NamedTuple
 
@@ -40,23 +40,35 @@ _PACK = (
 )
 _TAR_SAW_CHANGES = 1
 _SURVEY = r'[ -e "$1" ] || exit 0; exec find -H "$1" -printf "%y %s %T@ %C@ %P\0"'
-_UNPACK = (
-    'rm -rf "$1.new" && mkdir "$1.new" && '
-    "exec tar --extract --file=- --preserve-permissions --numeric-owner "
-    '--xattrs --xattrs-include="*" --directory "$1.new"'
-)
+_REFUSED = 79  # the exit code of the scripts below if they have said what is wrong
+# People move a volume to another disk by a link. A prune may have removed its folder, which Docker takes on again.
+_TARGET = f"""set -e
+[ -d "${{1%/*/*}}" ] || {{ echo "there is no ${{1%/*/*}}" >&2; exit {_REFUSED}; }}
+data=$(readlink -m "$1")
+if mountpoint -q "$data"; then
+    echo "$1 is a mount point, which cannot be replaced; fill it from \\`covey volume backup\\`" >&2
+    exit {_REFUSED}
+fi
+"""
+_RETURNED = _TARGET + '[ ! -e "$data" ] || [ ! -e "$1.returned" ] || sed s/^/digest=/ "$1.returned"'
+_UNPACK = f"""{_TARGET}
+rm -rf "$data.new"
+mkdir -p "$data.new"
+exec tar --extract --file=- --preserve-permissions --numeric-owner --xattrs --xattrs-include="*" --directory "$data.new"
+"""
 # Killed between its steps, it can be repeated: only the last one says that all is done.
-_SWAP = """set -e
-sync --file-system "$1.new"
-if [ -e "$1" ]; then
-    aside=$(mktemp -d "$1.before-$(date +%Y%m%d-%H%M%S)-XXX")
-    mv -T "$1" "$aside"
+_SWAP = f"""{_TARGET}
+sync --file-system "$data.new"
+if [ -e "$data" ]; then
+    aside=$(mktemp -d "$data.before-$(date +%Y%m%d-%H%M%S)-XXX")
+    mv -T "$data" "$aside"
     echo "aside=$aside"
 fi
-mv -T "$1.new" "$1"
+mv -T "$data.new" "$data"
 echo "$2" >"$1.returned"
-sync --file-system "$1"
+sync --file-system "$data" "$1.returned"
 """
+_NODE_IDS = 'for id; do ! grep -qsF -e "$id" /run/covey/node.json || echo "id=$id"; done'
 
 
 class FolderSurvey(NamedTuple):
@@ -118,11 +130,12 @@ class SourceHost:
         return any(each[5].startswith("rw") or not for_writing for each in own)
 
     async def returned_digest(self, volume: SwarmVolume) -> str:
-        """Return the digest that `replace_files` was last given. Raises an error if Docker has no such volume."""
-        script = (
-            'cd "${1%/*}" || exit; [ ! -e "$1" ] || [ ! -e "$1.returned" ] || sed s/^/digest=/ "$1.returned"'
-        )
-        return _value("digest", await self._text(["sh", "-c", script, "sh", volume.path]))
+        """Return the digest that `replace_files` was last given. Raises an error if it could not replace the files."""
+        return _value("digest", await self._text(["sh", "-c", _RETURNED, "sh", volume.path]))
+
+    async def own_node(self, ids: Iterable[str]) -> str:
+        """Tell which node of the cluster runs on this host, if any. A new machine may have got the name of an old one."""
+        return _value("id", await self._text(["sh", "-c", _NODE_IDS, "sh", *ids]))
 
     async def unpack_beside(self, volume: SwarmVolume, archive: AsyncIterable[bytes]) -> str:
         """Write an archive to a new folder beside a volume's, and return tar's warnings. The volume stays as it is."""
@@ -173,6 +186,8 @@ class SourceHost:
                         code = await process.wait()
                         break
                 yield piece
+            if code == _REFUSED:
+                raise FailedPrecondition(f"on {self.node.name}: {process.errors()}")
             if code not in (0, tolerated):
                 raise self._unreadable(process.errors() or f"{command[0]} ended with exit code {code}")
 

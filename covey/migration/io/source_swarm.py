@@ -1,14 +1,17 @@
 """Finds out what the swarm has and runs now, as an import begins."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
+from functools import cache
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from covey.errors import CoveyError, FailedPrecondition
 
-from ..exported import Json, SwarmExport, SwarmNode
+from ..exported import Json, SwarmExport, SwarmNode, SwarmService
 from ..history import ENDED
-from ..inventory import Inventory, node_names
+from ..inventory import Inventory, node_names, running_images
 from ..start_rule import SwarmActivity
 from .docker_api import DockerApi
 from .secret_reader import is_reader
@@ -22,7 +25,9 @@ class _Answers(NamedTuple):
     uses_sudo: bool
 
 
-async def find_activity(export: SwarmExport, hosts: Mapping[str, SourceHost]) -> SwarmActivity:
+async def find_activity(
+    export: SwarmExport, hosts: Mapping[str, SourceHost], warn: Callable[[str], None]
+) -> SwarmActivity:
     """Ask a manager. If none answers, or a node is down, ask the hosts themselves whether they have containers."""
     try:
         services, tasks, nodes, uses_sudo = await asyncio.to_thread(_read, export)
@@ -43,13 +48,40 @@ async def find_activity(export: SwarmExport, hosts: Mapping[str, SourceHost]) ->
             running.add(names[task["ServiceID"]])
     named = node_names(nodes) | {id: each.node.name for id, each in by_id.items()}
     inventory = Inventory([SwarmNode(*each) for each in named.items()], {}, tasks)
+    live = {names[each["ID"]]: inventory.placed(each) for each in services if not is_reader(each)}
+    await asyncio.to_thread(_add_images, export, live, running, warn)
     return SwarmActivity(
         frozenset(running),
-        services={names[each["ID"]]: inventory.placed(each) for each in services if not is_reader(each)},
+        services=live,
         down=frozenset(named[id] for id in down),
+        removed=frozenset(named[id] for id in by_id.keys() - {each["ID"] for each in nodes}),
         drained=frozenset(named[each["ID"]] for each in nodes if each["Spec"]["Availability"] != "active"),
         uses_sudo=uses_sudo,
     )
+
+
+def _add_images(
+    export: SwarmExport, live: dict[str, SwarmService], running: Collection[str], warn: Callable[[str], None]
+) -> None:
+    """Ask the nodes what runs by a tag: a task that has restarted since the export has the tag's newest image."""
+    addresses = {each.name: each.address for each in export.nodes}
+
+    @cache
+    def containers(node: str) -> list[Json]:
+        try:
+            with DockerApi(addresses[node]) as docker:
+                return list(docker.ask("/containers/json"))
+        except CoveyError as error:
+            warn(f"it is not known which images run on {node} by now: {error}")
+            return []
+
+    for exported in (each for each in export.services if each.unpinned_image and each.name in running):
+        service = live[exported.name]
+        if service.last_run.index > exported.last_run.index:
+            asked = (containers(node) for node in service.nodes if addresses.get(node))
+            found = [image for each in asked for image in running_images(each, service.name)]
+            image = exported.unpinned_image if exported.unpinned_image in found else next(iter(found), "")
+            live[service.name] = replace(service, last_run=replace(service.last_run, image=image))
 
 
 def _read(export: SwarmExport) -> _Answers:

@@ -12,9 +12,10 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.model import network_options, predefined
 from covey.model.states import FileKind
 
-from ..exported import Json, SwarmExport, SwarmFile, SwarmNode
+from ..exported import Json, SwarmExport, SwarmFile, SwarmNode, SwarmService
 from ..inventory import DockerHost, Inventory, host_notes, node_names, volume_notes
 from ..shell_commands import SwarmManager
+from ..swarm_placement import bound_data
 from ..translation import Translation
 from .docker_api import DockerApi
 from .export_file import ExportReader
@@ -56,13 +57,8 @@ def read_swarm(options: ExportOptions, earlier: SwarmExport | None) -> SwarmRead
         earlier = earlier if earlier is not None and earlier.swarm_id == own["Cluster"]["ID"] else None
         nodes, hosts = _read_nodes(listed, own["NodeID"], options, earlier, notes)
         services = docker.ask("/services")
-        if unknown := sorted(set(options.saved) - {each["Spec"]["Name"] for each in services}):
-            raise InvalidArgument(
-                f"--save-image {unknown[0]}: the swarm has no such service; `docker service ls` lists them"
-            )
-        inventory = Inventory(nodes, hosts, docker.ask("/tasks"), earlier, options.saved)
-        by_name = sorted(services, key=lambda each: each["Spec"]["Name"])
-        exported = tuple(inventory.service(each) for each in by_name if not is_reader(each))
+        inventory = Inventory(nodes, hosts, docker.ask("/tasks"), earlier)
+        exported = _services(docker, inventory, services, options.saved, is_alone=len(nodes) == 1)
         networks = [each for each in docker.ask("/networks") if each["Scope"] == "swarm"]
         names = _network_names(docker, networks, services)
         remove_ended_readers(docker, services)
@@ -94,6 +90,47 @@ def read_swarm(options: ExportOptions, earlier: SwarmExport | None) -> SwarmRead
         *_ingress_notes(networks),
     ]
     return SwarmReading(export, notes, [each.name for each in nodes if each.name not in hosts], manager)
+
+
+def _services(
+    docker: DockerApi,
+    inventory: Inventory,
+    services: Sequence[Json],
+    saved: Collection[str],
+    *,
+    is_alone: bool,
+) -> tuple[SwarmService, ...]:
+    found = dict[str, SwarmService]()
+    for each in sorted(
+        (each for each in services if not is_reader(each)), key=lambda each: each["Spec"]["Name"]
+    ):
+        # These are stopped before there is a cluster to ask. Not all are asked for, as registries count that as a pull.
+        service = inventory.placed(each)
+        is_stopped_early = service.nodes and (is_alone or service.volumes or any(bound_data(service)))
+        found[service.name] = inventory.service(
+            each,
+            save=service.name in saved or (bool(is_stopped_early) and _is_deleted(docker, service.image)),
+        )
+    for name in saved:
+        if name not in found:
+            raise InvalidArgument(
+                f"--save-image {name}: the swarm has no such service; `docker service ls` lists them"
+            )
+        if not found[name].image_id:
+            raise FailedPrecondition(
+                f"--save-image {name}: no node that is up has that image; start Docker on one that has"
+            )
+    return tuple(found.values())
+
+
+def _is_deleted(docker: DockerApi, image: str) -> bool:
+    """Tell whether a registry says that it no longer has a pinned image. Of a private one, it says nothing."""
+    try:
+        if "@" in image:
+            docker.ask(f"/distribution/{image}/json")
+    except CoveyError as error:
+        return "manifest unknown" in str(error)
+    return False
 
 
 def _ingress_notes(networks: Sequence[Json]) -> Iterator[str]:

@@ -87,7 +87,7 @@ class VolumeCopier:
             await self._copy(transfer, survey, f"copying {volume.name} {route}")
 
     async def create_mounted(self, volume: SwarmVolume, nodes: Sequence[Node]) -> None:
-        """Create a volume that has options on all nodes: on one without it, a task would get an empty directory."""
+        """Create a volume that has options on these nodes: on one without it, a task would get an empty directory."""
         found = await find_volumes(self._cluster.channel, nodes, volume.name)
         having = {each.node_id for each in found.volumes if each.options == volume.options}
         for node in (each for each in nodes if each.id not in having):

@@ -6,6 +6,7 @@ from dataclasses import replace
 from covey.client.volumes import find_volumes
 from covey.errors import CoveyError, FailedPrecondition
 from covey.model.names import listed, node_name
+from covey.model.volumes import is_shared, mounted_type
 
 from ..exported import SwarmVolume
 from ..start_rule import VolumeFacts
@@ -82,8 +83,20 @@ class VolumeImport:
                 f"its options differ between {listed([each.node for each in counting])}; choose the one that counts with "
                 f"--volume {first.name}=NODE"
             )
-        await self._copier.create_mounted(first, list(nodes.values()))
-        return VolumeFacts(options=first.options, also_on=frozenset(nodes), is_mounted=True)
+        kind = mounted_type(first.options)
+        if kind == "none" or is_shared(kind):  # the rule compares the files of a bound folder
+            await self._copier.create_mounted(first, list(nodes.values()))
+            return VolumeFacts(options=first.options, also_on=frozenset(nodes), is_mounted=True)
+        freed = await self._run.freed_hosts(each.node for each in counting)
+        if others := [each.node for each in counting if each.node not in freed]:
+            raise FailedPrecondition(
+                f"it is on the disk {first.options.get('device')} of {listed(others)}; join that host, or give a node "
+                f"the disk or a copy of its files by `covey volume create`, and add --use-existing volume:{first.name}"
+            )
+        await self._copier.create_mounted(first, [nodes[id] for id in freed.values()])
+        return VolumeFacts(
+            has_files=True, options=first.options, also_on=frozenset(freed.values()), is_mounted=True
+        )
 
     async def _copy(self, transfers: Sequence[VolumeTransfer]) -> VolumeFacts:
         facts = VolumeFacts(

@@ -41,9 +41,15 @@ def test_a_node_and_a_host_of_the_swarm_list_a_copy_alike(tmp_path: Path) -> Non
         asyncio.run(HOST.survey(str(tmp_path / "nothing")))
 
 
-def test_a_volume_is_replaced_only_by_a_whole_copy_and_its_files_are_kept(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_link", [False, True])
+def test_a_volume_is_replaced_only_by_a_whole_copy_and_its_files_are_kept(
+    tmp_path: Path, is_link: bool
+) -> None:
     data = tmp_path / "it's $(data)" / "_data"
-    data.mkdir(parents=True)
+    data.parent.mkdir()
+    if is_link:
+        data.symlink_to(tmp_path / "other disk")
+    data.resolve().mkdir()
     (data / "old").touch()
     volume, archive = SwarmVolume("data", "h1", str(data)), io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as tar:

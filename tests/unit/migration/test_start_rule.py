@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from covey.migration.exported import MountedVolume, SwarmExport, SwarmNode, SwarmService, SwarmVolume
+from covey.migration.exported import LastRun, MountedVolume, SwarmExport, SwarmNode, SwarmService, SwarmVolume
 from covey.migration.history import STOP_CONSTRAINT, before_stop, changed_settings, history_of
 from covey.migration.next_steps import ImportOutcome
 from covey.migration.record import CopyReceipt, ImportRecord
@@ -84,8 +84,11 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
 @pytest.mark.parametrize(
     ("given", "words"),
     [
-        (facts(service(), replace(service(), has_ended=True)), "it has ended"),
-        (facts(replace(service(), has_ended=True), swarm=SwarmActivity(is_off=True)), "it has ended"),
+        (facts(service(), replace(service(), last_run=LastRun(1, has_ended=True))), "it has ended"),
+        (
+            facts(replace(service(), last_run=LastRun(1, has_ended=True)), swarm=SwarmActivity(is_off=True)),
+            "it has ended",
+        ),
         (
             facts(replace(service(RestartPolicy=NEVER), version=0), swarm=SwarmActivity(is_off=True)),
             "may have ended",
@@ -99,6 +102,14 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
         (
             facts(service(), no_node="no node allows CAP_SYS_ADMIN"),
             "no node would take its tasks (no node allows",
+        ),
+        (
+            facts(replace(service(), last_run=LastRun(1, is_half_updated=True))),
+            "another release than its spec's",
+        ),
+        (
+            facts(replace(service(), image_id="old", last_run=LastRun(1, image="new"))),
+            "another image by its tag",
         ),
         (facts(service(), image_problem="no such manifest"), "--save-image db"),
         (facts(service(Placement={"Constraints": ["node.labels.a==b"]})), "no active node"),
@@ -165,9 +176,18 @@ def test_the_stop_is_no_change_and_loses_nothing() -> None:
 
 
 def test_a_service_that_a_drain_has_ended_was_meant_to_run() -> None:
-    running = service(RestartPolicy=NEVER)
-    drained = replace(running, has_ended=True, was_interrupted=True)
-    assert [before_stop(drained, each).has_ended for each in (None, history_of(running))] == [True, False]
+    running = replace(service(RestartPolicy=NEVER), last_run=LastRun(1))
+    drained = replace(running, last_run=LastRun(2, has_ended=True, was_interrupted=True))
+    assert [before_stop(drained, each).last_run.has_ended for each in (None, history_of(running))] == [
+        True,
+        False,
+    ]
+
+
+def test_no_advice_overwrites_a_folder_that_another_service_has_written() -> None:
+    (alone,) = folder("a", h1="b", h2="a")
+    assert "--delete --backup-dir=/srv/site.old" in said(facts(service(BIND), folders=[alone]))
+    assert "rsync" not in said(facts(service(BIND), folders=[with_facts(alone, writers=["web"])]))
 
 
 def outcome(swarm: SwarmActivity, *services: SwarmService, **more: Any) -> ImportOutcome:
@@ -176,7 +196,7 @@ def outcome(swarm: SwarmActivity, *services: SwarmService, **more: Any) -> Impor
         "s", "ssh://h2", "", nodes, services, volumes=(SwarmVolume("data", "h1", "/docker/data/_data"),)
     )
     record = ImportRecord(copies={"data": {"h1": CopyReceipt(H1.id)}})
-    plain = ImportOutcome(export, swarm, record, [], services, {}, {}, (), {"data": COPIED}, [H1], ["h1"])
+    plain = ImportOutcome(export, swarm, record, [], services, {}, {}, (), {"data": COPIED}, [H1])
     return with_facts(plain, **more)
 
 
@@ -210,7 +230,7 @@ def test_the_way_back_starts_nothing_after_a_failure(failing: int) -> None:
     steps = (
         "-H ssh://root@h1 service stop db",
         "copy-back --node h1 --to ssh://root@h1 data /docker/data/_data",
-        "coveyd --stop-tasks && systemctl enable --now docker.socket docker",
+        "coveyd --stop-tasks; fi && systemctl enable --now docker.socket docker",
         "node update --availability active idh1",
         "--constraint-add node.hostname==h1 db",
         "service scale db=2",
@@ -224,3 +244,22 @@ def test_the_data_of_a_trial_does_not_go_back() -> None:
     db = service(DATA)
     trial = outcome(SwarmActivity(frozenset({"db"}), services={"db": db}), db, started={"db": "id"})
     assert not trial.way_back("ssh://h1").copies
+
+
+def test_no_stop_is_advised_for_what_has_started_and_could_not_take_over() -> None:
+    swarm, started = SwarmActivity(frozenset({"db"})), {"db": "id"}
+    assert outcome(swarm, service(DATA), started=started).to_stop(ready=True)
+    for more in ({"outdated": {"db"}}, {"volumes": {"data": VolumeFacts("they differ", is_disputed=True)}}):
+        assert not outcome(swarm, service(DATA), started=started, **more).to_stop(ready=True)
+
+
+@pytest.mark.parametrize(
+    ("db", "words"),
+    [
+        (service(DATA, mode=GLOBAL, Placement=ON_H1), "--availability active idh1"),
+        (replace(service(DATA, Placement=ON_H1), last_run=LastRun(2, was_interrupted=True)), "--force db"),
+    ],
+)
+def test_the_way_back_returns_what_a_drain_alone_has_ended(db: SwarmService, words: str) -> None:
+    swarm = SwarmActivity(services={"db": db}, down=frozenset({"h1"}), drained=frozenset({"h1"}))
+    assert words in " ".join(outcome(swarm, db, started={"db": "id"}).way_back("ssh://h1").commands())

@@ -133,9 +133,9 @@ def test_an_image_with_two_names_keeps_both() -> None:
 
 def test_an_image_of_a_registry_is_saved_on_request_and_from_then_on() -> None:
     service = {"ID": "db", "Spec": spec(image=f"app:1@{DIGEST}")}
-    first = Inventory(NODES, {"a": host(runs={"1": ONE}, pulled=True)}, [task("1", "a")], saved=["db"])
+    first = Inventory(NODES, {"a": host(runs={"1": ONE}, pulled=True)}, [task("1", "a")])
     earlier = SwarmExport(
-        "s", "", "here", NODES, (first.service(service),), images=tuple(first.images.values())
+        "s", "", "here", NODES, (first.service(service, save=True),), images=tuple(first.images.values())
     )
     later = Inventory(NODES, {}, [], earlier)
     assert (later.service(service).image_id, later.images) == (ONE, {ONE: SwarmImage(ONE, "app:1", "a")})
@@ -158,7 +158,13 @@ def test_a_service_has_ended_if_no_task_is_to_follow(
     policy: Json, states: list[str], has_ended: bool
 ) -> None:
     tasks = [task(str(number), "a", state) for number, state in enumerate(states)]
-    assert export_of({}, tasks, spec(RestartPolicy=policy))[0].services[0].has_ended == has_ended
+    assert export_of({}, tasks, spec(RestartPolicy=policy))[0].services[0].last_run.has_ended == has_ended
+
+
+def test_the_tasks_of_a_paused_update_give_no_image_its_name() -> None:
+    old = task("1", "a") | {"Spec": spec(image="app:0")["TaskTemplate"]}
+    export, _ = export_of({"a": host(runs={"1": ONE})}, [old], spec(image="app:2"))
+    assert (export.services[0].last_run.is_half_updated, export.images) == (True, ())
 
 
 def test_a_drain_harms_what_has_data_on_the_node_and_may_run_elsewhere() -> None:
