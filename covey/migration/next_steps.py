@@ -3,8 +3,8 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from covey.model.objects import Node
-from covey.model.volume_doubts import NodeNames
+from covey.model.objects import Node, VolumeLocation
+from covey.model.volume_doubts import NodeNames, counting
 
 from .exported import SwarmExport, SwarmService, SwarmVolume
 from .record import ImportRecord
@@ -33,6 +33,7 @@ class ImportOutcome:
     nodes: Sequence[Node]
     is_in_place: bool = False
     outdated: Collection[str] = ()
+    places: Sequence[VolumeLocation] = ()
 
     def to_stop(self, *, ready: bool) -> list[SwarmService]:
         """List the services that still run in the swarm, and then start in the cluster; or those that would not yet."""
@@ -105,9 +106,12 @@ class ImportOutcome:
             if in_swarm or self.volumes.get(name, VolumeFacts()).is_disputed:
                 continue
             copies = self.export.copies(name)
-            for node, receipt in self.record.copies.get(name, {}).items():
+            receipts = self.record.copies.get(name, {})
+            moved_to = counting([each for each in self.places if each.name == name])
+            for node, receipt in receipts.items():
                 if node in copies and node in self._taken_from(name):
-                    yield copies[node], names.typed(receipt.node_id)
+                    node_id = moved_to[0].node_id if len(receipts) == len(moved_to) == 1 else receipt.node_id
+                    yield copies[node], names.typed(node_id)
 
 
 def _written(service: SwarmService) -> set[str]:

@@ -185,6 +185,11 @@ class WayBack:
             names = {each.name for each in service.volumes if not (each.anonymous or each.by_host)}
             if len(names) > len({each.target for each in service.volumes}) and len(service.nodes) > 1:
                 yield f"The swarm may give a slot of {service.name} another node than before; check its volumes."
+        if self.swarm.is_off and any(map(self._confining, self.returning)):
+            yield "A swarm that comes up may move tasks before that; see `docker service ps` before clients return."
+        for service in (each for each in self.export.services if each.name in self.swarm.running):
+            if kept := self._not_returned(service):
+                yield f"{service.name} runs in the swarm, so what it has written here stays here: {', '.join(kept)}."
         for service in self._waiting():
             paths = ", ".join(self._not_returned(service))
             start = " && ".join(in_swarm(self._manager, [service], running=True))

@@ -101,6 +101,11 @@ class StartFacts:
         """What starts it, whatever the rule says."""
         return f"`covey service start {self.spec.name}`"
 
+    @property
+    def last_resort(self) -> str:
+        """The remedy of one obstacle, which overrides all others too."""
+        return f"{self.start_command} once the import names no other reason"
+
 
 class Obstacle(NamedTuple):
     """Why a service cannot start, and the remedy. If it `waits_for_stop`, it is no reason not to stop it in the swarm."""
@@ -195,7 +200,7 @@ def _of_spec(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
     if last_run.is_half_updated:
         yield Obstacle(
             "its update in the swarm is under way or has failed, so tasks run another release than its spec's; finish it "
-            f"or roll it back there, and export again. For the spec's release, use {facts.start_command}"
+            f"or roll it back there, and export again. For the spec's release, use {facts.last_resort}"
         )
     elif facts.source.unpinned_image and last_run.image not in ("", facts.source.unpinned_image):
         yield Obstacle(
@@ -223,7 +228,7 @@ def _of_mounts(facts: StartFacts) -> Iterator[Obstacle]:
     for target in sorted(facts.anonymous):
         yield Obstacle(
             f"its volume at {target} is anonymous and may have files, which the stop in the swarm deletes; save them "
-            f"first (`docker cp`), and then use {facts.start_command}"
+            f"first (`docker cp`), and then use {facts.last_resort}"
         )
     for mount in (each for each in facts.spec.task.container.mounts if each.kind is MountKind.VOLUME):
         own = (each.name for each in facts.source.volumes if each.target == mount.target)
@@ -252,7 +257,7 @@ def _of_volume(facts: StartFacts, mount: MountedVolume, allowed: Sequence[Node])
         if mount.by_host and node_name(node) != old:
             yield Obstacle(
                 f"on node {node_name(node)} its volume {mount.name} would have another name; change the mount, then use "
-                f"{facts.start_command}"
+                f"{facts.last_resort}"
             )
         elif node not in allowed:
             yield Obstacle(
@@ -273,7 +278,7 @@ def _of_volume(facts: StartFacts, mount: MountedVolume, allowed: Sequence[Node])
 
 
 def _keep_off(facts: StartFacts, lacking: Sequence[Node], allowed: Sequence[Node]) -> str:
-    anyway = f"if it can do without, use {facts.start_command}"
+    anyway = f"if it can do without, use {facts.last_resort}"
     if len(rest := [each for each in allowed if each not in lacking]) == 1:
         rules = [f"node.hostname=={node_name(rest[0])}"]
     else:
@@ -287,7 +292,7 @@ def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) 
     path = folder.path
     if "{{" in path:
         yield Obstacle(
-            f"its bind mount {path} is a template; see that its nodes have the files, then use {facts.start_command}"
+            f"its bind mount {path} is a template; see that its nodes have the files, then use {facts.last_resort}"
         )
         return
     had = _listings_with_files(facts, folder)
@@ -314,7 +319,7 @@ def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) 
     if other and folder.writers:
         yield Obstacle(
             f"{differs}, and {listed(folder.writers)} may have written there; copy what only the swarm has, without "
-            f"overwriting, and then use {facts.start_command}"
+            f"overwriting, and then use {facts.last_resort}"
         )
     elif other:
         rsync = shlex.join(["rsync", "-ab", "--delete", f"--backup-dir={path.rstrip('/')}.old"])

@@ -105,6 +105,7 @@ class _Importer:
             nodes=await self._cluster.nodes(),
             is_in_place=may_be_in_place and bool(await run.freed_hosts(run.hosts)),
             outdated=services.outdated,
+            places=await self._cluster.list_volume_locations(),
         )
 
     # --- before anything changes ---
@@ -211,9 +212,11 @@ class _Importer:
                 "the export is of release 0.4.0, which did not note which services had ended, or were stopped for the "
                 "move; export again, if you can"
             )
-        if gone := sorted(self._record.held & self._services.keys() - exported):
+        if live is not None and (
+            gone := sorted(self._record.held & self._services.keys() - exported - live.keys())
+        ):
             self._tell.warn(
-                f"the export no longer has {listed(gone, 20)}; remove that here with `covey service rm`"
+                f"the swarm no longer has {listed(gone, 20)}; remove that here with `covey service rm`"
             )
 
     # --- all but volumes and services ---

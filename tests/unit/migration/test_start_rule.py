@@ -21,7 +21,7 @@ from covey.migration.start_rule import (
     decide,
 )
 from covey.migration.translation import Translation
-from covey.model.objects import Node, NodeDescription
+from covey.model.objects import Node, NodeDescription, VolumeLocation
 
 H1, H2 = (Node(id=f"id-{name}", description=NodeDescription(hostname=name)) for name in ("h1", "h2"))
 DATA = {"Type": "volume", "Source": "data", "Target": "/data"}
@@ -134,7 +134,10 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
         (facts(service(BIND), folders=folder(None, h1="a", h2="")), "missing or empty on h2"),
         (facts(service(BIND), folders=folder("a", h1="b", h2="a")), "on h1 has other files"),
         (facts(service(BIND), folders=folder("", h2="")), "is missing on h1"),
-        (facts(service(), anonymous={"/cache"}), "anonymous"),
+        (
+            facts(service(), anonymous={"/cache"}),
+            "`covey service start db` once the import names no other reason",
+        ),
     ],
 )
 def test_a_service_is_held_with_the_reason(given: StartFacts, words: str) -> None:
@@ -244,6 +247,17 @@ def test_the_data_of_a_trial_does_not_go_back() -> None:
     db = service(DATA)
     trial = outcome(SwarmActivity(frozenset({"db"}), services={"db": db}), db, started={"db": "id"})
     assert not trial.way_back("ssh://h1").copies
+    assert "stays here: volume data" in " ".join(trial.way_back("ssh://h1").notes())
+
+
+def test_a_volume_goes_back_from_where_it_was_moved_to() -> None:
+    places = [
+        VolumeLocation(name="data", node_id=each.id, used=True, superseded=each is H1) for each in (H1, H2)
+    ]
+    done = outcome(
+        SwarmActivity(is_off=True), service(DATA), started={"db": "id"}, places=places, nodes=[H1, H2]
+    )
+    assert [node for _, node in done.way_back("ssh://h1").copies] == ["h2"]
 
 
 def test_no_stop_is_advised_for_what_has_started_and_could_not_take_over() -> None:
