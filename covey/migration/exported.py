@@ -40,6 +40,7 @@ class MountedVolume(Struct, frozen=True):
     """A volume that a service mounts, and the `nodes` on which its tasks had it; none if no task is known.
 
     It is `anonymous` if the next task would get another one. `by_host`: its name has that of the node in it.
+    An anonymous one `is_blank` if it was seen without files.
     """
 
     name: str
@@ -48,6 +49,7 @@ class MountedVolume(Struct, frozen=True):
     writes: bool = True
     anonymous: bool = False
     by_host: bool = False
+    is_blank: bool = False
 
 
 class SwarmImage(Struct, frozen=True):
@@ -62,8 +64,7 @@ class LastRun(Struct, frozen=True):
     """What the last tasks of a service have shown at the swarm's `index`, which rises with each change; 0 if nothing.
 
     It `has_ended` if none of them is restarted, and `was_interrupted` if none has ended by itself. It `is_half_updated`
-    if one runs with another image or environment than the spec's. `image` is Docker's id of what they run, if no digest
-    pins that.
+    if one's container has other settings than the spec's. `image` is Docker's id of what they run by a tag.
     """
 
     index: int = 0
@@ -113,6 +114,12 @@ class SwarmService(Struct, frozen=True):
         """The number of its tasks, if it is replicated."""
         mode = self.spec.get("Mode") or {"Replicated": {}}
         return int(mode["Replicated"].get("Replicas", 1)) if "Replicated" in mode else None
+
+    @property
+    def can_end(self) -> bool:
+        """Whether the swarm may leave a task of it ended."""
+        policy = self.spec["TaskTemplate"].get("RestartPolicy") or {}
+        return policy.get("Condition", "any") != "any" or bool(policy.get("MaxAttempts"))
 
     @property
     def is_global(self) -> bool:

@@ -20,7 +20,7 @@ from .exported import (
     SwarmService,
     SwarmVolume,
 )
-from .history import ENDED, before_stop, has_stop_constraint, history_of
+from .history import ENDED, before_stop, changed_settings, has_stop_constraint, history_of
 
 _TASK_LABEL = "com.docker.swarm.task.id"
 _SERVICE_LABEL = "com.docker.swarm.service.name"
@@ -103,8 +103,7 @@ class Inventory:
 
     def _has_ended(self, service: SwarmService, id: str, last: Sequence[Json]) -> bool:
         """Tell whether tasks have run, and none is to follow, although nobody has stopped the service."""
-        policy = service.spec["TaskTemplate"].get("RestartPolicy") or {}
-        if policy.get("Condition", "any") == "any" and not policy.get("MaxAttempts"):
+        if not service.can_end:
             return False
         own = (each for each in self._tasks if each.get("ServiceID") == id)
         if any(
@@ -113,7 +112,7 @@ class Inventory:
         ):
             return False
         if service.replicas == 0 or has_stop_constraint(service):
-            return any(
+            return bool(last) and all(
                 each["Status"]["State"] == "complete" and each["DesiredState"] != "remove" for each in last
             )
         return bool(last)
@@ -298,10 +297,8 @@ class Inventory:
 def _is_of_spec(task: Json, spec: Json) -> bool:
     """Tell whether a task is of the release that its service should have. After a failed update, some are not."""
     wanted = spec["TaskTemplate"].get("ContainerSpec", {})
-    own = task.get("Spec", {}).get("ContainerSpec", wanted)
-    return own.get("Image") == wanted.get("Image") and {*(own.get("Env") or ())} == {
-        *(wanted.get("Env") or ())
-    }
+    both = wanted, task.get("Spec", {}).get("ContainerSpec", wanted)
+    return not changed_settings(*(SwarmService({"TaskTemplate": {"ContainerSpec": each}}) for each in both))
 
 
 def _image_key(service: SwarmService) -> tuple[str, int]:

@@ -18,7 +18,8 @@ class ImportOutcome:
 
     `verdicts` are of those that were held so far. `started` has the ids of all that have run in the cluster, and
     `running` the names of those that should now. The `outdated` have started, but could not take the place of
-    the swarm's. The move `is_in_place` if swarm and cluster are one and the same host.
+    the swarm's. The `updated` have got another release here.
+    The move `is_in_place` if swarm and cluster are one and the same host.
     """
 
     export: SwarmExport
@@ -33,6 +34,7 @@ class ImportOutcome:
     nodes: Sequence[Node]
     is_in_place: bool = False
     outdated: Collection[str] = ()
+    updated: Collection[str] = ()
     places: Sequence[VolumeLocation] = ()
 
     def to_stop(self, *, ready: bool) -> list[SwarmService]:
@@ -86,7 +88,15 @@ class ImportOutcome:
             for each in returning
         }
         return WayBack(
-            host, self.export, self.swarm, list(self.started), returning, copies, data_nodes, self.is_in_place
+            host,
+            self.export,
+            self.swarm,
+            list(self.started),
+            returning,
+            copies,
+            data_nodes,
+            self.is_in_place,
+            self.updated,
         )
 
     def _taken_from(self, volume: str) -> Collection[str]:
@@ -97,8 +107,13 @@ class ImportOutcome:
     def _copies_back(self) -> Iterator[tuple[SwarmVolume, str]]:
         """Yield the volumes that the cluster has written, but not where the swarm's may be newer, as after a trial."""
         names = NodeNames(self.nodes)
+        # A service may have run, and have been removed since.
+        released = {
+            name for name, each in self.record.copies.items() if any(one.released for one in each.values())
+        }
+        written = ((each.name, name) for each in self.services for name in _written(each))
         for name in sorted(
-            {name for each in self.services if each.name in self.started for name in _written(each)}
+            {name for service, name in written if service in self.started or name in released}
         ):
             in_swarm = any(
                 each.name in self.swarm.running and mount.writes for each, mount in self.export.users(name)

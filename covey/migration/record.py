@@ -9,13 +9,15 @@ class CopyReceipt(Struct, frozen=True):
     """The copy of a volume on the cluster's node `node_id`.
 
     `fingerprint` is that of the source when it was copied, and empty until the copy is verified. `digests` are those
-    that the copy can have as long as nothing else has written to it. It is `released` once a service may have used it.
+    that the copy can have as long as nothing else has written to it. It is `released` once a service may have used it,
+    and `is_for_trial` if its writers still ran in the swarm then.
     """
 
     node_id: str
     fingerprint: str = ""
     digests: tuple[str, ...] = ()
     released: bool = False
+    is_for_trial: bool = False
 
 
 class ServiceReceipt(Struct, frozen=True):
@@ -34,7 +36,7 @@ class ImportRecord(Struct):
     `labelled` has the ids of a swarm's node and of the cluster's node that has got its labels.
 
     `receipts` and `histories` are by the names of services. `created` says when the swarm has made the networks, secrets
-    and configs that were imported. `blank` are the anonymous volumes that had no files when they were last seen.
+    and configs that were imported. `filled` says of anonymous volumes whether they had files when last seen.
     `read_at` is that of the first export, by the ids of the swarm's nodes.
     """
 
@@ -45,7 +47,7 @@ class ImportRecord(Struct):
     receipts: dict[str, ServiceReceipt] = {}
     histories: dict[str, History] = {}
     created: dict[str, str] = {}
-    blank: set[str] = set()
+    filled: dict[str, bool] = {}
     read_at: dict[str, str] = {}
 
     def has_made(self, what: object, id: str) -> bool:

@@ -58,7 +58,7 @@ class WayBack:
 
     `started` names the cluster's services that have run, and `returning` are those that the swarm is to run again.
     `copies` has the volumes that go back, each with its node in the cluster.
-    `data_nodes` are by service, where they are not the nodes of its tasks. `is_in_place` is as in `ImportOutcome`.
+    `data_nodes` are by service, where they are not the nodes of its tasks. The rest is as in `ImportOutcome`.
     """
 
     host: str
@@ -69,10 +69,15 @@ class WayBack:
     copies: Sequence[tuple[SwarmVolume, str]] = ()
     data_nodes: Mapping[str, Collection[str]] = field(default_factory=dict)
     is_in_place: bool = False
+    updated: Collection[str] = ()
 
     @property
     def _manager(self) -> SwarmManager:
         return SwarmManager(self.export.address, self.swarm.uses_sudo)
+
+    @property
+    def _is_silent(self) -> bool:
+        return self.swarm.services is None
 
     def commands(self) -> list[str]:
         """Return the lines. Each runs only if the one before it has succeeded, and each can be repeated."""
@@ -99,8 +104,8 @@ class WayBack:
 
     def _needed_nodes(self) -> list[SwarmNode]:
         """List the nodes without which a service could not run as before."""
-        if self.swarm.is_off:
-            return list(self.export.nodes) if self.returning else []
+        if self._is_silent:  # any host may be the manager that is missing
+            return [each for each in self.export.nodes if each.data_root and self.returning]
         needed, idle = set[str](), self.swarm.down | self.swarm.drained | self.swarm.removed
         for service in self.returning:
             if local_data(self.export, service) or idle >= {
@@ -113,19 +118,17 @@ class WayBack:
         return [
             each
             for each in self._needed_nodes()
-            if self.swarm.is_off or each.name in self.swarm.down | self.swarm.removed
+            if self._is_silent or each.name in self.swarm.down | self.swarm.removed
         ]
 
     def _revive_hosts(self) -> Iterator[str]:
         for node in self._off_nodes():
             yield _as_root(node, _REVIVE)
-        if self.swarm.is_off and self.returning:
+        if self._is_silent and self.returning:
             waiting = f"until {self._manager.docker('node', 'ls')}; do sleep 10; done"
             yield shlex.join(["timeout", "--foreground", str(_MANAGER_WAIT_S), "sh", "-c", waiting])
         for node in self._needed_nodes():
-            if node.name in self.swarm.drained or (
-                self.swarm.services is None and len(self.export.nodes) > 1
-            ):
+            if node.name in self.swarm.drained or (self._is_silent and len(self.export.nodes) > 1):
                 yield self._manager.docker("node", "update", "--availability", "active", node.id)
 
     def _confining(self, service: SwarmService) -> list[str]:
@@ -141,7 +144,8 @@ class WayBack:
         for service in self.returning:
             flags = [word for rule in self._confining(service) for word in ("--constraint-add", rule)]
             now = (self.swarm.services or {}).get(service.name, service)
-            if now.last_run.was_interrupted and service not in self._waiting():
+            is_over = now.last_run.was_interrupted or (self._is_silent and service.can_end)
+            if is_over and service not in self._waiting():
                 flags.append("--force")  # its policy restarts nothing
             if flags:
                 yield self._manager.docker("service", "update", "--detach", *flags, service.name)
@@ -162,7 +166,7 @@ class WayBack:
         return [
             each
             for each in self.returning
-            if each.name not in self.swarm.running and self._not_returned(each)
+            if each.name not in self.swarm.running and (self._not_returned(each) or each.name in self.updated)
         ]
 
     def notes(self) -> Iterator[str]:
@@ -185,16 +189,20 @@ class WayBack:
             names = {each.name for each in service.volumes if not (each.anonymous or each.by_host)}
             if len(names) > len({each.target for each in service.volumes}) and len(service.nodes) > 1:
                 yield f"The swarm may give a slot of {service.name} another node than before; check its volumes."
-        if self.swarm.is_off and any(map(self._confining, self.returning)):
+        if self._is_silent and any(map(self._confining, self.returning)):
             yield "A swarm that comes up may move tasks before that; see `docker service ps` before clients return."
         for service in (each for each in self.export.services if each.name in self.swarm.running):
             if kept := self._not_returned(service):
                 yield f"{service.name} runs in the swarm, so what it has written here stays here: {', '.join(kept)}."
         for service in self._waiting():
-            paths = ", ".join(self._not_returned(service))
+            hosts, paths = listed(sorted(service.nodes)) or "its host", ", ".join(self._not_returned(service))
+            needs = [f"{hosts} has the newest files of {paths}"] * bool(paths)
+            needs += ["the swarm has the release that it runs here"] * (service.name in self.updated)
             start = " && ".join(in_swarm(self._manager, [service], running=True))
-            hosts = listed(sorted(service.nodes)) or "its host"
-            yield f"It leaves {service.name} stopped. See that {hosts} has the newest files of {paths}; then: {start}"
+            leaves = f"It leaves {service.name} stopped"
+            if self._is_silent:
+                leaves = f"Docker starts {service.name} at once, unless it was stopped"
+            yield f"{leaves}. First see that {', and that '.join(needs)}; then: {start}"
 
 
 def _login(node: str, address: str) -> str:

@@ -18,6 +18,8 @@ from covey.model.states import Availability, MountKind, RestartCondition, Servic
 from .exported import MountedVolume, SwarmService
 from .history import changed_settings
 
+_RSYNC = "rsync -aHAXS --numeric-ids"
+
 
 @dataclass(frozen=True, slots=True)
 class SwarmActivity:
@@ -60,13 +62,17 @@ class FolderFacts:
     """A path that a service binds, with a `FolderListing` of each host: empty without files, None if it is unknown.
 
     `in_swarm` is by the names of the nodes that have had tasks, and empty for the system's files. `in_cluster` is by the
-    ids of the nodes that have the path. `writers` are the cluster's other services that may have written there.
+    ids of the nodes that have the path. The service itself `writes` there or not. `writers` are other services whose
+    files the cluster's nodes may have there. `swarm_writers` still write to it in the swarm, each with whether this
+    import prints its stop.
     """
 
     path: str
     in_swarm: Mapping[str, str | None] = field(default_factory=dict)
     in_cluster: Mapping[str, str | None] = field(default_factory=dict)
     writers: Sequence[str] = ()
+    writes: bool = False
+    swarm_writers: Mapping[str, bool] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +146,8 @@ def decide(facts: StartFacts) -> Verdict:
     for mount in (each for each in facts.source.volumes if each.name in facts.volumes):
         obstacles += _of_volume(facts, mount, allowed)
     for folder in facts.folders:
-        obstacles += _of_folder(facts, folder, allowed)
+        obstacles += [*_of_folder_in_swarm(facts, folder, allowed)] or _of_folder(facts, folder, allowed)
+        obstacles += _of_writers(facts, folder)
     return Verdict(_at_rest(facts), tuple(dict.fromkeys(obstacles)), tuple(_unknown(facts, allowed)))
 
 
@@ -227,8 +234,8 @@ def _of_spec(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
 def _of_mounts(facts: StartFacts) -> Iterator[Obstacle]:
     for target in sorted(facts.anonymous):
         yield Obstacle(
-            f"its volume at {target} is anonymous and may have files, which the stop in the swarm deletes; save them "
-            f"first (`docker cp`), and then use {facts.last_resort}"
+            f"its volume at {target} is anonymous and may have files, which the stop in the swarm deletes; export "
+            f"again if its task has restarted, or save them first (`docker cp`), and use {facts.last_resort}"
         )
     for mount in (each for each in facts.spec.task.container.mounts if each.kind is MountKind.VOLUME):
         own = (each.name for each in facts.source.volumes if each.target == mount.target)
@@ -264,6 +271,11 @@ def _of_volume(facts: StartFacts, mount: MountedVolume, allowed: Sequence[Node])
                 f"its constraints exclude node {node_name(node)}, which has volume {mount.name}; change them with "
                 "`covey service update`"
             )
+        elif node.spec.availability is not Availability.ACTIVE:
+            yield Obstacle(
+                f"node {node_name(node)}, which has volume {mount.name}, takes no tasks; use `covey node update "
+                f"--availability active {node_name(node)}`"
+            )
     having = {each.id for each in own.values()} | volume.also_on
     lacking = [each for each in allowed if each.id not in having]
     remedy = _keep_off(facts, lacking, allowed)
@@ -288,13 +300,39 @@ def _keep_off(facts: StartFacts, lacking: Sequence[Node], allowed: Sequence[Node
     return f"keep it from there with `{command}`, or, {anyway}" if rest else anyway
 
 
-def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
-    path = folder.path
+def _of_folder_in_swarm(
+    facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]
+) -> Iterator[Obstacle]:
+    """Yield why no rule can say which files belong at a path."""
+    path, had = folder.path, _listings_with_files(facts, folder)
+    others = {node for node, each in folder.in_swarm.items() if each and each not in had.values()}
     if "{{" in path:
         yield Obstacle(
             f"its bind mount {path} is a template; see that its nodes have the files, then use {facts.last_resort}"
         )
-        return
+    elif "/docker/volumes/" in f"{path}/":
+        yield Obstacle(
+            f"it binds {path}, where Docker's volumes stay as they were; mount the volumes by their names with `covey "
+            "service update`"
+        )
+    elif folder.writes and (others or len(set(filter(None, had.values()))) > len(allowed) > 0):
+        yield Obstacle(
+            f"its tasks have had different files in {path} on {listed(sorted({*others, *had}))}; give its nodes those "
+            f"that count, and use {facts.last_resort}"
+        )
+
+
+def _of_writers(facts: StartFacts, folder: FolderFacts) -> Iterator[Obstacle]:
+    if folder.swarm_writers and not facts.start_anyway:
+        yield Obstacle(
+            f"{listed(sorted(folder.swarm_writers))} still writes to {folder.path} in the swarm; stop that, or, if all "
+            "hosts share the folder, use --start-anyway",
+            waits_for_stop=all(folder.swarm_writers.values()),
+        )
+
+
+def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
+    path = folder.path
     had = _listings_with_files(facts, folder)
     needed = (
         allowed if had else [each for each in allowed if each in map(facts.targets.get, facts.source.nodes)]
@@ -311,18 +349,18 @@ def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) 
             "is missing or empty" if had else "is missing",
         )
         remedy = f", or {_keep_off(facts, empty, allowed)}" if had else ""
-        yield Obstacle(f"{path} {state} on {names}; copy it there{source} with `rsync -a`{remedy}")
+        yield Obstacle(f"{path} {state} on {names}; copy it there{source} with `{_RSYNC}`{remedy}")
     elif allowed and not any(each.id in folder.in_cluster for each in allowed):
         yield Obstacle(f"no node has {path}; copy it there")
     other = [each for each in needed if each not in empty and _differs(facts, folder, had, each)]
     differs = f"{path} on {listed([node_name(each) for each in other])} has other files, sizes or times than in the swarm"
     if other and folder.writers:
         yield Obstacle(
-            f"{differs}, and {listed(folder.writers)} may have written there; copy what only the swarm has, without "
-            f"overwriting, and then use {facts.last_resort}"
+            f"{differs}, and they may be those of {listed(folder.writers)}; overwrite nothing, but bind another path, or "
+            f"add what is missing, and use {facts.last_resort}"
         )
     elif other:
-        rsync = shlex.join(["rsync", "-ab", "--delete", f"--backup-dir={path.rstrip('/')}.old"])
+        rsync = f"{_RSYNC} --delete -b --backup-dir={shlex.quote(path.rstrip('/'))}.old-$(date +%s)"
         yield Obstacle(
             f"{differs}; once that writes no more, copy it there{source} with `{rsync}`, or "
             + _keep_off(facts, other, allowed),

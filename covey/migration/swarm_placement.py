@@ -79,3 +79,15 @@ def harmed_by_drain(export: SwarmExport, node: str) -> list[SwarmService]:
         and local_data(export, each)
         and any(other.name != node for other in allowed_nodes(export, each))
     ]
+
+
+def tied_to(export: SwarmExport, node: str) -> list[str]:
+    """Name the services that can run on no other node, and so are down from its drain until their import."""
+    return [
+        each.name
+        for each in export.services
+        if node in each.nodes
+        and len(export.nodes) > 1
+        and not (each.last_run.has_ended or each.is_stopped)
+        and all(other.name == node for other in allowed_nodes(export, each))
+    ]

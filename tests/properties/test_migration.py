@@ -171,3 +171,19 @@ def test_a_service_starts_in_its_last_release_on_its_last_data_or_not_at_all(
         for action, name, number in steps:
             getattr(move, action)(move.swarm.services[name], number)
         move.finish()
+
+
+def test_the_real_move_does_not_take_the_data_of_a_trial() -> None:
+    move = Move()
+    with pytest.MonkeyPatch.context() as patch:
+        cluster = move.cluster = ModelCluster(move.swarm, lambda _: None)
+        cluster.install(patch)
+        move.export()
+        move.run(move.exports[-1], copy_live=True, start_anyway=True)
+        cluster.archives["h1", "db"] = archive_of("rows of the trial")
+        cluster.details.clear()
+        cluster.started.clear()
+        for each in move.swarm.services.values():
+            move.stop(each)
+        outcome = move.run(move.exports[-1])
+    assert (list(outcome.started), outcome.volumes["db"].is_disputed) == (["seed"], True)

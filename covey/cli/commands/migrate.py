@@ -31,12 +31,13 @@ from covey.migration.io.docker_api import docker_address
 from covey.migration.io.export_file import open_export, read_export, write_export
 from covey.migration.io.import_run import ImportCallbacks
 from covey.migration.io.importer import run_import
+from covey.migration.io.mount_facts import with_blank_volumes
 from covey.migration.io.source_host import SourceHost
 from covey.migration.io.swarm_reader import ExportOptions, SwarmReading, read_swarm, saved_images
 from covey.migration.next_steps import ImportOutcome
 from covey.migration.options import ImportOptions
 from covey.migration.shell_commands import SwarmManager, in_swarm
-from covey.migration.swarm_placement import harmed_by_drain, local_data
+from covey.migration.swarm_placement import harmed_by_drain, local_data, tied_to
 from covey.model.names import listed
 from covey.model.quantity import counted
 from covey.model.states import FileKind
@@ -131,7 +132,7 @@ def export(
     earlier = _earlier_export(file, passphrase)
     with one_login_per_host(), sigterm_interrupts():
         reading = read_swarm(options, earlier)
-        found = reading.export
+        found = run(partial(with_blank_volumes, reading.export))
         with output_file(file) as written:
             images = saved_images(found, earlier, partial(open_export, file, passphrase))
             write_export(written, passphrase, found, images)
@@ -139,6 +140,11 @@ def export(
                 _warn(f"{why}; the earlier file is kept as {_keep(file)}")
     echo(f"{file}: {_contents(found)}")
     _print_section("This will not move, or not as it is:", reading.notes)
+    tied = ((node.name, ", ".join(tied_to(found, node.name))) for node in found.nodes)
+    _print_section(
+        "A drain takes these down, as they run nowhere else:",
+        (f"{node}: {names}" for node, names in tied if names),
+    )
     for node in found.nodes:
         harmed = harmed_by_drain(found, node.name)
         names = ", ".join(f"{each.name} ({listed(local_data(found, each))})" for each in harmed)
@@ -165,7 +171,7 @@ def _why_keep_earlier(reading: SwarmReading, earlier: SwarmExport | None) -> str
     ]
     reasons = [f"it finds the stop of {listed(stopped)}"] if stopped else []
     if earlier is not None and (gone := sorted(_names(earlier) - _names(found))):
-        reasons.append(f"the swarm no longer has {listed(gone)}")
+        reasons.append(f"this export lacks {listed(gone)}")
     for name in reading.unread:
         is_known = name not in found.unread_nodes
         reasons.append(f"node {name} was not read{' (the earlier export stands in)' * is_known}")
@@ -176,6 +182,7 @@ def _names(export: SwarmExport) -> set[str]:
     return {
         *(f"node {each.name}" for each in export.nodes),
         *(f"service {each.name}" for each in export.services),
+        *(f"the data of {each.spec['Name']}" for each in export.files if each.spec.get("Data")),
     }
 
 

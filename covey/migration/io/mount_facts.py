@@ -1,7 +1,10 @@
 """Looks at the data of services that no import copies: anonymous volumes, and the folders that they bind."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import PurePosixPath
+
+from msgspec.structs import replace
 
 from covey import limits
 from covey.client.volumes import ask_nodes
@@ -11,35 +14,56 @@ from covey.model.states import MountKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import HostPaths
 
-from ..exported import MountedVolume, SwarmService
+from ..exported import MountedVolume, SwarmExport, SwarmService
 from ..start_rule import FolderFacts
-from ..swarm_placement import is_system_path
+from ..swarm_placement import bound_data, is_system_path
 from ..translation import host_paths
 from .import_run import ImportRun
-from .source_host import MissingFolderError
+from .source_host import MissingFolderError, SourceHost
 
 
 async def filled_anonymous_volumes(run: ImportRun, service: SwarmService) -> set[str]:
     """Return the targets of the anonymous volumes that have files, or may have had some."""
-    return {each.target for each in service.volumes if each.anonymous and await _may_have_files(run, each)}
+    runs = service.name in run.swarm.running
+    return {
+        each.target
+        for each in service.volumes
+        if each.anonymous and await _may_have_files(run, each, runs=runs)
+    }
 
 
-async def _may_have_files(run: ImportRun, mount: MountedVolume) -> bool:
-    """The stop deletes such a volume, so the record keeps what was seen before."""
-    blank = run.record.blank
+async def _may_have_files(run: ImportRun, mount: MountedVolume, *, runs: bool) -> bool:
+    """The stop deletes such a volume, so it counts as it was last seen. A task that `runs` without it has a new one."""
     try:
-        surveys = [
-            await run.hosts[node].survey(each.path) for node, each in run.export.copies(mount.name).items()
-        ]
+        if (filled := await has_files(run.export, run.hosts, mount)) is not None:
+            run.record.filled[mount.name] = filled
     except MissingFolderError:
-        return mount.name not in blank
+        if runs:
+            return True
     except FailedPrecondition:
         return True
-    if any(each.files for each in surveys):
-        blank.discard(mount.name)
-    elif surveys:
-        blank.add(mount.name)
-    return bool(mount.nodes) and mount.name not in blank
+    return bool(mount.nodes) and run.record.filled.get(mount.name, not mount.is_blank)
+
+
+async def has_files(
+    export: SwarmExport, hosts: Mapping[str, SourceHost], mount: MountedVolume
+) -> bool | None:
+    """Tell whether any copy of a volume has files; None if the export knows none."""
+    surveys = [await hosts[node].survey(each.path) for node, each in export.copies(mount.name).items()]
+    return any(each.files for each in surveys) if surveys else None
+
+
+async def with_blank_volumes(export: SwarmExport) -> SwarmExport:
+    """Note in an export which anonymous volumes are empty: their services may be stopped before any import."""
+    hosts, services = {each.name: SourceHost(each) for each in export.nodes}, list[SwarmService]()
+    for service in export.services:
+        mounts = list(service.volumes)
+        for place, mount in ((place, each) for place, each in enumerate(mounts) if each.anonymous):
+            with suppress(FailedPrecondition):  # without root, it is left to the import
+                if (filled := await has_files(export, hosts, mount)) is not None:
+                    mounts[place] = replace(mount, is_blank=not filled)
+        services.append(replace(service, volumes=tuple(mounts)))
+    return replace(export, services=tuple(services))
 
 
 async def bound_folders(
@@ -66,9 +90,29 @@ async def bound_folders(
             path,
             in_swarm.get(path, {}),
             {id: each.listings.get(path) for id, each in found.items() if path in each.paths},
-            [each.name for each in others if _writes_to(each, path)],
+            writers=sorted(
+                {each.name for each in others if _writes_to(each, path)}
+                | {each.name for each in _binding(run, service, path) if not {*each.nodes} <= {*nodes}}
+            ),
+            writes=_writes_to(spec, path),
+            swarm_writers={
+                each.name: run.options.stack in ("", each.stack)
+                for each in _binding(run, service, path)
+                if each.name in run.swarm.running and not {*each.nodes}.isdisjoint(nodes)
+            },
         )
         for path in paths
+    ]
+
+
+def _binding(run: ImportRun, service: SwarmService, path: str) -> list[SwarmService]:
+    """List the swarm's other services that write to a path, or below it."""
+    return [
+        each
+        for each in run.export.services
+        if each.name != service.name
+        and not is_system_path(path)
+        and any(writes and PurePosixPath(own).is_relative_to(path) for own, writes in bound_data(each))
     ]
 
 

@@ -20,6 +20,7 @@ from ..history import changed_settings, settings_of
 from ..inventory import image_names
 from ..record import ServiceReceipt
 from ..start_rule import StartFacts, Verdict, VolumeFacts, decide
+from ..swarm_placement import bound_data
 from ..translation import SERVICE, Named, Translation, needs
 from .import_run import ImportRun
 from .mount_facts import bound_folders, filled_anonymous_volumes
@@ -53,6 +54,7 @@ class ServiceImport:
         self.started = dict[str, str]()
         self.running = set[str]()
         self.outdated = set[str]()
+        self.updated = set[str]()  # those that have got another release here
 
     async def read(self) -> None:
         """Find out what is to become of each service. Nothing changes."""
@@ -141,11 +143,15 @@ class ServiceImport:
         is_at_rest = detail.revision.spec.mode.kind.job or live.last_run.has_ended
         if not (detail.service.stopped or is_at_rest):
             self.running.add(name)
+        if self._has_other_release(name):
+            self.updated.add(name)
         made_from = record.receipts.get(name, self._receipt(name)).digest
         if changed_settings(source, live) or made_from != self._receipt(name).digest:
             state = "lacks what has changed in the swarm since"
         elif detail.service.stopped and not is_at_rest:
             state = f"was stopped; `covey service start {name}` starts it"
+        elif name in self._run.swarm.running and any(writes for _, writes in bound_data(source)):
+            state = "lacks what the swarm has written to its bound folders since"
         else:
             return
         remedy = f"To move it anew, run `covey service rm {name}`, and repeat the import"
@@ -155,6 +161,16 @@ class ServiceImport:
         else:
             self._run.tell.warn(text)
         self.outdated.add(name)
+
+    def _has_other_release(self, name: str) -> bool:
+        """Tell whether its owner has given a service another image or environment than the swarm has."""
+        now, wanted = self._present[name].revision, self._wanted.services[name].task.container
+        has = now.spec.task.container
+        is_same_image = has.image == self._image_names.get(name, wanted.image) and wanted.image_digest in (
+            "",
+            has.image_digest,
+        )
+        return now.number > 1 and not (is_same_image and {*has.env} == {*wanted.env})
 
     def _new_spec(self, name: str, digests: Mapping[str, str]) -> ServiceSpec:
         """Return the spec of the export, with the image that the service ran."""
@@ -261,7 +277,11 @@ class ServiceImport:
             return
         for mount in self._wanted.sources[name].volumes:
             copies = run.record.copies.get(mount.name, {})
-            copies |= {node: replace(each, released=True) for node, each in copies.items()}
+            is_trial = any(
+                each.name in run.swarm.running and own.writes for each, own in run.export.users(mount.name)
+            )
+            new = ((node, each) for node, each in copies.items() if not each.released)
+            copies |= {node: replace(each, released=True, is_for_trial=is_trial) for node, each in new}
         await run.save()
         await run.cluster.start_service(id)
         run.record.held.discard(name)

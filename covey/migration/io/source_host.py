@@ -26,7 +26,7 @@ _AS_ROOT = ("sh", "-c", '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"', 
 _MOUNTS = ("sh", "-c", 'cat /proc/[0-9]*/mountinfo 2>/dev/null | grep -F -e "$1"; [ $? -le 1 ]', "sh")
 _WRITTEN_SINCE = (
     'cd "$1/volumes" || exit; since=$2; shift 2; for name; do [ -d "./$name" ] || continue; '
-    'find "./$name" -newerct "$since" -printf "%H\\n" -quit || exit; done'
+    'find "./$name" -ignore_readdir_race -newerct "$since" -printf "%H\\n" -quit || exit; done'
 )
 # Entries as `covey.archives` packs them, so that their digest is that of the copy. ACLs are extended attributes.
 _PACK = (
@@ -39,7 +39,7 @@ _PACK = (
     ),
 )
 _TAR_SAW_CHANGES = 1
-_SURVEY = r'[ -e "$1" ] || exit 0; exec find -H "$1" -printf "%y %s %T@ %C@ %P\0"'
+_SURVEY = r'[ -e "$1" ] || exit 0; exec find -H "$1" -ignore_readdir_race -printf "%y %s %T@ %C@ %P\0"'
 _REFUSED = 79  # the exit code of the scripts below if they have said what is wrong
 # People move a volume to another disk by a link. A prune may have removed its folder, which Docker takes on again.
 _TARGET = f"""set -e
@@ -54,7 +54,8 @@ _RETURNED = _TARGET + '[ ! -e "$data" ] || [ ! -e "$1.returned" ] || sed s/^/dig
 _UNPACK = f"""{_TARGET}
 rm -rf "$data.new"
 mkdir -p "$data.new"
-exec tar --extract --file=- --preserve-permissions --numeric-owner --xattrs --xattrs-include="*" --directory "$data.new"
+tar --extract --file=- --preserve-permissions --numeric-owner --xattrs --xattrs-include="*" --directory "$data.new" ||
+    {{ rm -rf "$data.new"; exit 1; }}
 """
 # Killed between its steps, it can be repeated: only the last one says that all is done.
 _SWAP = f"""{_TARGET}

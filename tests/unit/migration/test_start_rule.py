@@ -111,6 +111,15 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
             facts(replace(service(), image_id="old", last_run=LastRun(1, image="new"))),
             "another image by its tag",
         ),
+        (
+            facts(service(BIND), folders=[FolderFacts("/srv/site", {"h1": "new", "h2": "old"}, writes=True)]),
+            "different files",
+        ),
+        (facts(service(BIND), folders=[FolderFacts("/var/lib/docker/volumes")]), "Docker's volumes stay"),
+        (
+            facts(service(BIND), folders=[FolderFacts("/srv", swarm_writers={"web": True})]),
+            "web still writes to /srv",
+        ),
         (facts(service(), image_problem="no such manifest"), "--save-image db"),
         (facts(service(Placement={"Constraints": ["node.labels.a==b"]})), "no active node"),
         (facts(service(WITH_OPTIONS)), "--mount-add type=volume,source=data,target=/data db"),
@@ -189,7 +198,9 @@ def test_a_service_that_a_drain_has_ended_was_meant_to_run() -> None:
 
 def test_no_advice_overwrites_a_folder_that_another_service_has_written() -> None:
     (alone,) = folder("a", h1="b", h2="a")
-    assert "--delete --backup-dir=/srv/site.old" in said(facts(service(BIND), folders=[alone]))
+    assert "--numeric-ids --delete -b --backup-dir=/srv/site.old" in said(
+        facts(service(BIND), folders=[alone])
+    )
     assert "rsync" not in said(facts(service(BIND), folders=[with_facts(alone, writers=["web"])]))
 
 
@@ -277,3 +288,21 @@ def test_no_stop_is_advised_for_what_has_started_and_could_not_take_over() -> No
 def test_the_way_back_returns_what_a_drain_alone_has_ended(db: SwarmService, words: str) -> None:
     swarm = SwarmActivity(services={"db": db}, down=frozenset({"h1"}), drained=frozenset({"h1"}))
     assert words in " ".join(outcome(swarm, db, started={"db": "id"}).way_back("ssh://h1").commands())
+
+
+def test_the_way_back_starts_no_old_release_on_new_data() -> None:
+    swarm = SwarmActivity(services={"db": replace(service(DATA), is_stopped=True)})
+    back = outcome(swarm, service(DATA), started={"db": "id"}, updated={"db"}).way_back("ssh://h1")
+    assert (
+        "scale" in " ".join(back.commands()),
+        "the release that it runs here" in " ".join(back.notes()),
+    ) == (False, True)
+
+
+def test_the_way_back_has_the_data_of_a_removed_service_and_revives_a_silent_swarm() -> None:
+    record = ImportRecord(copies={"data": {"h1": CopyReceipt(H1.id, released=True)}})
+    db = service(DATA, RestartPolicy={"Condition": "on-failure"})
+    lines = " ".join(
+        outcome(SwarmActivity(unknown="no answer"), db, record=record).way_back("ssh://h1").commands()
+    )
+    assert (lines.count("copy-back"), lines.count("docker.socket"), lines.count("--force db")) == (1, 2, 1)
