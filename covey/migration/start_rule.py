@@ -72,6 +72,7 @@ class FolderFacts:
     in_cluster: Mapping[str, str | None] = field(default_factory=dict)
     writers: Sequence[str] = ()
     writes: bool = False
+    is_dockers: bool = False  # it is where Docker keeps volumes
     swarm_writers: Mapping[str, bool] = field(default_factory=dict)
 
 
@@ -310,15 +311,17 @@ def _of_folder_in_swarm(
         yield Obstacle(
             f"its bind mount {path} is a template; see that its nodes have the files, then use {facts.last_resort}"
         )
-    elif "/docker/volumes/" in f"{path}/":
+    elif folder.is_dockers:
         yield Obstacle(
             f"it binds {path}, where Docker's volumes stay as they were; mount the volumes by their names with `covey "
-            "service update`"
+            f"service update`, or use {facts.last_resort}"
         )
     elif folder.writes and (others or len(set(filter(None, had.values()))) > len(allowed) > 0):
         yield Obstacle(
             f"its tasks have had different files in {path} on {listed(sorted({*others, *had}))}; give its nodes those "
-            f"that count, and use {facts.last_resort}"
+            f"that count, and use {facts.last_resort}",
+            waits_for_stop=not others
+            and facts.spec.name in facts.swarm.running,  # a shared folder changes between looks
         )
 
 

@@ -84,6 +84,7 @@ async def bound_folders(
     request = NodeCallRequest(find_host_paths=HostPaths(paths=plain, listed=filled))
     most_s = limits.volume_node_answer_s + limits.folder_listing_timeout_s * bool(filled)
     asked = await ask_nodes(run.cluster.channel, run.nodes.values(), request, most_s)
+    roots = {each.data_root for each in run.export.nodes if each.data_root}
     found = {node.id: answer.host_paths for node, answer in asked.answers}
     return [
         FolderFacts(
@@ -95,6 +96,7 @@ async def bound_folders(
                 | {each.name for each in _binding(run, service, path) if not {*each.nodes} <= {*nodes}}
             ),
             writes=_writes_to(spec, path),
+            is_dockers=any(PurePosixPath(path).is_relative_to(f"{each}/volumes") for each in roots),
             swarm_writers={
                 each.name: run.options.stack in ("", each.stack)
                 for each in _binding(run, service, path)

@@ -115,7 +115,10 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
             facts(service(BIND), folders=[FolderFacts("/srv/site", {"h1": "new", "h2": "old"}, writes=True)]),
             "different files",
         ),
-        (facts(service(BIND), folders=[FolderFacts("/var/lib/docker/volumes")]), "Docker's volumes stay"),
+        (
+            facts(service(BIND), folders=[FolderFacts("/var/lib/docker/volumes", is_dockers=True)]),
+            "Docker's volumes stay",
+        ),
         (
             facts(service(BIND), folders=[FolderFacts("/srv", swarm_writers={"web": True})]),
             "web still writes to /srv",
