@@ -105,7 +105,7 @@ class ImportOutcome:
         )
 
     def _copies_back(self) -> Iterator[tuple[SwarmVolume, str]]:
-        """Yield the volumes that the cluster has written, but not where the swarm's may be newer, as after a trial."""
+        """Yield the volumes that the cluster has written, but not where the swarm's may be newer, as after a test run."""
         names = NodeNames(self.nodes)
         # A service may have run, and have been removed since.
         released = {

@@ -10,22 +10,26 @@ class CopyReceipt(Struct, frozen=True):
 
     `fingerprint` is that of the source when it was copied, and empty until the copy is verified. `digests` are those
     that the copy can have as long as nothing else has written to it. It is `released` once a service may have used it,
-    and `is_for_trial` if its writers still ran in the swarm then.
+    and `is_for_test_run` if its writers still ran in the swarm then.
     """
 
     node_id: str
     fingerprint: str = ""
     digests: tuple[str, ...] = ()
     released: bool = False
-    is_for_trial: bool = False
+    is_for_test_run: bool = False
 
 
 class ServiceReceipt(Struct, frozen=True):
-    """What a service was created from: a `digest` of that, Docker's `version` of it, and whether it got a login."""
+    """What a service was created from: a `digest` of that, Docker's `version` of it, and whether it got a login.
+
+    It `is_for_test_run` if it still ran in the swarm when it was started here.
+    """
 
     digest: str = ""
     version: int = 0
     has_login: bool = False
+    is_for_test_run: bool = False
 
 
 class ImportRecord(Struct):

@@ -162,7 +162,7 @@ class WayBack:
         return found + [path for path, writes in bound_data(service) if writes and not self.is_in_place]
 
     def _waiting(self) -> list[SwarmService]:
-        """List the services that it leaves stopped. One that still runs in the swarm has only had a trial."""
+        """List the services that it leaves stopped. One that still runs in the swarm has only had a test run."""
         return [
             each
             for each in self.returning

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import suppress
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
@@ -173,17 +174,40 @@ def test_a_service_starts_in_its_last_release_on_its_last_data_or_not_at_all(
         move.finish()
 
 
-def test_the_real_move_does_not_take_the_data_of_a_trial() -> None:
+def test_the_real_move_does_not_take_the_data_of_a_test_run() -> None:
     move = Move()
     with pytest.MonkeyPatch.context() as patch:
         cluster = move.cluster = ModelCluster(move.swarm, lambda _: None)
         cluster.install(patch)
         move.export()
         move.run(move.exports[-1], copy_live=True, start_anyway=True)
-        cluster.archives["h1", "db"] = archive_of("rows of the trial")
+        cluster.archives["h1", "db"] = archive_of("rows of the test run")
         cluster.details.clear()
         cluster.started.clear()
         for each in move.swarm.services.values():
             move.stop(each)
         outcome = move.run(move.exports[-1])
     assert (list(outcome.started), outcome.volumes["db"].is_disputed) == (["seed"], True)
+
+
+class BindingService(ModelService):
+    def spec(self) -> dict[str, Any]:
+        spec = super().spec()
+        spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [
+            {"Type": "bind", "Source": "/srv/db", "Target": "/data"}
+        ]
+        return spec
+
+
+def test_a_test_run_on_a_bound_folder_is_not_taken_for_the_move() -> None:
+    move = Move()
+    move.swarm.services["db"] = db = BindingService("db")
+    with pytest.MonkeyPatch.context() as patch:
+        move.cluster = ModelCluster(move.swarm, lambda _: None)
+        move.cluster.install(patch)
+        patch.setattr("covey.migration.io.service_import.bound_folders", AsyncMock(return_value=[]))
+        move.export()
+        assert "db" in move.run(move.exports[-1], start_anyway=True).started
+        move.stop(db)
+        left = move.run(move.exports[-1]).left
+    assert any("db has started here before, and lacks what the swarm has written" in each for each in left)

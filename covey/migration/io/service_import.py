@@ -145,18 +145,18 @@ class ServiceImport:
             self.running.add(name)
         if self._has_other_release(name):
             self.updated.add(name)
-        made_from = record.receipts.get(name, self._receipt(name)).digest
-        if changed_settings(source, live) or made_from != self._receipt(name).digest:
+        receipt, runs_there = record.receipts.get(name, self._receipt(name)), name in self._run.swarm.running
+        if changed_settings(source, live) or receipt.digest != self._receipt(name).digest:
             state = "lacks what has changed in the swarm since"
         elif detail.service.stopped and not is_at_rest:
             state = f"was stopped; `covey service start {name}` starts it"
-        elif name in self._run.swarm.running and any(writes for _, writes in bound_data(source)):
+        elif (runs_there or receipt.is_for_test_run) and any(writes for _, writes in bound_data(source)):
             state = "lacks what the swarm has written to its bound folders since"
         else:
             return
         remedy = f"To move it anew, run `covey service rm {name}`, and repeat the import"
         text = f"service {name} has started here before, and {state}. {remedy}"
-        if name in self._run.swarm.running and detail.service.stopped:
+        if (runs_there and detail.service.stopped) or (receipt.is_for_test_run and not runs_there):
             self.left.append(text)
         else:
             self._run.tell.warn(text)
@@ -277,11 +277,13 @@ class ServiceImport:
             return
         for mount in self._wanted.sources[name].volumes:
             copies = run.record.copies.get(mount.name, {})
-            is_trial = any(
+            is_test_run = any(
                 each.name in run.swarm.running and own.writes for each, own in run.export.users(mount.name)
             )
             new = ((node, each) for node, each in copies.items() if not each.released)
-            copies |= {node: replace(each, released=True, is_for_trial=is_trial) for node, each in new}
+            copies |= {node: replace(each, released=True, is_for_test_run=is_test_run) for node, each in new}
+        receipt = run.record.receipts.get(name, self._receipt(name))
+        run.record.receipts[name] = replace(receipt, is_for_test_run=name in run.swarm.running)
         await run.save()
         await run.cluster.start_service(id)
         run.record.held.discard(name)

@@ -68,8 +68,8 @@ class VolumeCopier:
         ]
         is_current = receipt is not None and receipt.fingerprint == survey.fingerprint
         if receipt is not None and is_current and receipt.released and places:
-            if receipt.is_for_trial and not self._live:
-                await self._end_trial(transfer, receipt, places)
+            if receipt.is_for_test_run and not self._live:
+                await self._end_test_run(transfer, receipt, places)
             return
         is_there = is_current and any(each.used for each in places)
         if not is_there:
@@ -98,15 +98,15 @@ class VolumeCopier:
                 wanted = CreateVolume(name=volume.name, labels=volume.labels, options=volume.options)
                 await _ask(self._cluster.channel, NodeCallRequest(node_id=node.id, create_volume=wanted))
 
-    async def _end_trial(
+    async def _end_test_run(
         self, transfer: VolumeTransfer, receipt: CopyReceipt, places: Sequence[VolumeLocation]
     ) -> None:
-        """Refuse a copy that a trial has changed, although the swarm's is the same as it was."""
+        """Refuse a copy that a test run has changed, although the swarm's is the same as it was."""
         name = transfer.volume.name
         if await volume_digest(self._cluster.channel, name, receipt.node_id) not in receipt.digests:
             await self._refuse_used(transfer, receipt, places)
         if not (transfer.writers or self._plan):
-            await self._note(transfer.volume, replace(receipt, is_for_trial=False))
+            await self._note(transfer.volume, replace(receipt, is_for_test_run=False))
 
     async def _warn_if_full(self, transfer: VolumeTransfer, survey: FolderSurvey) -> None:
         """It is no error, since holes and compression may let the files fit."""

@@ -259,9 +259,9 @@ def test_the_way_back_starts_nothing_after_a_failure(failing: int) -> None:
 
 def test_the_data_of_a_trial_does_not_go_back() -> None:
     db = service(DATA)
-    trial = outcome(SwarmActivity(frozenset({"db"}), services={"db": db}), db, started={"db": "id"})
-    assert not trial.way_back("ssh://h1").copies
-    assert "stays here: volume data" in " ".join(trial.way_back("ssh://h1").notes())
+    test_run = outcome(SwarmActivity(frozenset({"db"}), services={"db": db}), db, started={"db": "id"})
+    assert not test_run.way_back("ssh://h1").copies
+    assert "stays here: volume data" in " ".join(test_run.way_back("ssh://h1").notes())
 
 
 def test_a_volume_goes_back_from_where_it_was_moved_to() -> None:
