@@ -25,7 +25,7 @@ from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
 from manager.store.lookup import find_node
 from manager.store.revisions import stable_revision
-from manager.store.view import BY_SERVICE, BY_VOLUME, View
+from manager.store.view import BY_VOLUME, View
 from manager.volumes.awaited_backups import end_waits
 from manager.volumes.claims import claim_restored
 from manager.volumes.inventory import mounted_volumes
@@ -387,7 +387,8 @@ def set_unloaded(draft: Draft, plan: RestorePlan, unloaded: bool) -> bool:
     others = tuple(each for each in service.unloaded if each != plan.place)
     if unloaded and others == service.unloaded:  # whatever an earlier load has left has been in use since
         written = (draft.get(VolumeLocation, location_id(plan.node.id, each.name)) for each in plan.volumes)
-        for copy in (*filter(None, written), *draft.find(VolumeLocation, BY_SERVICE, service.name)):
+        claimed = target_at(draft, service.name, service, plan.place).slot.copies
+        for copy in (*filter(None, written), *claimed):
             draft.put(replace(copy, awaits_dump=False))
     now = (*others, plan.place) if unloaded else others
     draft.put(replace(service, unloaded=now, dumps_loaded=service.dumps_loaded + unloaded))

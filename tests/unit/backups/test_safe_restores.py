@@ -237,6 +237,20 @@ def test_what_a_failed_load_has_left_is_not_set_aside_and_its_series_are_remembe
     assert failed_loads(cluster.tables, plan) == set()
 
 
+def test_the_restore_of_one_slot_does_not_forget_the_failed_load_of_another(cluster: BackupCluster) -> None:
+    id = cluster.deploy()
+    cluster.scale(id, 2)
+    cluster.run(2)
+    cluster.back_up(id, command="dump")
+    cluster.saved()
+    first, second = cluster.series()
+    cluster.stop(id)
+    cluster.run(2)
+    failed = cluster.restore(first, force=True)
+    cluster.restore(second, force=True)
+    assert failed_loads(cluster.tables, failed) == {each.name for each in failed.volumes}
+
+
 def test_another_service_gets_the_volumes_by_their_paths_and_no_series(cluster: BackupCluster) -> None:
     chosen = database(cluster)
     stopped(cluster, replace(PG, source="pg2"), replace(UPLOADS, source="up2"))
