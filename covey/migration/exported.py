@@ -1,4 +1,7 @@
-"""What an export of a swarm has. Nodes go by their names. These fields are stored in files: add, but do not rename."""
+"""The contents of an export of a swarm. These structs are stored in files: add fields, but do not rename them.
+
+A field that refers to a node has the node's name, not its id.
+"""
 
 from typing import Any
 
@@ -11,9 +14,12 @@ Json = dict[str, Any]
 
 
 class SwarmNode(Struct, frozen=True):
-    """A node, with the `address` of its dockerd. `data_root` is empty if the export could not ask it.
+    """A node of the swarm, with the `address` of its dockerd.
 
-    `read_at` is the time of the first export by the node's own clock. A later one does not show what tasks did between.
+    `data_root` is Docker's data directory there. It is empty if no export could ask the node.
+
+    `read_at` is the time of the first export, by the node's own clock. The import looks for volumes that were written
+    since then. A later export keeps that time, because it does not show what tasks did between the two exports.
     """
 
     id: str
@@ -39,8 +45,9 @@ class SwarmVolume(Struct, frozen=True):
 class MountedVolume(Struct, frozen=True):
     """A volume that a service mounts, and the `nodes` on which its tasks had it; none if no task is known.
 
-    It is `anonymous` if the next task would get another one. `by_host`: its name has that of the node in it.
-    An anonymous one `is_blank` if it was seen without files.
+    * `anonymous`: the next task would get another volume. That includes a name that a template makes from an id.
+    * `by_host`: a template puts the node's host name into the volume's name.
+    * `is_blank`: the volume is anonymous, and an export has seen that it has no files.
     """
 
     name: str
@@ -53,7 +60,7 @@ class MountedVolume(Struct, frozen=True):
 
 
 class SwarmImage(Struct, frozen=True):
-    """An image that no registry has: Docker's id of it, its name in the cluster, and a node that has it."""
+    """An image that is saved in the export: Docker's id of it, its name in the cluster, and a node that has it."""
 
     id: str
     name: str
@@ -61,10 +68,13 @@ class SwarmImage(Struct, frozen=True):
 
 
 class LastRun(Struct, frozen=True):
-    """What the last tasks of a service have shown at the swarm's `index`, which rises with each change; 0 if nothing.
+    """The state of a service's last tasks: for each slot the task that runs, or else the last that has run.
 
-    It `has_ended` if none of them is restarted, and `was_interrupted` if none has ended by itself. It `is_half_updated`
-    if one's container has other settings than the spec's. `image` is Docker's id of what they run by a tag.
+    * `index`: Docker's version index of that state, which rises with each change. 0: nothing is known.
+    * `has_ended`: the tasks have ended, and the swarm restarts none of them.
+    * `was_interrupted`: they have ended, but none by itself; a drain, for example, has shut them down.
+    * `is_half_updated`: a running task has other container settings than the service's spec.
+    * `image`: Docker's id of the image that they run, if the spec has only a tag and an import has asked the nodes.
     """
 
     index: int = 0
@@ -75,11 +85,15 @@ class LastRun(Struct, frozen=True):
 
 
 class SwarmService(Struct, frozen=True):
-    """A service, and the `nodes` of its tasks. Its image is the saved one `image_id`, or a registry's.
+    """A service of the swarm, with Docker's `spec` and the `nodes` of its last tasks.
 
-    `version` is Docker's of the service, and 0 in the exports of release 0.4.0, which lack all that follows it. If it
-    `is_stopped` for the move, `spec` is as it was before (`history`). `previous_replicas` is of the spec before this
-    one. Earlier tasks were seen on `former_nodes`. `pulled_id` is Docker's id of the image with `image_digest`.
+    * `image_id`: Docker's id of its image, if that is saved in the export. Otherwise the image comes from a registry.
+    * `image_digest`, `pulled_id`: the registry's digest and Docker's id of the image, if the spec has only a tag.
+    * `version`: Docker's version index of the service. It is 0 in the exports of release 0.4.0, which also lack all the
+      fields that follow it.
+    * `is_stopped`: the service is stopped for the move. `spec` is then as it was before the stop (see `history`).
+    * `previous_replicas`: the number of replicas in Docker's `PreviousSpec`.
+    * `former_nodes`: other nodes on which earlier tasks were seen.
     """
 
     spec: Json
@@ -96,7 +110,7 @@ class SwarmService(Struct, frozen=True):
 
     @property
     def unpinned_image(self) -> str:
-        """Docker's id of the image that the export has found by its tag."""
+        """Docker's id of the image that the export has found for the spec's tag; empty if the spec pins a digest."""
         return "" if "@" in self.image else self.image_id or self.pulled_id
 
     @property
@@ -117,7 +131,7 @@ class SwarmService(Struct, frozen=True):
 
     @property
     def can_end(self) -> bool:
-        """Whether the swarm may leave a task of it ended."""
+        """Whether its restart policy lets a task end without being replaced."""
         policy = self.spec["TaskTemplate"].get("RestartPolicy") or {}
         return policy.get("Condition", "any") != "any" or bool(policy.get("MaxAttempts"))
 
@@ -170,7 +184,7 @@ class SwarmExport(Struct, frozen=True):
 
     @property
     def unread_nodes(self) -> list[str]:
-        """The nodes of which it does not know the volumes."""
+        """The nodes that no export could ask, so that their volumes are unknown."""
         return [each.name for each in self.nodes if not each.data_root]
 
     def copies(self, name: str) -> dict[str, SwarmVolume]:
@@ -182,7 +196,11 @@ class SwarmExport(Struct, frozen=True):
         return [(each, mount) for each in self.services for mount in each.volumes if mount.name == name]
 
     def current_nodes(self, name: str) -> list[str]:
-        """Name the nodes whose copies of a volume count: those of its writers, else of its readers, else the only one."""
+        """Name the nodes that have the current data of a volume; none if the export cannot tell.
+
+        Those are the nodes of the tasks that write to it or, if no service writes, of the tasks that read it. If no
+        task is known, a single copy is taken as current, provided that all nodes were read.
+        """
         mounts = [mount for _, mount in self.users(name)]
         used = [each for each in mounts if each.writes] or mounts
         nodes, copies = sorted({node for each in used for node in each.nodes}), self.copies(name)

@@ -1,7 +1,7 @@
-"""What a swarm forgets when a service is stopped for the move, and whether a spec has changed otherwise. Pure.
+"""Restores what a swarm forgets when a service is stopped for the move, and compares specs. Pure.
 
-`docker service scale NAME=0` loses the number, and deletes the tasks, which alone say where the data is and whether the
-service has ended. So each export and each import hands its `History` of a service on to the next.
+`docker service scale NAME=0` loses the number of replicas, and deletes the tasks, which alone say where the data is and
+whether the service has ended. So each export and each import passes its `History` of a service on to the next.
 """
 
 import json
@@ -14,16 +14,19 @@ from msgspec.structs import replace
 from .exported import Json, LastRun, MountedVolume, SwarmService
 
 STOP_CONSTRAINT = "node.id==moved-to-covey"
-"""Stops a global service, which has no number."""
+"""A constraint that no node meets. It stops a global service, which cannot be scaled to 0."""
 
 ENDED = ("complete", "shutdown", "failed", "rejected", "orphaned", "remove")
 """The states of a task that runs no more."""
 
-_ORDERED = ("Command", "Args", "Test", "Preferences")
+_ORDERED = ("Command", "Args", "Test", "Preferences")  # the lists of a spec whose order matters
 
 
 class History(Struct, frozen=True):
-    """These fields of a `SwarmService`, as they were last seen. It is stored: add fields, but do not rename them."""
+    """The fields of the same names of a `SwarmService`, as they were last seen.
+
+    It is stored: add fields, but do not rename them.
+    """
 
     replicas: int = 0
     nodes: tuple[str, ...] = ()
@@ -45,7 +48,11 @@ def has_stop_constraint(service: SwarmService) -> bool:
 
 
 def before_stop(service: SwarmService, earlier: History | None) -> SwarmService:
-    """Return a service as it was before it was stopped for the move, with what is known of its earlier tasks."""
+    """Return a service as it was before it was stopped for the move, with what is known of its earlier tasks.
+
+    A service counts as stopped if it has `STOP_CONSTRAINT`, or has 0 replicas and had more `earlier`. One that is not
+    stopped keeps its spec.
+    """
     spec, is_stopped = service.spec, service.is_stopped
     if has_stop_constraint(service):
         task = spec["TaskTemplate"]
@@ -56,11 +63,12 @@ def before_stop(service: SwarmService, earlier: History | None) -> SwarmService:
         spec, is_stopped = {**spec, "TaskTemplate": {**task, "Placement": placement}}, True
     if earlier is None:
         return replace(service, spec=spec, is_stopped=is_stopped)
-    service = replace(service, last_run=_later(service.last_run, earlier.last_run))
+    service = replace(service, last_run=_newer_run(service.last_run, earlier.last_run))
     if service.replicas == 0 and earlier.replicas:
         mode = {"Replicated": {"Replicas": service.previous_replicas or earlier.replicas}}
         spec, is_stopped = {**spec, "Mode": mode}, True
-    if is_stopped or not service.nodes:  # while it stops, some of its tasks are gone already
+    # A service that is being stopped may still show some of its tasks, so old and new nodes are merged.
+    if is_stopped or not service.nodes:
         service = replace(
             service,
             nodes=tuple(sorted({*service.nodes, *earlier.nodes})),
@@ -70,16 +78,19 @@ def before_stop(service: SwarmService, earlier: History | None) -> SwarmService:
     return replace(service, spec=spec, is_stopped=is_stopped, former_nodes=tuple(sorted(former)))
 
 
-def _later(one: LastRun, other: LastRun) -> LastRun:
+def _newer_run(one: LastRun, other: LastRun) -> LastRun:
+    """Return the state with the higher index, corrected by what the older state shows."""
     first, last = (other, one) if one.index >= other.index else (one, other)
-    if last.was_interrupted and first.index and not first.has_ended:  # by the drain of its node
+    # Tasks that were seen running and were then shut down, as by a drain, are still meant to run.
+    if last.was_interrupted and first.index and not first.has_ended:
         last = replace(last, has_ended=False)
-    return replace(last, image=last.image or first.image * (first.index == last.index))
+    return replace(last, image=last.image or (first.image if first.index == last.index else ""))
 
 
 def _with_earlier_volumes(service: SwarmService, earlier: History) -> Iterator[MountedVolume]:
+    """Yield the volumes of a service, with the names and nodes that only its deleted tasks showed."""
     for mount in service.volumes:
-        if "{{" in mount.name:  # only its tasks knew the names
+        if "{{" in mount.name:  # a template that could not be filled in, as the tasks are gone
             yield from [each for each in earlier.volumes if each.target == mount.target] or [mount]
         else:
             nodes = {node for each in earlier.volumes if each.name == mount.name for node in each.nodes}
@@ -95,22 +106,23 @@ def changed_settings(one: SwarmService, other: SwarmService) -> list[str]:
 
 
 def settings_of(service: SwarmService) -> Json:
-    """Return the settings of a spec by name, in a form that `docker service update` leaves as it is.
+    """Return the settings of a spec by name, in a form that can be compared across a `docker service update`.
 
-    That command sorts lists, and fills in empty objects, also those that it is not told to change.
+    That command sorts lists and fills in empty objects, even in settings that it is not told to change.
     """
     task = dict(service.spec["TaskTemplate"])
     container = task.pop("ContainerSpec", {})
     found = {**service.spec, **task, **container, "Labels": service.spec.get("Labels"), "TaskTemplate": None}
-    return dict(_plain({**found, "ContainerLabels": container.get("Labels")}))
+    return dict(_normalized({**found, "ContainerLabels": container.get("Labels")}))
 
 
-def _plain(value: Any, name: str = "") -> Any:
+def _normalized(value: Any, name: str = "") -> Any:
+    """Drop empty values and sort lists, at all depths. `name` is the key under which `value` stands."""
     if isinstance(value, dict):
-        if name.endswith("Labels"):  # one may have no value
+        if name.endswith("Labels"):  # a label with an empty value still counts
             return value
-        return {key: kept for key, each in value.items() if (kept := _plain(each, key))}
+        return {key: kept for key, each in value.items() if (kept := _normalized(each, key))}
     if isinstance(value, list):
-        items = [_plain(each) for each in value]
+        items = [_normalized(each) for each in value]
         return items if name in _ORDERED else sorted(items, key=lambda each: json.dumps(each, sort_keys=True))
     return value

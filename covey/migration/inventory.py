@@ -38,12 +38,18 @@ class DockerHost(Struct, frozen=True):
 
     @property
     def knows_registries(self) -> bool:
-        """Whether only images that were pulled or pushed have digests. In containerd's store, all have."""
+        """Whether an image's `RepoDigests` show that a registry has had it.
+
+        In Docker's classic image store, only pulled or pushed images have them. In containerd's store, all do.
+        """
         return "io.containerd.snapshotter" not in str(self.info.get("DriverStatus"))
 
 
 def node_names(nodes: Sequence[Json]) -> dict[str, str]:
-    """Return the names of nodes by id. A host that has joined twice keeps its name in the node that is ready."""
+    """Return a unique name for each node, by id: its host name, or its id if several nodes have that host name.
+
+    A host that has joined twice is two nodes. If only one of them is ready, that node keeps the host name.
+    """
     names = {each["ID"]: each.get("Description", {}).get("Hostname") or each["ID"] for each in nodes}
     ready = {each["ID"] for each in nodes if each["Status"]["State"] == "ready"}
     all_named, ready_named = Counter(names.values()), Counter(names[id] for id in ready)
@@ -54,9 +60,10 @@ def node_names(nodes: Sequence[Json]) -> dict[str, str]:
 
 
 class Inventory:
-    """Describes the services of one swarm. `hosts` are by the names of nodes; `notes` name what will not move.
+    """Describes the services of one swarm. `hosts` are by the names of nodes.
 
-    What the swarm no longer shows is taken from an `earlier` export.
+    What the swarm no longer shows is taken from an `earlier` export. Calls of `service` collect the `images` to save,
+    by Docker's id, and `notes` on what will not move.
     """
 
     def __init__(
@@ -78,8 +85,8 @@ class Inventory:
         self.images = dict[str, SwarmImage]()
         self.notes = list[str]()
 
-    def placed(self, service: Json) -> SwarmService:
-        """Describe a service as a manager alone shows it: its spec, and what its tasks have done."""
+    def from_manager(self, service: Json) -> SwarmService:
+        """Describe a service from its spec and its tasks, which a manager shows. The image is not looked up."""
         spec, tasks = service["Spec"], self._last_tasks(service["ID"])
         found = SwarmService(
             spec,
@@ -89,6 +96,7 @@ class Inventory:
             previous_replicas=SwarmService(service.get("PreviousSpec") or spec).replicas or 0,
         )
         has_ended = self._has_ended(found, service["ID"], tasks)
+        # The remaining tasks of a stopped service do not show what they did before, so `last_run` stays unknown.
         if not tasks or ((found.replicas == 0 or has_stop_constraint(found)) and not has_ended):
             return found
         running = [each for each in tasks if each["Status"]["State"] == each["DesiredState"] == "running"]
@@ -97,12 +105,12 @@ class Inventory:
             has_ended,
             was_interrupted=has_ended
             and all(each["Status"]["State"] not in ("complete", "failed") for each in tasks),
-            is_half_updated=not all(_is_of_spec(each, spec) for each in running),
+            is_half_updated=not all(_matches_spec(each, spec) for each in running),
         )
         return replace(found, last_run=last_run)
 
     def _has_ended(self, service: SwarmService, id: str, last: Sequence[Json]) -> bool:
-        """Tell whether tasks have run, and none is to follow, although nobody has stopped the service."""
+        """Tell whether the `last` tasks have ended and none is to follow, for another reason than the stop."""
         if not service.can_end:
             return False
         own = (each for each in self._tasks if each.get("ServiceID") == id)
@@ -111,6 +119,7 @@ class Inventory:
             for each in own
         ):
             return False
+        # The stop ends tasks, too. After it, only tasks that had completed by themselves count as ended.
         if service.replicas == 0 or has_stop_constraint(service):
             return bool(last) and all(
                 each["Status"]["State"] == "complete" and each["DesiredState"] != "remove" for each in last
@@ -118,12 +127,15 @@ class Inventory:
         return bool(last)
 
     def service(self, service: Json, *, save: bool = False) -> SwarmService:
-        """Describe a service, and add its image to `images` if no registry has that, or to `save` it anyway."""
+        """Describe a service fully: as it was before the stop, and with its image.
+
+        The image is added to `images` if no registry has it, or if `save` is set.
+        """
         tasks = self._last_tasks(service["ID"])
         earlier = next(
             (each for each in self._earlier.services if each.name == service["Spec"]["Name"]), None
         )
-        found = before_stop(self.placed(service), None if earlier is None else history_of(earlier))
+        found = before_stop(self.from_manager(service), None if earlier is None else history_of(earlier))
         for port in service.get("Endpoint", {}).get("Ports") or ():
             asked = (service["Spec"].get("EndpointSpec") or {}).get("Ports") or ()
             if port.get("PublishedPort") not in {each.get("PublishedPort") for each in asked}:
@@ -132,11 +144,11 @@ class Inventory:
                 )
         try:
             return self._with_image(found, tasks, earlier, save=save)
-        except InvalidArgument:  # the translation names it
+        except InvalidArgument:  # `Translation` reports the invalid spec
             return found
 
     def volumes(self) -> tuple[SwarmVolume, ...]:
-        """List the volumes of all nodes."""
+        """List the volumes of all nodes. Those of a node that was not read this time come from the earlier export."""
         read_earlier = {each.name for each in self._nodes.values() if each.data_root} - self._hosts.keys()
         return tuple(each for each in self._earlier.volumes if each.node in read_earlier) + tuple(
             SwarmVolume(
@@ -171,6 +183,7 @@ class Inventory:
         return sorted(by_slot.values(), key=ran.index)
 
     def _mounted_volumes(self, spec: Json, tasks: Sequence[Json]) -> Iterator[MountedVolume]:
+        """Yield the named volumes of a spec, then the anonymous ones, which only running containers show."""
         mounts = spec["TaskTemplate"].get("ContainerSpec", {}).get("Mounts") or ()
         named = [each for each in mounts if each.get("Type") == "volume" and each.get("Source")]
         for mount in named:
@@ -189,13 +202,14 @@ class Inventory:
         try:
             for task in tasks:
                 nodes.setdefault(template.expand("mount", source, self._facts(shared, task)), []).append(task)
-            if not tasks:  # the slots that it had are not known, so all count whose volumes exist
+            # Without tasks the slots are unknown. Try slot numbers, and keep the names for which a volume exists.
+            if not tasks:
                 known = {each.name for each in self.volumes()}
                 slots = (replace(shared, task_slot=str(slot)) for slot in range(1, len(known) + 2))
                 nodes = {
                     name: [] for each in slots if (name := template.expand("mount", source, each)) in known
                 }
-        except InvalidArgument:  # the translation names it
+        except InvalidArgument:  # `Translation` reports the invalid spec
             return
         has_ids = any(field in source for field in (".Task.ID", ".Task.Name", ".Node.ID", ".Service.ID"))
         has_ids |= ".Task.Slot" in source and "Global" in spec.get("Mode", {})  # its slot is the node's id
@@ -225,7 +239,11 @@ class Inventory:
     def _with_image(
         self, service: SwarmService, tasks: Sequence[Json], earlier: SwarmService | None, *, save: bool
     ) -> SwarmService:
-        """Say which image a service has. One that its spec pins is a registry's, unless that runs in the swarm itself."""
+        """Return the service with its image: a registry's digest, or the id of an image that is added to `images`.
+
+        An image that the spec pins by digest is left to its registry. It is saved all the same if `save` is set, if the
+        earlier export has saved it, or if the registry is on a loopback address, and so runs in the swarm itself.
+        """
         image = reference.parse(service.image)
         earlier = earlier if earlier is not None and _image_key(earlier) == _image_key(service) else None
         must_save = (
@@ -235,13 +253,13 @@ class Inventory:
         )
         if image.digest and not must_save:
             return service
-        found = self._running_images([each for each in tasks if _is_of_spec(each, service.spec)])
+        found = self._running_images([each for each in tasks if _matches_spec(each, service.spec)])
         if (
             not found
             and earlier is not None
             and (earlier.image_id or (earlier.image_digest and not must_save))
         ):
-            # That is what its last task ran, whatever has the name by now.
+            # No task shows the image. The earlier export knows what ran; the tag may name another image by now.
             for saved in (each for each in self._earlier.images if each.id == earlier.image_id):
                 self._add_image(saved)
             return replace(
@@ -270,7 +288,7 @@ class Inventory:
 
     def _add_image(self, image: SwarmImage) -> None:
         names = {each.name: each.id for each in self.images.values()}
-        self.images.setdefault(image.id, replace(image, name=_free_name(image.name, image.id, names)))
+        self.images.setdefault(image.id, replace(image, name=_unique_name(image.name, image.id, names)))
 
     def _running_images(self, tasks: Sequence[Json]) -> list[tuple[str, Json]]:
         """List with their nodes the images that tasks run. That of the newest comes last."""
@@ -294,15 +312,18 @@ class Inventory:
         return sorted(named, key=lambda each: each[1].get("Created", 0))
 
 
-def _is_of_spec(task: Json, spec: Json) -> bool:
-    """Tell whether a task is of the release that its service should have. After a failed update, some are not."""
+def _matches_spec(task: Json, spec: Json) -> bool:
+    """Tell whether a task has the container settings of its service's spec. After a failed update, some do not."""
     wanted = spec["TaskTemplate"].get("ContainerSpec", {})
     both = wanted, task.get("Spec", {}).get("ContainerSpec", wanted)
     return not changed_settings(*(SwarmService({"TaskTemplate": {"ContainerSpec": each}}) for each in both))
 
 
 def _image_key(service: SwarmService) -> tuple[str, int]:
-    """People give a tag's new image to a service by `docker service update --force`."""
+    """Return what must be unchanged for the image of an earlier export to be still valid.
+
+    That includes `ForceUpdate`: people give a tag's new image to a service by `docker service update --force`.
+    """
     return service.image, service.spec["TaskTemplate"].get("ForceUpdate", 0)
 
 
@@ -311,15 +332,19 @@ def _tag_of(service: SwarmService) -> str:
     return replace(image, tag=image.tag or "latest", digest="").familiar
 
 
-def _free_name(name: str, id: str, taken: Mapping[str, str]) -> str:
+def _unique_name(name: str, id: str, taken: Mapping[str, str]) -> str:
+    """Return `name`, with the start of the image's id appended if another image has it. `taken` has ids by name."""
     return name if taken.get(name, id) == id else f"{name}-{id.partition(':')[2][:12]}"
 
 
 def image_names(export: SwarmExport) -> dict[str, str]:
-    """Return for each service with a saved image the name that it has for it, unless that is another image's."""
+    """Return the name in the cluster of each saved image, by service.
+
+    That is the name in the service's spec, with a suffix if another saved image has the same name.
+    """
     taken, names = {each.name: each.id for each in export.images}, dict[str, str]()
     for service in (each for each in export.services if each.image_id):
-        names[service.name] = _free_name(_tag_of(service), service.image_id, taken)
+        names[service.name] = _unique_name(_tag_of(service), service.image_id, taken)
         taken[names[service.name]] = service.image_id
     return names
 
@@ -332,7 +357,7 @@ def running_images(containers: Sequence[Json], service: str) -> list[str]:
 
 
 def host_notes(node: str, host: DockerHost) -> Iterator[str]:
-    """Name what a node has besides the swarm."""
+    """Yield notes on what a host has outside the swarm's state, and so will not move."""
     plain = (each for each in host.containers if _TASK_LABEL not in (each.get("Labels") or {}))
     if names := sorted(each["Names"][0].lstrip("/") for each in plain):
         yield f"containers on {node} that are of no service: {', '.join(names)}"
@@ -361,6 +386,7 @@ def volume_notes(export: SwarmExport) -> Iterator[str]:
             any(each.options for node, each in copies.items() if node in (current or copies))
             or users[0][1].anonymous
         ):
+            # A volume with options is created anew and not copied; an anonymous one has its note above.
             continue
         elif not current:
             yield f"volume {name} on {', '.join(copies)}: no task shows which copy counts; import it with --volume"

@@ -14,12 +14,17 @@ from .start_rule import SwarmActivity, Verdict, VolumeFacts
 
 @dataclass(frozen=True, slots=True)
 class ImportOutcome:
-    """What is `left` to do, and what has become of the `services` that were to move.
+    """The result of one import.
 
-    `verdicts` are of those that were held so far. `started` has the ids of all that have run in the cluster, and
-    `running` the names of those that should now. The `outdated` have started, but could not take the place of
-    the swarm's. The `updated` have got another release here.
-    The move `is_in_place` if swarm and cluster are one and the same host.
+    * `left`: messages that say what is left to do.
+    * `services`: the export's services that were to move.
+    * `verdicts`: by name, for the services that had not started before this import.
+    * `started`: the ids of all services that have started in the cluster, now or earlier, by name.
+    * `running`: the names of the started services that should be running now.
+    * `is_in_place`: the swarm and the cluster are one and the same host.
+    * `outdated`: the started services that cannot take over from the swarm's (see `ServiceImport`).
+    * `updated`: the started services that were given another image or environment in the cluster.
+    * `places`: the locations of the cluster's volumes.
     """
 
     export: SwarmExport
@@ -38,7 +43,10 @@ class ImportOutcome:
     places: Sequence[VolumeLocation] = ()
 
     def to_stop(self, *, ready: bool) -> list[SwarmService]:
-        """List the services that still run in the swarm, and then start in the cluster; or those that would not yet."""
+        """List the imported services that still run in the swarm, and are `ready` for the stop, or are not.
+
+        A service is ready if nothing but the stop keeps the cluster from taking over.
+        """
         unready = self._unready()
         return [
             each
@@ -50,7 +58,10 @@ class ImportOutcome:
         return [each for each in self.services if each.name in self.verdicts or each.name in self.started]
 
     def _unready(self) -> set[str]:
-        """Name the services that would not start, and those that share a stack or a volume with one of them."""
+        """Name the services that should not be stopped in the swarm yet.
+
+        Those are the services that would not start in the cluster, and all that depend on them by a stack or a volume.
+        """
         ready = {name for name, each in self.verdicts.items() if each.is_ready}
         for service in (
             each for each in self.services if each.name in self.started and each.name not in self.outdated
@@ -58,13 +69,14 @@ class ImportOutcome:
             if not any(self.volumes.get(each.name, VolumeFacts()).is_disputed for each in service.volumes):
                 ready.add(service.name)
         unready = [each for each in self.services if each.name not in ready]
-        # Only a stop that is printed lets a volume be copied.
+        # Add the running writers that are not part of this import. No stop is printed for them, so their volumes
+        # could not be copied.
         unready += (
             each
             for each in self.export.services
-            if each not in self.services and each.name in self.swarm.running and _written(each)
+            if each not in self.services and each.name in self.swarm.running and _written_volumes(each)
         )
-        for one in unready:  # it grows
+        for one in unready:  # the loop also visits the services that it appends
             unready += (each for each in self.services if each not in unready and _belong_together(one, each))
         return {each.name for each in unready}
 
@@ -72,19 +84,18 @@ class ImportOutcome:
         """Return what undoes the import, and the stop of the services that are ready for it."""
         stopping, live = self.to_stop(ready=True), self.swarm.services
 
-        def returns(service: SwarmService) -> bool:
+        def must_run_again(service: SwarmService) -> bool:
             now = service if live is None else live.get(service.name)
             if now is None or now.last_run.has_ended or not (service.replicas or service.is_global):
                 return False
-            has_left = (
-                service.name in self.started and service.name not in self.swarm.running
-            )  # as by a drain
+            # A drain can end a service in the swarm without the stop.
+            has_left = service.name in self.started and service.name not in self.swarm.running
             return live is None or now.is_stopped or has_left or service in stopping
 
-        returning = list(filter(returns, self.services))
+        returning = list(filter(must_run_again, self.services))
         copies = list(self._copies_back())
         data_nodes = {
-            each.name: {node for mount in each.volumes for node in self._taken_from(mount.name)}
+            each.name: {node for mount in each.volumes for node in self._source_nodes(mount.name)}
             for each in returning
         }
         return WayBack(
@@ -99,19 +110,24 @@ class ImportOutcome:
             self.updated,
         )
 
-    def _taken_from(self, volume: str) -> Collection[str]:
+    def _source_nodes(self, volume: str) -> Collection[str]:
+        """Name the swarm's nodes whose copies of a volume this import has chosen, or else an earlier one."""
         return (
             self.volumes.get(volume, VolumeFacts()).copies.keys() or self.record.copies.get(volume, {}).keys()
         )
 
     def _copies_back(self) -> Iterator[tuple[SwarmVolume, str]]:
-        """Yield the volumes that the cluster has written, but not where the swarm's may be newer, as after a test run."""
+        """Yield the swarm's volumes to copy back, each with the cluster's node that has the data now.
+
+        Those are the volumes that the cluster may have written. A volume is left out if the swarm's copy may be newer,
+        as after a test run.
+        """
         names = NodeNames(self.nodes)
-        # A service may have run, and have been removed since.
+        # `started` lacks a service that has run and was removed since, but the receipts of its volumes remain.
         released = {
             name for name, each in self.record.copies.items() if any(one.released for one in each.values())
         }
-        written = ((each.name, name) for each in self.services for name in _written(each))
+        written = ((each.name, name) for each in self.services for name in _written_volumes(each))
         for name in sorted(
             {name for service, name in written if service in self.started or name in released}
         ):
@@ -124,15 +140,17 @@ class ImportOutcome:
             receipts = self.record.copies.get(name, {})
             moved_to = counting([each for each in self.places if each.name == name])
             for node, receipt in receipts.items():
-                if node in copies and node in self._taken_from(name):
+                if node in copies and node in self._source_nodes(name):
+                    # The volume may have been moved within the cluster. Only a single copy can be traced.
                     node_id = moved_to[0].node_id if len(receipts) == len(moved_to) == 1 else receipt.node_id
                     yield copies[node], names.typed(node_id)
 
 
-def _written(service: SwarmService) -> set[str]:
+def _written_volumes(service: SwarmService) -> set[str]:
     return {each.name for each in service.volumes if each.writes and not each.anonymous}
 
 
 def _belong_together(one: SwarmService, other: SwarmService) -> bool:
-    shares = not _written(one).isdisjoint(each.name for each in other.volumes)
+    """Tell whether `other` mounts a volume that `one` writes, or belongs to the same stack."""
+    shares = not _written_volumes(one).isdisjoint(each.name for each in other.volumes)
     return shares or bool(one.stack and one.stack == other.stack)

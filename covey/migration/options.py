@@ -12,9 +12,12 @@ from .exported import SwarmExport
 
 @dataclass(frozen=True, slots=True)
 class ImportOptions:
-    """The flags of `covey migrate import`. `addresses` and `renamed` are by the names of the swarm's nodes.
+    """The flags of `covey migrate import`.
 
-    A value of `volume_nodes` may be several names, with commas between them.
+    * `address` (`--from`): a manager of the swarm.
+    * `addresses` (`--node`): the address of a node's dockerd, by the name of the swarm's node.
+    * `renamed` (`--to`): the name of the cluster's node, by the name of the swarm's node that it replaces.
+    * `volume_nodes` (`--volume`): the names of the nodes whose copies to take, with commas between them, by volume.
     """
 
     stack: str = ""
@@ -36,7 +39,11 @@ class ImportOptions:
         return name in self.use_existing or f"{kind}:{name}" in self.use_existing
 
     def applied_to(self, export: SwarmExport, machine: str) -> SwarmExport:
-        """Return an export with the addresses that count on this machine. Raises `InvalidArgument` for unknown names."""
+        """Return the export with the addresses by which this `machine` reaches the swarm.
+
+        `--from` and `--node` replace those of the export. A Unix socket of another machine is dropped. Raises
+        `InvalidArgument` if a flag names a node or a copy of a volume that the export does not have.
+        """
         names = [each.name for each in export.nodes]
         if unknown := sorted({*self.addresses, *self.renamed} - set(names)):
             raise InvalidArgument(f"the export has no node {unknown[0]}; it has {', '.join(names)}")

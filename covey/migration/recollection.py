@@ -1,4 +1,4 @@
-"""Completes an export, and what the swarm says now, with what earlier imports have seen; the record learns of both."""
+"""Completes an export and the swarm's current state with what earlier imports have seen, and updates the record."""
 
 import dataclasses
 
@@ -11,7 +11,7 @@ from .start_rule import SwarmActivity
 
 
 def with_first_times(export: SwarmExport, record: ImportRecord) -> SwarmExport:
-    """Return an export whose nodes have the times of the first one that was imported."""
+    """Give each node of an export the earliest `read_at` that any import has seen, and note that in the record."""
     for node in (each for each in export.nodes if each.read_at):
         record.read_at[node.id] = min(node.read_at, record.read_at.get(node.id, node.read_at))
     nodes = (
@@ -23,7 +23,11 @@ def with_first_times(export: SwarmExport, record: ImportRecord) -> SwarmExport:
 def with_histories(
     export: SwarmExport, swarm: SwarmActivity, record: ImportRecord
 ) -> tuple[SwarmExport, SwarmActivity]:
-    """Return both with their services as before the stop."""
+    """Return `export` and `swarm` with their services as they were before the stop.
+
+    The record's history completes the exported service, which in turn completes the live one. The result becomes the
+    record's new history.
+    """
     services, live = list[SwarmService](), dict(swarm.services or {})
     for exported in export.services:
         name, earlier = exported.name, record.histories.get(exported.name)

@@ -15,14 +15,15 @@ from .start_rule import SwarmActivity
 from .swarm_placement import allowed_nodes, bound_data, is_local, local_data
 
 _MANAGER_WAIT_S = 300
-_REVIVE = (
+# Ends Covey on a host, if it is installed there, and starts Docker.
+_BACK_TO_DOCKER = (
     "if command -v coveyd; then systemctl disable --now coveyd && coveyd --stop-tasks; fi && "
     "systemctl enable --now docker.socket docker"
 )
 
 
 def over_ssh(address: RemoteAddress, command: Sequence[str], *, shared: bool = True) -> list[str]:
-    """Return what runs a command on another host. Its words stay text for the shell over there."""
+    """Return the arguments that run a command on another host. Its words are quoted for the remote shell."""
     return ssh_to(address, shlex.join(command), shared=shared)
 
 
@@ -42,23 +43,30 @@ class SwarmManager(NamedTuple):
 
 
 def in_swarm(manager: SwarmManager, services: Sequence[SwarmService], *, running: bool) -> Iterator[str]:
-    """Yield what stops services in the swarm, or has them run again. Only a constraint stops a global one."""
+    """Yield the commands that stop services in the swarm, or with `running` start them again.
+
+    A replicated service is scaled. A global service cannot be, so it gets or loses `STOP_CONSTRAINT`.
+    """
     for service in (each for each in services if each.is_global):
         flag = "--constraint-rm" if running else "--constraint-add"
         yield manager.docker("service", "update", "--detach", flag, STOP_CONSTRAINT, service.name)
     if numbers := [
-        f"{each.name}={each.replicas * running}" for each in services if each.replicas is not None
+        f"{each.name}={each.replicas if running else 0}" for each in services if each.replicas is not None
     ]:
         yield manager.docker("service", "scale", *numbers)
 
 
 @dataclass(frozen=True, slots=True)
 class WayBack:
-    """What undoes an import into the cluster at `host`.
+    """The commands that undo an import into the cluster at `host`, and notes on them.
 
-    `started` names the cluster's services that have run, and `returning` are those that the swarm is to run again.
-    `copies` has the volumes that go back, each with its node in the cluster.
-    `data_nodes` are by service, where they are not the nodes of its tasks. The rest is as in `ImportOutcome`.
+    * `started`: the names of the services that have started in the cluster.
+    * `returning`: the services that the swarm is to run again.
+    * `copies`: the swarm's volumes to copy back, each with the cluster's node that has the data.
+    * `data_nodes`: by service, the swarm's nodes from which its volumes were taken. If there are none, the nodes of its
+      tasks count.
+
+    The other fields are as in `ImportOutcome`.
     """
 
     host: str
@@ -76,18 +84,20 @@ class WayBack:
         return SwarmManager(self.export.address, self.swarm.uses_sudo)
 
     @property
-    def _is_silent(self) -> bool:
+    def _no_manager(self) -> bool:
+        """Whether no manager of the swarm has answered, so that the state of its nodes and services is unknown."""
         return self.swarm.services is None
 
     def commands(self) -> list[str]:
         """Return the lines. Each runs only if the one before it has succeeded, and each can be repeated."""
-        lines = [*self._in_cluster(), *self._revive_hosts(), *self._keep_with_data()]
+        lines = [*self._in_cluster(), *self._restart_hosts(), *self._keep_with_data()]
         lines += in_swarm(
-            self._manager, [each for each in self.returning if each not in self._waiting()], running=True
+            self._manager, [each for each in self.returning if each not in self._left_stopped()], running=True
         )
         return [f"{line} &&" for line in lines[:-1]] + lines[-1:]
 
     def _in_cluster(self) -> Iterator[str]:
+        """Yield the commands that stop the services in the cluster, and copy their volumes back."""
         covey, addresses = ["covey", "-H", self.host], {each.name: each.address for each in self.export.nodes}
         if self.started:
             yield shlex.join([*covey, "service", "stop", *self.started])
@@ -103,8 +113,11 @@ class WayBack:
         return self.data_nodes.get(service.name) or service.nodes
 
     def _needed_nodes(self) -> list[SwarmNode]:
-        """List the nodes without which a service could not run as before."""
-        if self._is_silent:  # any host may be the manager that is missing
+        """List the swarm's nodes without which a returning service could not run as before.
+
+        A service needs its former nodes if its data is there, or if no node that it is allowed on takes tasks now.
+        """
+        if self._no_manager:  # any host may be the manager that is missing
             return [each for each in self.export.nodes if each.data_root and self.returning]
         needed, idle = set[str](), self.swarm.down | self.swarm.drained | self.swarm.removed
         for service in self.returning:
@@ -118,20 +131,21 @@ class WayBack:
         return [
             each
             for each in self._needed_nodes()
-            if self._is_silent or each.name in self.swarm.down | self.swarm.removed
+            if self._no_manager or each.name in self.swarm.down | self.swarm.removed
         ]
 
-    def _revive_hosts(self) -> Iterator[str]:
+    def _restart_hosts(self) -> Iterator[str]:
+        """Yield the commands that start Docker on the needed hosts, wait for a manager, and end the drains."""
         for node in self._off_nodes():
-            yield _as_root(node, _REVIVE)
-        if self._is_silent and self.returning:
+            yield _as_root(node, _BACK_TO_DOCKER)
+        if self._no_manager and self.returning:
             waiting = f"until {self._manager.docker('node', 'ls')}; do sleep 10; done"
             yield shlex.join(["timeout", "--foreground", str(_MANAGER_WAIT_S), "sh", "-c", waiting])
         for node in self._needed_nodes():
-            if node.name in self.swarm.drained or (self._is_silent and len(self.export.nodes) > 1):
+            if node.name in self.swarm.drained or (self._no_manager and len(self.export.nodes) > 1):
                 yield self._manager.docker("node", "update", "--availability", "active", node.id)
 
-    def _confining(self, service: SwarmService) -> list[str]:
+    def _data_constraints(self, service: SwarmService) -> list[str]:
         """Return the constraints that keep a service on the nodes with its data."""
         nodes = self._nodes_of(service)
         own = [each for each in self.export.nodes if each.name in nodes]
@@ -141,12 +155,13 @@ class WayBack:
         return [_rule(own[0], "==")] if len(own) == 1 else [_rule(each, "!=") for each in others]
 
     def _keep_with_data(self) -> Iterator[str]:
+        """Yield the updates that tie services to the nodes with their data, and force new tasks where needed."""
         for service in self.returning:
-            flags = [word for rule in self._confining(service) for word in ("--constraint-add", rule)]
+            flags = [word for rule in self._data_constraints(service) for word in ("--constraint-add", rule)]
             now = (self.swarm.services or {}).get(service.name, service)
-            is_over = now.last_run.was_interrupted or (self._is_silent and service.can_end)
-            if is_over and service not in self._waiting():
-                flags.append("--force")  # its policy restarts nothing
+            is_over = now.last_run.was_interrupted or (self._no_manager and service.can_end)
+            if is_over and service not in self._left_stopped():
+                flags.append("--force")  # its restart policy would not replace the ended tasks
             if flags:
                 yield self._manager.docker("service", "update", "--detach", *flags, service.name)
 
@@ -157,12 +172,16 @@ class WayBack:
         copied, found = {volume.name for volume, _ in self.copies}, list[str]()
         for name in (each.name for each in service.volumes if each.writes and not each.anonymous):
             is_bound = any(each.options for each in self.export.copies(name).values())
+            # A volume that binds a folder needs no copy if swarm and cluster are the same host.
             if name not in copied and is_local(self.export, name) and not (is_bound and self.is_in_place):
                 found.append(f"volume {name}")
         return found + [path for path, writes in bound_data(service) if writes and not self.is_in_place]
 
-    def _waiting(self) -> list[SwarmService]:
-        """List the services that it leaves stopped. One that still runs in the swarm has only had a test run."""
+    def _left_stopped(self) -> list[SwarmService]:
+        """List the returning services that stay stopped, because the swarm lacks their newest data or release.
+
+        A service that still runs in the swarm is not listed: it has only had a test run in the cluster.
+        """
         return [
             each
             for each in self.returning
@@ -183,24 +202,24 @@ class WayBack:
             if self.swarm.services is not None and name not in self.swarm.services
         ]:
             yield f"The swarm no longer has {', '.join(gone)}; deploy that again afterwards, on the hosts with its data."
-        if kept := [each.name for each in self.returning if self._confining(each)]:
+        if kept := [each.name for each in self.returning if self._data_constraints(each)]:
             yield f"It adds constraints to {', '.join(kept)}, as the swarm would start tasks anywhere, on empty volumes."
         for service in self.returning:
             names = {each.name for each in service.volumes if not (each.anonymous or each.by_host)}
             if len(names) > len({each.target for each in service.volumes}) and len(service.nodes) > 1:
                 yield f"The swarm may give a slot of {service.name} another node than before; check its volumes."
-        if self._is_silent and any(map(self._confining, self.returning)):
+        if self._no_manager and any(map(self._data_constraints, self.returning)):
             yield "A swarm that comes up may move tasks before that; see `docker service ps` before clients return."
         for service in (each for each in self.export.services if each.name in self.swarm.running):
             if kept := self._not_returned(service):
                 yield f"{service.name} runs in the swarm, so what it has written here stays here: {', '.join(kept)}."
-        for service in self._waiting():
+        for service in self._left_stopped():
             hosts, paths = listed(sorted(service.nodes)) or "its host", ", ".join(self._not_returned(service))
-            needs = [f"{hosts} has the newest files of {paths}"] * bool(paths)
-            needs += ["the swarm has the release that it runs here"] * (service.name in self.updated)
+            needs = [f"{hosts} has the newest files of {paths}"] if paths else []
+            needs += ["the swarm has the release that it runs here"] if service.name in self.updated else []
             start = " && ".join(in_swarm(self._manager, [service], running=True))
             leaves = f"It leaves {service.name} stopped"
-            if self._is_silent:
+            if self._no_manager:
                 leaves = f"Docker starts {service.name} at once, unless it was stopped"
             yield f"{leaves}. First see that {', and that '.join(needs)}; then: {start}"
 
@@ -214,6 +233,7 @@ def _rule(node: SwarmNode, operator: str) -> str:
 
 
 def _as_root(node: SwarmNode, script: str) -> str:
+    """Return the line that runs a shell script on a node, with sudo unless the login is root."""
     if node.address.startswith("unix://"):
         return f"$(test $(id -u) = 0 || echo sudo) {shlex.join(['sh', '-c', script])}"
     address = RemoteAddress.parse(_login(node.name, node.address))

@@ -1,7 +1,8 @@
 """The one rule that decides whether an imported service starts. Pure.
 
-It starts only if it runs no more in the swarm, was meant to run there, has the swarm's latest spec, can get its image,
-and finds its data on every node where it may run.
+A service starts only if it runs no more in the swarm, was meant to run there, has the swarm's latest spec, can get its
+image, and finds its data on every node where it may run. `allowed` is always the list of the cluster's nodes that meet
+the service's constraints.
 """
 
 import shlex
@@ -23,10 +24,14 @@ _RSYNC = "rsync -aHAXS --numeric-ids"
 
 @dataclass(frozen=True, slots=True)
 class SwarmActivity:
-    """What a manager of the swarm says now. `running` has the services that run or are about to.
+    """The state of the swarm at the time of the import, as one of its managers reports it.
 
-    If none answers, there are no `services`, and either `unknown` says why, or it `is_off`: no node has a container.
-    `down`, `drained` and `removed` are names of nodes. `uses_sudo`: the login at the manager needs that for Docker.
+    * `running`: the names of the services that run or are about to.
+    * `services`: all services by name; None if no manager answers. In that case one of the next two is set.
+    * `unknown`: why no manager answers, if containers may still run.
+    * `is_off`: no host of the swarm runs a container.
+    * `down`, `drained`, `removed`: names of nodes. Paused nodes count as drained.
+    * `uses_sudo`: the login at the manager needs sudo for Docker.
     """
 
     running: frozenset[str] = frozenset()
@@ -41,10 +46,17 @@ class SwarmActivity:
 
 @dataclass(frozen=True, slots=True)
 class VolumeFacts:
-    """Where the cluster has a volume, or will have it after the stop. Without files, no task can miss them.
+    """Where the cluster has a named volume, or will have it after the stop.
 
-    `problem` says why it has not moved; with `waits_for_stop`, that is all. `copies` are the cluster's nodes by the
-    names of the swarm's. `options` are Docker's, and `also_on` has the ids of nodes that have it without a copy.
+    * `problem`: why the volume has not moved.
+    * `waits_for_stop`: the only problem is that services still write to it in the swarm.
+    * `copies`: the cluster's node that gets each copy, by the name of the swarm's node.
+    * `has_files`: if not, a task loses nothing on a node that lacks the volume.
+    * `options`: the driver options that the volume has in Docker; None if no volume of the swarm is taken.
+    * `also_on`: the ids of the nodes that have the volume although no import has copied it there.
+    * `is_mounted`: its options mount a disk, a folder or a file server. The scheduler does not send tasks to the node
+      of such a volume, so each allowed node must have it.
+    * `is_disputed`: both the swarm and the cluster may have written to it.
     """
 
     problem: str = ""
@@ -53,18 +65,23 @@ class VolumeFacts:
     has_files: bool = False
     options: Mapping[str, str] | None = None
     also_on: frozenset[str] = frozenset()
-    is_mounted: bool = False  # a task does not follow such a volume: each node must have it
-    is_disputed: bool = False  # both sides may have written to it
+    is_mounted: bool = False
+    is_disputed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class FolderFacts:
-    """A path that a service binds, with a `FolderListing` of each host: empty without files, None if it is unknown.
+    """A host path that a service binds, and the files that the hosts have there.
 
-    `in_swarm` is by the names of the nodes that have had tasks, and empty for the system's files. `in_cluster` is by the
-    ids of the nodes that have the path. The service itself `writes` there or not. `writers` are other services whose
-    files the cluster's nodes may have there. `swarm_writers` still write to it in the swarm, each with whether this
-    import prints its stop.
+    The files of a host are given as the digest of a `FolderListing`: empty without files, None if they are unknown.
+
+    * `in_swarm`: the digests by the names of the swarm's nodes that have had tasks. Empty for a system path.
+    * `in_cluster`: the digests by the ids of the cluster's nodes. A node that lacks the path has no entry.
+    * `writers`: other services whose files may be at this path on the cluster's nodes, and must not be overwritten.
+    * `writes`: whether the service itself may write there.
+    * `is_dockers`: the path is in the folder in which Docker keeps its volumes.
+    * `swarm_writers`: other services that still write there in the swarm, each with whether it is part of this import,
+      which then prints the command that stops it.
     """
 
     path: str
@@ -72,17 +89,22 @@ class FolderFacts:
     in_cluster: Mapping[str, str | None] = field(default_factory=dict)
     writers: Sequence[str] = ()
     writes: bool = False
-    is_dockers: bool = False  # it is where Docker keeps volumes
+    is_dockers: bool = False
     swarm_writers: Mapping[str, bool] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
 class StartFacts:
-    """All that decides about one service. `source` is as in the export, and `spec` as the cluster has it or will.
+    """All that `decide` knows about one service.
 
-    `outdated` says why that spec is not the export's. `targets` are the cluster's `nodes` by the names of the swarm's.
-    `anonymous` has the targets of the anonymous volumes that may have files. `no_node` is the scheduler's reason if it
-    could place none of its tasks.
+    * `source`: the service as the export has it.
+    * `spec`: its spec as the cluster has it, or will have it.
+    * `nodes`: the cluster's nodes that are up.
+    * `targets`: the cluster's node that replaces each node of the swarm, by the name of the swarm's node.
+    * `outdated`: why `spec` could not be brought up to date with the export.
+    * `image_problem`: why the cluster cannot get the image.
+    * `no_node`: the scheduler's reason, if it could assign none of the tasks to a node.
+    * `anonymous`: the mount targets of the anonymous volumes that may have files.
     """
 
     source: SwarmService
@@ -105,24 +127,31 @@ class StartFacts:
 
     @property
     def start_command(self) -> str:
-        """What starts it, whatever the rule says."""
+        """The command that starts the service whatever the rule says, quoted for a message."""
         return f"`covey service start {self.spec.name}`"
 
     @property
     def last_resort(self) -> str:
-        """The remedy of one obstacle, which overrides all others too."""
+        """The advice to start the service by hand. It has a caution, as that overrides all other obstacles, too."""
         return f"{self.start_command} once the import names no other reason"
 
 
 class Obstacle(NamedTuple):
-    """Why a service cannot start, and the remedy. If it `waits_for_stop`, it is no reason not to stop it in the swarm."""
+    """Why a service cannot start, and the remedy.
+
+    `waits_for_stop`: the obstacle is expected until the service is stopped in the swarm, so the stop may go ahead.
+    """
 
     text: str
     waits_for_stop: bool = False
 
 
 class Verdict(NamedTuple):
-    """`at_rest` says why a service is not meant to run, which leaves nothing to do. `unknown` is for warnings."""
+    """What `decide` has found for one service.
+
+    `at_rest` says why the service is not meant to run, as for a job that has run. It then stays stopped, and nothing is
+    left to do for it. `unknown` lists what could not be checked; that causes warnings, but does not prevent the start.
+    """
 
     at_rest: str = ""
     obstacles: tuple[Obstacle, ...] = ()
@@ -135,7 +164,7 @@ class Verdict(NamedTuple):
 
     @property
     def is_ready(self) -> bool:
-        """Whether all is settled that can be before the swarm's services are stopped."""
+        """Whether the service may be stopped in the swarm: it is at rest, or each obstacle only waits for the stop."""
         return bool(self.at_rest) or all(each.waits_for_stop for each in self.obstacles)
 
 
@@ -143,19 +172,21 @@ def decide(facts: StartFacts) -> Verdict:
     """Decide whether a service starts."""
     rules = constraint.parse_all(facts.spec.task.placement.constraints)
     allowed = [node for node in facts.nodes if all(rule.holds(node) for rule in rules)]
-    obstacles = [*_in_swarm(facts), *_of_spec(facts, allowed), *_of_mounts(facts)]
+    obstacles = [*_swarm_obstacles(facts), *_spec_obstacles(facts, allowed), *_mount_obstacles(facts)]
     for mount in (each for each in facts.source.volumes if each.name in facts.volumes):
-        obstacles += _of_volume(facts, mount, allowed)
+        obstacles += _volume_obstacles(facts, mount, allowed)
     for folder in facts.folders:
-        obstacles += [*_of_folder_in_swarm(facts, folder, allowed)] or _of_folder(facts, folder, allowed)
-        obstacles += _of_writers(facts, folder)
-    return Verdict(_at_rest(facts), tuple(dict.fromkeys(obstacles)), tuple(_unknown(facts, allowed)))
+        # The cluster's folders are compared only if it is clear which files they should have.
+        obstacles += [*_unclear_folder(facts, folder, allowed)] or _folder_obstacles(facts, folder, allowed)
+        obstacles += _writer_obstacles(facts, folder)
+    return Verdict(_why_at_rest(facts), tuple(dict.fromkeys(obstacles)), tuple(_unknowns(facts, allowed)))
 
 
 # --- whether it is meant to run ---
 
 
-def _at_rest(facts: StartFacts) -> str:
+def _why_at_rest(facts: StartFacts) -> str:
+    """Say why the service is not meant to run; nothing if it is."""
     spec, last = facts.spec, facts.live or facts.source
     if spec.mode.kind.job:
         return (
@@ -174,12 +205,16 @@ def _at_rest(facts: StartFacts) -> str:
 
 
 def _may_have_ended(facts: StartFacts) -> bool:
-    """Exports of release 0.4.0 do not say what became of tasks."""
+    """Tell whether the service may have ended in the swarm without the import knowing.
+
+    Exports of release 0.4.0 do not say what became of tasks, so only the live swarm could tell.
+    """
     can_end = facts.spec.task.restart.condition is not RestartCondition.ANY
     return can_end and not facts.source.version and facts.live is None
 
 
-def _in_swarm(facts: StartFacts) -> Iterator[Obstacle]:
+def _swarm_obstacles(facts: StartFacts) -> Iterator[Obstacle]:
+    """Yield an obstacle if the service may still run in the swarm, or was removed there."""
     swarm = facts.swarm
     if facts.start_anyway:
         return
@@ -195,10 +230,10 @@ def _in_swarm(facts: StartFacts) -> Iterator[Obstacle]:
         )
 
 
-# --- its release ---
+# --- its spec, image and nodes ---
 
 
-def _of_spec(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
+def _spec_obstacles(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
     name = facts.spec.name
     if facts.outdated:
         yield Obstacle(facts.outdated)
@@ -219,6 +254,7 @@ def _of_spec(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
             f"its image cannot be had ({facts.image_problem}); use `covey login` if it is private, export again with "
             f"--save-image {name} while a node with it is up, or give it another with `covey service update --image`"
         )
+    # A service that had no tasks in the swarm needs no node in the cluster either.
     if facts.source.nodes and not any(each.spec.availability is Availability.ACTIVE for each in allowed):
         wanted = ", ".join(facts.spec.task.placement.constraints) or "none"
         yield Obstacle(
@@ -232,7 +268,8 @@ def _of_spec(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
 # --- its data ---
 
 
-def _of_mounts(facts: StartFacts) -> Iterator[Obstacle]:
+def _mount_obstacles(facts: StartFacts) -> Iterator[Obstacle]:
+    """Yield obstacles for anonymous volumes with files, and for mount options that Docker has ignored."""
     for target in sorted(facts.anonymous):
         yield Obstacle(
             f"its volume at {target} is anonymous and may have files, which the stop in the swarm deletes; export "
@@ -249,17 +286,20 @@ def _of_mounts(facts: StartFacts) -> Iterator[Obstacle]:
 
 
 def _mount_command(spec: ServiceSpec, mount: Mount) -> str:
+    """Return the command that replaces a mount by the same mount without volume options."""
     given = [f"type=volume,source={mount.source},target={mount.target}", *["readonly"] * mount.read_only]
     given += [*["volume-nocopy"] * mount.no_copy, *[f"volume-subpath={mount.subpath}"] * bool(mount.subpath)]
     return shlex.join(["covey", "service", "update", "--mount-add", ",".join(given), spec.name])
 
 
-def _of_volume(facts: StartFacts, mount: MountedVolume, allowed: Sequence[Node]) -> Iterator[Obstacle]:
+def _volume_obstacles(facts: StartFacts, mount: MountedVolume, allowed: Sequence[Node]) -> Iterator[Obstacle]:
+    """Yield why a task could not run where a named volume is, or might start on a node without its files."""
     volume = facts.volumes[mount.name]
     if volume.problem:
         yield Obstacle(f"volume {mount.name} has not moved", volume.waits_for_stop)
     if volume.problem and not volume.waits_for_stop:
         return
+    # The copies that this service's tasks had in the swarm; all copies if it had none of them.
     own = {old: node for old, node in volume.copies.items() if old in mount.nodes} or volume.copies
     for old, node in own.items():
         if mount.by_host and node_name(node) != old:
@@ -279,18 +319,20 @@ def _of_volume(facts: StartFacts, mount: MountedVolume, allowed: Sequence[Node])
             )
     having = {each.id for each in own.values()} | volume.also_on
     lacking = [each for each in allowed if each.id not in having]
-    remedy = _keep_off(facts, lacking, allowed)
+    remedy = _constraint_remedy(facts, lacking, allowed)
     if others := [node_name(each) for each in lacking if each in volume.copies.values()]:
         yield Obstacle(f"volume {mount.name} on {listed(others)} is another service's; {remedy}")
         return
-    # Other tasks go to the node that has the data.
+    # The scheduler sends a task to the node that has its data, except in these two cases: a volume with options, and a
+    # global service whose volume has the same name on all nodes.
     goes_anywhere = volume.is_mounted or (facts.spec.mode.kind.everywhere and not mount.by_host)
     if lacking and volume.has_files and (goes_anywhere or (lacking == allowed and not own)):
         names = listed([node_name(each) for each in lacking])
         yield Obstacle(f"on {names} it would start without the files of volume {mount.name}; {remedy}")
 
 
-def _keep_off(facts: StartFacts, lacking: Sequence[Node], allowed: Sequence[Node]) -> str:
+def _constraint_remedy(facts: StartFacts, lacking: Sequence[Node], allowed: Sequence[Node]) -> str:
+    """Advise constraints that exclude the `lacking` nodes, if any node would remain, or a start by hand."""
     anyway = f"if it can do without, use {facts.last_resort}"
     if len(rest := [each for each in allowed if each not in lacking]) == 1:
         rules = [f"node.hostname=={node_name(rest[0])}"]
@@ -301,11 +343,10 @@ def _keep_off(facts: StartFacts, lacking: Sequence[Node], allowed: Sequence[Node
     return f"keep it from there with `{command}`, or, {anyway}" if rest else anyway
 
 
-def _of_folder_in_swarm(
-    facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]
-) -> Iterator[Obstacle]:
-    """Yield why no rule can say which files belong at a path."""
+def _unclear_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
+    """Yield an obstacle if the import cannot tell which files belong at a bound path."""
     path, had = folder.path, _listings_with_files(facts, folder)
+    # The nodes of earlier tasks that have other files than any node of the last tasks.
     others = {node for node, each in folder.in_swarm.items() if each and each not in had.values()}
     if "{{" in path:
         yield Obstacle(
@@ -317,15 +358,16 @@ def _of_folder_in_swarm(
             f"service update`, or use {facts.last_resort}"
         )
     elif folder.writes and (others or len(set(filter(None, had.values()))) > len(allowed) > 0):
+        # Either an earlier task has left other files, or there are more different folders than nodes to take them.
         yield Obstacle(
             f"its tasks have had different files in {path} on {listed(sorted({*others, *had}))}; give its nodes those "
             f"that count, and use {facts.last_resort}",
-            waits_for_stop=not others
-            and facts.spec.name in facts.swarm.running,  # a shared folder changes between looks
+            # A folder that all hosts share can change between two listings, until the service is stopped.
+            waits_for_stop=not others and facts.spec.name in facts.swarm.running,
         )
 
 
-def _of_writers(facts: StartFacts, folder: FolderFacts) -> Iterator[Obstacle]:
+def _writer_obstacles(facts: StartFacts, folder: FolderFacts) -> Iterator[Obstacle]:
     if folder.swarm_writers and not facts.start_anyway:
         yield Obstacle(
             f"{listed(sorted(folder.swarm_writers))} still writes to {folder.path} in the swarm; stop that, or, if all "
@@ -334,9 +376,12 @@ def _of_writers(facts: StartFacts, folder: FolderFacts) -> Iterator[Obstacle]:
         )
 
 
-def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
+def _folder_obstacles(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
+    """Yield obstacles for the cluster's nodes on which a bound path is missing, or differs from the swarm's."""
     path = folder.path
     had = _listings_with_files(facts, folder)
+    # If the swarm had files there, every allowed node needs them. Otherwise the path need only exist, on the nodes that
+    # replace those of the service's tasks.
     needed = (
         allowed if had else [each for each in allowed if each in map(facts.targets.get, facts.source.nodes)]
     )
@@ -351,7 +396,7 @@ def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) 
             listed([node_name(each) for each in empty]),
             "is missing or empty" if had else "is missing",
         )
-        remedy = f", or {_keep_off(facts, empty, allowed)}" if had else ""
+        remedy = f", or {_constraint_remedy(facts, empty, allowed)}" if had else ""
         yield Obstacle(f"{path} {state} on {names}; copy it there{source} with `{_RSYNC}`{remedy}")
     elif allowed and not any(each.id in folder.in_cluster for each in allowed):
         yield Obstacle(f"no node has {path}; copy it there")
@@ -366,27 +411,35 @@ def _of_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) 
         rsync = f"{_RSYNC} --delete -b --backup-dir={shlex.quote(path.rstrip('/'))}.old-$(date +%s)"
         yield Obstacle(
             f"{differs}; once that writes no more, copy it there{source} with `{rsync}`, or "
-            + _keep_off(facts, other, allowed),
+            + _constraint_remedy(facts, other, allowed),
             waits_for_stop=facts.spec.name in facts.swarm.running,
         )
 
 
 def _listings_with_files(facts: StartFacts, folder: FolderFacts) -> dict[str, str | None]:
-    """Select the swarm's nodes that may have data at a path: those of the last tasks, else those of earlier ones."""
+    """Return the listings of the swarm's nodes that may have files at a path, by node.
+
+    The nodes of the last tasks count. Only if none of them may have files, those of earlier tasks count.
+    """
     filled = {node: listing for node, listing in folder.in_swarm.items() if listing != ""}
     last = (facts.live or facts.source).nodes
     return {node: listing for node, listing in filled.items() if node in last} or filled
 
 
 def _differs(facts: StartFacts, folder: FolderFacts, had: Mapping[str, str | None], node: Node) -> bool:
-    """A node that takes the place of one of the swarm needs that one's files, and any other node those of some."""
+    """Tell whether a node of the cluster is known to have other files at a path than it should.
+
+    A node that replaces one of the swarm's nodes in `had` must have that node's files. Any other node must have the
+    files of any one of them.
+    """
     wanted = [listing for old, listing in had.items() if facts.targets.get(old) == node] or list(had.values())
     found = folder.in_cluster[node.id]
     return bool(wanted) and found is not None and None not in wanted and found not in wanted
 
 
-def _unknown(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[str]:
-    if _may_have_ended(facts) and not _at_rest(facts):
+def _unknowns(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[str]:
+    """Yield what could not be checked. Each text continues the words "it is not known"."""
+    if _may_have_ended(facts) and not _why_at_rest(facts):
         yield "whether it had ended in the swarm, and so runs once too often"
     for folder in facts.folders:
         had = _listings_with_files(facts, folder)

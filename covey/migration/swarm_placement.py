@@ -1,4 +1,7 @@
-"""Where the swarm may start a service. It knows nothing of data, so a task on another node gets an empty volume. Pure."""
+"""Says on which nodes the swarm may start a service, and which data of the service is on one node only. Pure.
+
+Swarm's scheduler ignores where the data is, so a task that it starts on another node gets an empty volume.
+"""
 
 import re
 from collections.abc import Iterator
@@ -20,11 +23,12 @@ _SYSTEM_PATH = re.compile(
     r"|/|/(etc|tmp|usr|usr/src|var|var/log|var/log/[^/]+\.log|var/log/syslog|var/lib/docker|var/lib/docker/volumes)"
     r"|/etc/(group|hostname|hosts|localtime|machine-id|os-release|passwd|pki|resolv\.conf|ssl|timezone)|.*\.sock"
 )
+# The keys of constraints that can be evaluated with what an export knows of a node.
 _EXPORTED_KEYS = ("node.id", "node.hostname", "node.role", "node.labels.")
 
 
 def is_system_path(path: str) -> bool:
-    """Tell whether each host has a file of its own at a path, which is no service's data."""
+    """Tell whether a path is the operating system's: each host has its own, and it is no service's data."""
     return _SYSTEM_PATH.fullmatch(normpath(path)) is not None
 
 
@@ -41,14 +45,14 @@ def is_local(export: SwarmExport, volume: str) -> bool:
 
 
 def bound_data(service: SwarmService) -> Iterator[tuple[str, bool]]:
-    """Yield the paths that a service binds, but for the system's, each with whether it may write there."""
+    """Yield the sources of a service's bind mounts, except system paths, each with whether it is writable."""
     for mount in service.spec["TaskTemplate"].get("ContainerSpec", {}).get("Mounts") or ():
         if mount.get("Type", "bind") == "bind" and not is_system_path(mount.get("Source", "/")):
             yield mount["Source"], not mount.get("ReadOnly")
 
 
 def allowed_nodes(export: SwarmExport, service: SwarmService) -> list[SwarmNode]:
-    """List the nodes that a service's constraints allow. Those about what an export lacks allow all."""
+    """List the nodes that a service's constraints allow. A constraint that cannot be evaluated excludes none."""
     try:
         rules = [
             each for each in map(constraint.parse, service.constraints) if each.key.startswith(_EXPORTED_KEYS)

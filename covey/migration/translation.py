@@ -28,10 +28,10 @@ from .exported import Json, SwarmExport, SwarmFile, SwarmService
 
 NETWORK, SECRET, CONFIG, SERVICE, VOLUME, IMAGE = "network", "secret", "config", "service", "volume", "image"
 
-_DOCKER_SOCKETS = {"/var/run/docker.sock", "/run/docker.sock"}  # nodes serve these themselves
-_ASSIGNED_SUBNETS = (
-    256  # Swarm counts up from the beginning of its pool, and does not say which subnets it chose
-)
+_DOCKER_SOCKETS = {"/var/run/docker.sock", "/run/docker.sock"}  # Covey's nodes provide these paths
+# Swarm does not say which subnets it has assigned, but it counts up from the beginning of its pool. So this many
+# subnets at the beginning of a pool are taken as assigned by Swarm, and not as chosen by the user.
+_ASSIGNED_SUBNETS = 256
 
 
 class Named(Struct, frozen=True):
@@ -47,7 +47,9 @@ class Named(Struct, frozen=True):
 class Translation:
     """The specs of a whole export, or of one stack with all that it uses.
 
-    `renamed` has the names in the cluster of those nodes that get other ones. `refused` says why an object has no spec.
+    `renamed` has the names of the cluster's nodes by those of the swarm's (`--to`). `sources` are the selected services
+    as the export has them. `services`, `networks` and `files` are the translated specs, and `refused` says why an
+    object could not be translated.
     """
 
     def __init__(
@@ -65,7 +67,7 @@ class Translation:
         self.refused = dict[Named, str]()
         self.created = dict[Named, str]()  # when the swarm has made networks, secrets and configs
         self.notes = list[str]()
-        self.assigned = list[str]()  # the subnets that are not kept
+        self.assigned = list[str]()  # the subnets that seem assigned by the swarm, and are not kept
         for name, service in self.sources.items():
             try:
                 self.services[name] = self._service(service)
@@ -118,7 +120,7 @@ class Translation:
         return spec
 
     def _log(self, service: str, log: LogConfig | None) -> LogConfig | None:
-        """Leave out the options that only decorate Docker's log files, as stack files do."""
+        """Drop the options of Docker's log files that have no effect in Covey, as the reader of stack files does."""
         if log is None or log.driver not in ("", "json-file", "local"):
             return log
         if dropped := sorted(log.options.keys() - set(LIMIT_OPTIONS)):
@@ -129,7 +131,10 @@ class Translation:
         return None if kept == LogConfig() else kept
 
     def _constraint(self, service: str, text: str) -> str:
-        """Translate a constraint that names a node of the swarm. Ids are new in the cluster, so it gets the name."""
+        """Translate a constraint that names a node of the swarm by its id, or by a host name that `--to` changes.
+
+        Nodes have new ids in the cluster, so the result always uses the host name.
+        """
         given = constraint.parse(text)
         names = {
             "node.id": {
@@ -170,7 +175,7 @@ class Translation:
         return spec
 
     def _chosen(self, config: IpamConfig) -> IpamConfig | None:
-        """Return what people have chosen of a subnet; None if it looks as if the swarm has chosen all of it."""
+        """Return the settings of a subnet that the user has chosen; None if the swarm seems to have assigned them all."""
         if not config.subnet:
             return None
         subnet = ip_network(config.subnet, strict=False)
@@ -225,7 +230,7 @@ def needs(spec: ServiceSpec) -> list[Named]:
 
 
 def host_paths(export: SwarmExport, spec: ServiceSpec) -> list[str]:
-    """List the paths of its nodes that a service mounts: by bind mounts, and by volumes that stand for those."""
+    """List the host paths that a service mounts: by bind mounts, and by volumes whose options bind a folder."""
 
     def paths(mount: Mount) -> Iterator[str]:
         if mount.kind is MountKind.BIND:

@@ -1,4 +1,4 @@
-"""Copies a volume of the cluster to its old place on a host of the swarm: one step of the way back."""
+"""Copies a volume of the cluster to its old path on a host of the swarm: one step of the way back."""
 
 from collections.abc import AsyncIterator, Callable
 
@@ -19,9 +19,9 @@ from .volume_copier import volume_digest
 async def copy_back(
     cluster: ClusterClient, node: Node, volume: SwarmVolume, host: SourceHost, warn: Callable[[str], None]
 ) -> str:
-    """Replace the files of the swarm's volume once their copy is whole, and say what was done.
+    """Replace the files of the swarm's volume once their copy is complete, and return a message for the user.
 
-    Files that were returned before are not returned again: the swarm may have gone on with them.
+    If the same files were copied back before, nothing is copied: the swarm may have written newer data since.
     """
     await _check_source(cluster, node, volume.name)
     digest = await volume_digest(cluster.channel, volume.name, node.id)
@@ -37,7 +37,7 @@ async def copy_back(
 
         if warnings := await host.unpack_beside(volume, pieces()):
             warn(warnings)
-    await _refuse_mounted(volume, host)
+    await _refuse_mounted(volume, host)  # again: a container may have started during the copy
     aside = await host.replace_files(volume, digest)
     return f"volume {volume.name} is back on {volume.node}" + (
         f"; the files that were there are in {aside}" if aside else ""
@@ -45,8 +45,9 @@ async def copy_back(
 
 
 async def _check_source(cluster: ClusterClient, node: Node, name: str) -> None:
-    places, there = await cluster.list_volume_locations(name), f"on node {node_name(node)}"
-    if any(each.superseded and each.node_id == node.id for each in places):
+    """Raise an error unless the node has the volume, its copy is not superseded, and nothing uses it."""
+    locations, there = await cluster.list_volume_locations(name), f"on node {node_name(node)}"
+    if any(each.superseded and each.node_id == node.id for each in locations):
         raise FailedPrecondition(
             f"volume {name} {there} is an old copy; name the newest with --node (`covey volume ls`)"
         )

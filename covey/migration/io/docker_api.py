@@ -28,6 +28,8 @@ _STREAM_TIMEOUT_S = 1800.0  # dockerd writes all of an image to its disk before 
 _PIECE_BYTES = 256 * 1024
 _PLAIN_PORT, _TLS_PORT = 2375, 2376
 _USES_SUDO = "covey: using sudo"
+# Runs on the remote host, and connects stdin and stdout to its dockerd. It uses sudo only if the login may not write to
+# Docker's socket and has no Docker contexts, and then says so on stderr, where `uses_sudo` finds it.
 _DIAL = f"""
 socket=${{DOCKER_HOST:-unix:///var/run/docker.sock}}
 socket=${{socket#unix://}}
@@ -50,17 +52,18 @@ def docker_address(text: str) -> str:
 
 
 class DockerApi(HTTPConnection):
-    """One dockerd. Raises `Unavailable` if it does not answer, and `NotFound` or `FailedPrecondition` with its words.
+    """A connection to one dockerd.
 
-    Requests are of the daemon's newest version of the API, so it answers with all the fields that it has.
+    Calls raise `Unavailable` if the daemon does not answer, and `NotFound` or `FailedPrecondition` with its error
+    message. Requests use the daemon's newest version of the API, so it answers with all the fields that it has.
     """
 
     def __init__(self, address: str) -> None:
         super().__init__("docker")
         self.address = address
         self._ssh = ExitStack()
-        self._ssh_errors = -1
-        self._prefix: str | None = None
+        self._ssh_errors = -1  # the descriptor of a temporary file with ssh's stderr; -1 without ssh
+        self._prefix: str | None = None  # of paths, such as /v1.47; None until the daemon was asked
 
     def __enter__(self) -> Self:
         return self
@@ -71,10 +74,10 @@ class DockerApi(HTTPConnection):
 
     @property
     def uses_sudo(self) -> bool:
-        """Whether the login may not use Docker's socket itself."""
-        return _USES_SUDO in self._ssh_words()
+        """Whether the ssh login needed sudo to reach Docker's socket."""
+        return _USES_SUDO in self._ssh_stderr()
 
-    def _ssh_words(self) -> str:
+    def _ssh_stderr(self) -> str:
         said = os.pread(self._ssh_errors, limits.program_error_chars_max, 0) if self._ssh_errors >= 0 else b""
         return said.decode(errors="replace")
 
@@ -147,9 +150,9 @@ class DockerApi(HTTPConnection):
             yield
         except (OSError, HTTPException, msgspec.DecodeError) as error:
             self.close()
-            why = self._ssh_words().replace(_USES_SUDO, "").strip() or str(error)
+            why = self._ssh_stderr().replace(_USES_SUDO, "").strip() or str(error)
             remedy = f"; only root can use its socket: {SUDO_REMEDY}" if self.uses_sudo else ""
             raise Unavailable(f"Docker at {self.address} does not answer: {why}{remedy}") from error
         except KeyboardInterrupt:
-            self.close()  # so that another request can clean up
+            self.close()  # drop the unfinished request, so that callers can send others to clean up
             raise

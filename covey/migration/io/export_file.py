@@ -83,7 +83,7 @@ def open_export(path: Path, passphrase: str) -> Iterator[ExportReader]:
 
 
 def read_export(path: Path, passphrase: str) -> SwarmExport:
-    """Verify the whole file, and return what it has but for the archives of images."""
+    """Verify the whole file, and return its `SwarmExport`. The archives of images are read and dropped."""
     with open_export(path, passphrase) as reader:
         for _ in reader.export.images:
             reader.skip_part()
@@ -91,6 +91,7 @@ def read_export(path: Path, passphrase: str) -> SwarmExport:
 
 
 def _frames(path: Path, passphrase: str) -> Generator[bytes, None, None]:
+    """Yield the decrypted contents. A file that is not encrypted yields nothing, so the reader refuses it."""
     try:
         if encrypted_file.is_encrypted(path):
             yield from encrypted_file.decrypt(path, passphrase)

@@ -32,9 +32,12 @@ class ImportCallbacks:
 
 @dataclass(frozen=True, slots=True)
 class ImportRun:
-    """The services of `export` and `swarm` are as before their stop. `hosts` are by the names of the swarm's nodes.
+    """The state that the steps of one import share.
 
-    `nodes` are those of the cluster that are up, by id, and `target_ids` says which take the places of the swarm's.
+    * `export`, `swarm`: their services are as they were before the stop (see `history`).
+    * `hosts`: the swarm's hosts, by the names of their nodes.
+    * `nodes`: the cluster's nodes that are up, by id.
+    * `target_ids`: the id of the cluster's node that replaces each node of the swarm, by the name of the swarm's node.
     """
 
     cluster: ClusterClient
@@ -58,12 +61,11 @@ class ImportRun:
         return {name: self.nodes[id] for name, id in self.target_ids.items()}
 
     async def freed_hosts(self, names: Iterable[str]) -> dict[str, str]:
-        """Find among some nodes of the swarm those whose hosts are the cluster's now, with their ids there."""
+        """Find which of these nodes of the swarm run Covey by now. Returns their ids in the cluster, by name."""
         found = dict[str, str]()
         for name in names:
-            with suppress(
-                FailedPrecondition
-            ):  # one that cannot be asked counts as another host, which is safe
+            # A host that cannot be asked is taken as not in the cluster, so nothing relies on its data being there.
+            with suppress(FailedPrecondition):
                 found[name] = await self.hosts[name].own_node(self.nodes)
         return {name: id for name, id in found.items() if id}
 

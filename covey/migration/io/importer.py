@@ -1,4 +1,8 @@
-"""The steps of an import: check all names, then labels, networks, secrets, configs, images, volumes, and services."""
+"""The steps of an import.
+
+It first checks that no name or port is taken. Then it imports the labels of nodes, networks, secrets, configs, images,
+volumes and services, in this order.
+"""
 
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from functools import partial
@@ -35,9 +39,9 @@ from .volume_import import VolumeImport
 async def run_import(
     host: Host, cluster: ClusterClient, export: SwarmExport, options: ImportOptions, tell: ImportCallbacks
 ) -> ImportOutcome:
-    """Do all that can be done now. Raises an error before the first change if a name or a port is taken.
+    """Import all that can be imported now. Raises an error before the first change if a name or a port is taken.
 
-    With `options.plan` it takes the same way, and changes nothing.
+    With `options.plan` it goes through the same steps, and changes nothing.
     """
     store = await RecordStore.load(cluster, export.swarm_id)
     nodes = {each.id: each for each in await cluster.nodes() if each.status.state is not NodeState.DOWN}
@@ -50,7 +54,7 @@ async def run_import(
 
 
 def _target_ids(export: SwarmExport, options: ImportOptions, nodes: Mapping[str, Node]) -> dict[str, str]:
-    """Find for the nodes of the swarm those of the cluster that take their places."""
+    """Return the id of the cluster's node that replaces each node of the swarm: that of `--to`, or of the same name."""
     by_name = {node_name(each).lower(): id for id, each in nodes.items()}
     for old, new in options.renamed.items():
         if new.lower() not in by_name:
@@ -66,9 +70,9 @@ class _Importer:
         self._host, self._run, self._cluster, self._record = host, run, run.cluster, run.record
         self._export, self._options, self._tell = run.export, run.options, run.tell
         self._wanted = Translation(run.export, run.options.stack, run.options.renamed)
-        self._present = dict[Named, str]()  # with their ids
+        self._present = dict[Named, str]()  # the ids of the cluster's services, networks, secrets and configs
         self._services = dict[str, ServiceDetail]()
-        self._left = list[str]()
+        self._left = list[str]()  # messages that say what is left to do
 
     async def run(self) -> ImportOutcome:
         run = self._run
@@ -79,16 +83,16 @@ class _Importer:
         wanted_images = self._needed_images(services.to_create)
         foreign = [*self._foreign_objects(), *self._foreign_images(wanted_images, images)]
         kept_volumes = await self._check_names(foreign)
-        self._warn_of_unknown()
+        self._warn_of_stale_export()
         await self._label_nodes()
-        await self._create_parts()
-        await self._renew_parts()
+        await self._create_networks_and_files()
+        await self._update_recreated()
         digests = await self._load_images(wanted_images, images)
-        volumes = await VolumeImport(run, kept_volumes).bring(self._volume_names())
+        volumes = await VolumeImport(run, kept_volumes).copy_all(self._volume_names())
         self._left += (
             f"volume {name} is not copied: {each.problem}" for name, each in volumes.items() if each.problem
         )
-        await services.bring(self._present, digests, volumes)
+        await services.create_and_start(self._present, digests, volumes)
         may_be_in_place = len(run.hosts) == len(run.nodes) == 1
         return ImportOutcome(
             run.export,
@@ -120,7 +124,7 @@ class _Importer:
             self._present |= {Named(kind.name.lower(), each.spec.name): each.id for each in files}
 
     def _foreign_objects(self) -> Iterator[Named]:
-        """Yield what the cluster has by a name of the export, and no import has made."""
+        """Yield the cluster's objects that have a name that the import needs, and that no import has created."""
         services = (Named(SERVICE, each) for each in self._wanted.services)
         folded = {(each.kind, each.name.casefold()): id for each, id in self._present.items()}
         for named in (*self._wanted.networks, *self._wanted.files, *services):
@@ -132,6 +136,7 @@ class _Importer:
     def _foreign_images(
         self, wanted: Mapping[str, Sequence[str]], present: Sequence[ClusterImage]
     ) -> Iterator[Named]:
+        """Yield the wanted names that the cluster has given to other images, which no import has loaded."""
         own = {id for what, id in self._record.made.items() if what.startswith(f"{IMAGE} ")}
         for id, names in wanted.items():
             for image in (each for each in present if each.id not in own and not self._is_image(id, each)):
@@ -139,7 +144,11 @@ class _Importer:
                     yield from (Named(IMAGE, name) for name in names if name in image.names)
 
     def _is_image(self, id: str, image: ClusterImage) -> bool:
-        """Tell whether an image of the cluster is that with Docker's `id`, which in containerd's store is no config's."""
+        """Tell whether an image of the cluster is the image that has Docker's `id`.
+
+        Usually that id is the digest of the image's config. In containerd's store it is not, so the record is asked,
+        too.
+        """
         return image.config.digest == id or self._record.made.get(str(Named(IMAGE, id))) == image.id
 
     async def _check_names(self, foreign: Sequence[Named]) -> set[str]:
@@ -155,7 +164,8 @@ class _Importer:
         ]
         if taken := [*taken, *self._taken_ports()]:
             raise AlreadyExists("nothing was imported:\n" + "\n".join(f"  {each}" for each in taken))
-        # A name without its kind may be meant for a secret or a network only.
+        # `--use-existing NAME` without a kind does not keep a volume if it may be meant for another object of that
+        # name, such as a secret or a network.
         others = {each.name for each in (*foreign, *self._wanted.refused)} - {each.name for each in volumes}
         return {
             name
@@ -174,9 +184,9 @@ class _Importer:
         return is_plain and not is_ours and name not in self._record.copies
 
     def _taken_ports(self) -> Iterator[str]:
-        for name, spec in self._wanted.services.items():
-            for other, detail in self._services.items() if name not in self._services else ():
-                for port in spec.endpoint.ports:
+        for name in (each for each in self._wanted.services if each not in self._services):
+            for other, detail in self._services.items():
+                for port in self._wanted.services[name].endpoint.ports:
                     if port.published_port and any(port.excludes(each) for each in detail.service.ports):
                         yield f"service {name} publishes port {port.published_port}; take that from service {other}"
 
@@ -185,19 +195,16 @@ class _Importer:
         return sorted({each.name for each in mounts if not each.anonymous})
 
     def _needed_images(self, services: Sequence[str]) -> dict[str, list[str]]:
-        """Return the names under which some services have saved images, by Docker's ids."""
+        """Return the saved images that these services need: their names in the cluster, by Docker's id."""
         needed, names = dict[str, list[str]](), image_names(self._export)
         for name in (each for each in services if each in names):
             own = needed.setdefault(self._wanted.sources[name].image_id, [])
             own += [] if names[name] in own else [names[name]]
         return needed
 
-    def _warn_of_unknown(self) -> None:
-        live, exported, stack = (
-            self._run.swarm.services,
-            {each.name for each in self._export.services},
-            self._options.stack,
-        )
+    def _warn_of_stale_export(self) -> None:
+        live, stack = self._run.swarm.services, self._options.stack
+        exported = {each.name for each in self._export.services}
         if live is None:
             self._tell.warn(
                 "no manager of the swarm answers, so it is not known what has changed there since the export"
@@ -223,7 +230,10 @@ class _Importer:
     # --- all but volumes and services ---
 
     async def _label_nodes(self) -> None:
-        """Add the labels of the swarm's nodes, once: what people change later stays. `nodes` get them, too."""
+        """Add the labels of the swarm's nodes to the cluster's, only once, so that later changes by people stay.
+
+        `ImportRun.nodes` gets the labels, too, even in a plan: the start rule checks constraints against those nodes.
+        """
         nodes, target_ids = self._run.nodes, self._run.target_ids
         for old in (each for each in self._export.nodes if each.labels):
             if old.name not in target_ids:
@@ -243,8 +253,11 @@ class _Importer:
                 nodes[node.id] = replace(node, spec=spec)
                 self._record.labelled.add(pair)
 
-    async def _create_parts(self) -> None:
-        """Create networks, secrets and configs. Chosen subnets come first, or the cluster might assign them."""
+    async def _create_networks_and_files(self) -> None:
+        """Create the missing networks, secrets and configs.
+
+        Networks with a chosen subnet come first, or the cluster might assign that subnet to another network.
+        """
         networks = sorted(self._wanted.networks.items(), key=lambda each: not each[1].ipam)
         makers = {named: partial(self._cluster.create_network, spec) for named, spec in networks}
         for named, file in self._wanted.files.items():
@@ -269,8 +282,12 @@ class _Importer:
             f"{named} is not created: {why}" for named, why in refused if named not in self._present
         )
 
-    async def _renew_parts(self) -> None:
-        """Follow what the swarm has removed and made anew by the same name. Services that have started keep the old."""
+    async def _update_recreated(self) -> None:
+        """Handle the objects that the swarm has removed and created again under the same name since their import.
+
+        A secret or config is updated, but services that have started keep its old data. A network only causes a
+        warning.
+        """
         for named, created in self._wanted.created.items():
             id, before = self._present.get(named), self._record.created.get(str(named))
             if not (id and before and self._record.has_made(named, id)) or created <= before:
@@ -286,6 +303,7 @@ class _Importer:
                     f"the swarm has made {named} anew; the cluster keeps it with its first settings"
                 )
             elif not self._options.keeps(named.kind, named.name):
+                # The cluster's secret is outdated. Treat it as missing, so that no service is created with it.
                 del self._present[named]
                 self._left.append(
                     f"the swarm has made {named} anew, and the export lacks its data; export again with "
@@ -295,7 +313,7 @@ class _Importer:
     async def _load_images(
         self, wanted: Mapping[str, Sequence[str]], present: Sequence[ClusterImage]
     ) -> dict[str, str]:
-        """Give the cluster the images with their names, and return its digests of them by Docker's ids."""
+        """Load and tag the `wanted` images that the cluster lacks. Returns the cluster's digests by Docker's ids."""
         digests = dict[str, str]()
         for id, names in wanted.items():
             kept = (

@@ -33,7 +33,11 @@ async def filled_anonymous_volumes(run: ImportRun, service: SwarmService) -> set
 
 
 async def _may_have_files(run: ImportRun, mount: MountedVolume, *, runs: bool) -> bool:
-    """The stop deletes such a volume, so it counts as it was last seen. A task that `runs` without it has a new one."""
+    """Tell whether an anonymous volume has files, or had some. If its host cannot be read, the answer is yes.
+
+    The stop deletes such a volume, so one that is gone counts as it was last seen. But if it is gone while the service
+    still `runs`, the task has restarted with a new volume, about which nothing is known.
+    """
     try:
         if (filled := await has_files(run.export, run.hosts, mount)) is not None:
             run.record.filled[mount.name] = filled
@@ -58,10 +62,10 @@ async def with_blank_volumes(export: SwarmExport) -> SwarmExport:
     hosts, services = {each.name: SourceHost(each) for each in export.nodes}, list[SwarmService]()
     for service in export.services:
         mounts = list(service.volumes)
-        for place, mount in ((place, each) for place, each in enumerate(mounts) if each.anonymous):
-            with suppress(FailedPrecondition):  # without root, it is left to the import
+        for index, mount in ((index, each) for index, each in enumerate(mounts) if each.anonymous):
+            with suppress(FailedPrecondition):  # it needs root; without, the import checks later
                 if (filled := await has_files(export, hosts, mount)) is not None:
-                    mounts[place] = replace(mount, is_blank=not filled)
+                    mounts[index] = replace(mount, is_blank=not filled)
         services.append(replace(service, volumes=tuple(mounts)))
     return replace(export, services=tuple(services))
 
@@ -69,7 +73,10 @@ async def with_blank_volumes(export: SwarmExport) -> SwarmExport:
 async def bound_folders(
     run: ImportRun, service: SwarmService, spec: ServiceSpec, others: Sequence[ServiceSpec]
 ) -> list[FolderFacts]:
-    """Describe the paths that a service binds, on the hosts of its tasks and on the nodes. `others` have run there."""
+    """Describe the paths that a service binds, on the swarm's hosts that had its tasks and on the cluster's nodes.
+
+    `others` are the specs of the cluster's services that may have run, and so may have written to those paths.
+    """
     if not (paths := host_paths(run.export, spec)):
         return []
     live = (run.swarm.services or {}).get(service.name, service)
@@ -82,8 +89,8 @@ async def bound_folders(
     }
     filled = [path for path, listings in in_swarm.items() if any(each != "" for each in listings.values())]
     request = NodeCallRequest(find_host_paths=HostPaths(paths=plain, listed=filled))
-    most_s = limits.volume_node_answer_s + limits.folder_listing_timeout_s * bool(filled)
-    asked = await ask_nodes(run.cluster.channel, run.nodes.values(), request, most_s)
+    timeout_s = limits.volume_node_answer_s + (limits.folder_listing_timeout_s if filled else 0)
+    asked = await ask_nodes(run.cluster.channel, run.nodes.values(), request, timeout_s)
     roots = {each.data_root for each in run.export.nodes if each.data_root}
     found = {node.id: answer.host_paths for node, answer in asked.answers}
     return [
@@ -91,15 +98,16 @@ async def bound_folders(
             path,
             in_swarm.get(path, {}),
             {id: each.listings.get(path) for id, each in found.items() if path in each.paths},
+            # The second set is of the swarm's services with files at this path on other hosts.
             writers=sorted(
                 {each.name for each in others if _writes_to(each, path)}
-                | {each.name for each in _binding(run, service, path) if not {*each.nodes} <= {*nodes}}
+                | {each.name for each in _other_writers(run, service, path) if not {*each.nodes} <= {*nodes}}
             ),
             writes=_writes_to(spec, path),
             is_dockers=any(PurePosixPath(path).is_relative_to(f"{each}/volumes") for each in roots),
             swarm_writers={
                 each.name: run.options.stack in ("", each.stack)
-                for each in _binding(run, service, path)
+                for each in _other_writers(run, service, path)
                 if each.name in run.swarm.running and not {*each.nodes}.isdisjoint(nodes)
             },
         )
@@ -107,7 +115,7 @@ async def bound_folders(
     ]
 
 
-def _binding(run: ImportRun, service: SwarmService, path: str) -> list[SwarmService]:
+def _other_writers(run: ImportRun, service: SwarmService, path: str) -> list[SwarmService]:
     """List the swarm's other services that write to a path, or below it."""
     return [
         each
@@ -119,6 +127,7 @@ def _binding(run: ImportRun, service: SwarmService, path: str) -> list[SwarmServ
 
 
 def _writes_to(spec: ServiceSpec, path: str) -> bool:
+    """Tell whether a spec has a writable mount of this host path, or of a path above or below it."""
     mounts = (each for each in spec.task.container.mounts if not each.read_only)
     written = (
         each.source if each.kind is MountKind.BIND else each.volume_options.get("device", "")
@@ -132,9 +141,10 @@ def _writes_to(spec: ServiceSpec, path: str) -> bool:
 
 
 async def _listing(run: ImportRun, node: str, path: str) -> str | None:
+    """Return the listing of a path on a host of the swarm: empty if it is missing, None if it cannot be read."""
     try:
         return (await run.hosts[node].survey(path)).listing if node in run.hosts else None
     except MissingFolderError:
         return ""
-    except FailedPrecondition:  # the rule says that it is not known
+    except FailedPrecondition:  # `start_rule` warns of that
         return None

@@ -1,4 +1,4 @@
-"""Keeps the record of a swarm's imports in a config of the cluster, so that any machine can repeat one."""
+"""Keeps the record of a swarm's imports in a config of the cluster, so that any machine can repeat an import."""
 
 from typing import Self
 
@@ -14,7 +14,7 @@ from ..record import ImportRecord
 
 
 class RecordStore:
-    """Change `record`, then `save` it. A plan never saves."""
+    """The record and its config. Callers change `record`, then `save` it; with `--plan` they must not save."""
 
     def __init__(self, cluster: ClusterClient, name: str, file: StoredFile | None, data: bytes) -> None:
         self._cluster = cluster

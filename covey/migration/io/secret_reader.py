@@ -1,8 +1,8 @@
-"""Reads the secrets of a swarm, which its API never shows, from a service that mounts them all.
+"""Reads the secrets of a swarm, which its API never shows, from a temporary service that mounts them all.
 
-Its one task runs on the manager that is asked, which has the secrets anyway. It only sleeps, has no log, and is never
-restarted: if the export is killed, it ends by itself. Swarm gives no service the network `none`, so its container is
-taken off the default bridge.
+The service's one task runs on the manager that the export talks to, which has the secrets anyway. The task only sleeps,
+has no log, and is never restarted: if the export is killed, it ends by itself. Swarm gives no service the network
+`none`, so the container is disconnected from the default bridge after its start.
 """
 
 import io
@@ -26,16 +26,17 @@ LIFETIME_S = 60
 
 _START_TIMEOUT_S = 300.0  # it may have to pull its image
 _POLL_S = 0.2
-_FRAME = struct.Struct(">BxxxI")  # of the output of a command: 1 for stdout or 2 for stderr, and the length
+# The header of each frame in the output of an exec: 1 for stdout or 2 for stderr, and the frame's length.
+_FRAME = struct.Struct(">BxxxI")
 
 
 def is_reader(service: Json) -> bool:
-    """Tell whether an export has made a service."""
+    """Tell whether a service was created by an export, to read secrets."""
     return READER_LABEL in (service["Spec"].get("Labels") or {})
 
 
 def remove_ended_readers(docker: DockerApi, services: Sequence[Json]) -> None:
-    """Remove what killed exports have left. Until then, Docker removes none of the secrets."""
+    """Remove the services that killed exports have left. While one exists, Docker refuses to remove its secrets."""
     for service in filter(is_reader, services):
         tasks = _tasks(docker, service["ID"])
         if tasks and all(each["Status"]["State"] in ENDED for each in tasks):
@@ -109,7 +110,7 @@ def _wait_for_container(docker: DockerApi, service_id: str, image: str) -> str:
         if status["State"] == "running":
             return str(status["ContainerStatus"]["ContainerID"])
         if status["State"] in ENDED or not poll.again_blocking():
-            raise _unfit(image, status.get("Err") or f"its task is {status['State']}")
+            raise _image_error(image, status.get("Err") or f"its task is {status['State']}")
 
 
 def _output(docker: DockerApi, container: str, command: Sequence[str], image: str) -> bytes:
@@ -122,11 +123,11 @@ def _output(docker: DockerApi, container: str, command: Sequence[str], image: st
         piece = data.read(length)
         output += piece if stream == 1 else b""
     if (code := docker.ask(f"/exec/{id}/json")["ExitCode"]) != 0:
-        raise _unfit(image, f"tar ended with exit code {code}")
+        raise _image_error(image, f"tar ended with exit code {code}")
     return bytes(output)
 
 
-def _unfit(image: str, why: str) -> FailedPrecondition:
+def _image_error(image: str, why: str) -> FailedPrecondition:
     return FailedPrecondition(
         f"the secrets cannot be read with the image {image}: {why}; name with --secrets-image one that has sleep and "
         "tar, and that this manager has or can pull"

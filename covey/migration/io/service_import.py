@@ -1,4 +1,7 @@
-"""Creates the services of an import stopped, keeps those up to the newest export, and starts what `start_rule` allows."""
+"""Creates the services of an import stopped, and starts those that `start_rule` allows.
+
+A service that has not started yet is created again when the export has changed.
+"""
 
 import dataclasses
 import hashlib
@@ -29,24 +32,32 @@ _REMOVAL_POLL_S = 0.1
 
 
 class _State(Enum):
+    """What the cluster has under the name of an exported service."""
+
     MISSING = auto()
-    OUTDATED = auto()  # held, and made from an older export
-    HELD = auto()
-    STARTED = auto()  # from now on it is its owner's
-    FOREIGN = auto()
+    OUTDATED = auto()  # to be created again: made from an older export or without a login, or being removed
+    WAITING = auto()  # created by an import, and kept stopped so far
+    STARTED = auto()  # it has started once, so no import changes it any more
+    FOREIGN = auto()  # not created by an import
 
 
 class ServiceImport:
-    """The services of one import; `present` are the cluster's, by name. Call `read`, and later `bring`.
+    """Imports the services. `present` are the cluster's, by name. Call `read`, and later `create_and_start`.
 
-    Then `verdicts` has those that were held so far, `started` the ids of all that have run in the cluster, and `running`
-    the names of those that should now. Some of the started are `outdated`: stopped again, or of an older spec.
+    The results are then in these attributes:
+
+    * `left`: messages that say what is left to do.
+    * `verdicts`: by name, for the services that had not started before this import.
+    * `started`: the ids of all services that have started in the cluster, now or earlier, by name.
+    * `running`: the names of the started services that should be running now.
+    * `outdated`: the started services that were stopped again, or lack the swarm's newer spec or bound files.
+    * `updated`: the started services that were given another image or environment in the cluster.
     """
 
     def __init__(self, run: ImportRun, wanted: Translation, present: Mapping[str, ServiceDetail]) -> None:
         self._run, self._wanted, self._present = run, wanted, present
         self._states = dict[str, _State]()
-        self._stuck = dict[str, str]()  # why a held service cannot be brought up to the export
+        self._stuck = dict[str, str]()  # by name: why a waiting service cannot be created again
         self._image_names = image_names(run.export)
         self._checks_images = True
         self.left = list[str]()
@@ -54,7 +65,7 @@ class ServiceImport:
         self.started = dict[str, str]()
         self.running = set[str]()
         self.outdated = set[str]()
-        self.updated = set[str]()  # those that have got another release here
+        self.updated = set[str]()
 
     async def read(self) -> None:
         """Find out what is to become of each service. Nothing changes."""
@@ -80,9 +91,12 @@ class ServiceImport:
         ):
             return _State.STARTED
         before, now = record.receipts.get(name, ServiceReceipt()), self._receipt(name)
+        # An import creates only revision 1, so a later revision is a change by the user, which must not be lost.
         is_edited = detail.revision.number > 1
+        # The export is unchanged, or an edited service has no receipt to compare with. Then only a new registry login
+        # is a reason to create the service again.
         if before.digest == now.digest or (is_edited and not before.digest):
-            return _State.OUTDATED if now.has_login > before.has_login and not is_edited else _State.HELD
+            return _State.OUTDATED if now.has_login > before.has_login and not is_edited else _State.WAITING
         if now.version < before.version:
             self._stuck[name] = "it was made from a newer export than this; import that one, or export again"
         elif is_edited:
@@ -90,9 +104,10 @@ class ServiceImport:
                 f"it was changed here, and the export or --to has changed, too; run `covey service rm {name}`, repeat "
                 "the import, and make your changes again"
             )
-        return _State.HELD if name in self._stuck else _State.OUTDATED
+        return _State.WAITING if name in self._stuck else _State.OUTDATED
 
     def _receipt(self, name: str) -> ServiceReceipt:
+        """Return the receipt that a service would get if it were created from this export."""
         source, spec = self._wanted.sources[name], self._wanted.services[name]
         made_from = (
             settings_of(source),
@@ -104,17 +119,21 @@ class ServiceImport:
         has_login = not source.image_id and self._run.tell.login(spec.task.container.image) is not None
         return ServiceReceipt(digest, source.version, has_login)
 
-    async def bring(
+    async def create_and_start(
         self, parts: Collection[Named], digests: Mapping[str, str], volumes: Mapping[str, VolumeFacts]
     ) -> None:
-        """Create and start the services. The cluster has the `parts`, and the saved images, whose `digests` are by id."""
+        """Create the missing and outdated services, then start those that the rule allows.
+
+        `parts` are the objects that the cluster has, such as networks, secrets and configs. `digests` are the cluster's
+        digests of the saved images, by Docker's ids.
+        """
         ids = dict[str, str]()
         for name, state in self._states.items():
             if state is _State.STARTED:
-                self._leave_alone(name)
+                self._check_started(name)
             elif state is not _State.FOREIGN:
                 spec, detail = self._new_spec(name, digests), self._present.get(name)
-                if detail is not None and state is _State.HELD:
+                if detail is not None and state is _State.WAITING:
                     spec, ids[name] = detail.revision.spec, detail.service.id
                 elif lacking := [str(each) for each in needs(spec) if each not in parts]:
                     self.left.append(f"service {name} is not created: it needs {', '.join(lacking)}")
@@ -126,6 +145,7 @@ class ServiceImport:
                     self.left.append(f"service {name} is not created: {error}")
                     continue
                 self._run.record.made[str(Named(SERVICE, name))] = ids[name]
+                # Decide again: the scheduler can be asked only about a service that exists.
                 self.verdicts[name] = decide(
                     dataclasses.replace(facts, no_node=await self._why_no_node(ids[name]))
                 )
@@ -135,7 +155,8 @@ class ServiceImport:
                 await self._start(name, ids[name])
         await self._run.save()
 
-    def _leave_alone(self, name: str) -> None:
+    def _check_started(self, name: str) -> None:
+        """Note that a service has started before, and report it if it is outdated. The service is not changed."""
         detail, record, source = self._present[name], self._run.record, self._wanted.sources[name]
         record.held.discard(name)
         record.made[str(Named(SERVICE, name))] = self.started[name] = detail.service.id
@@ -156,6 +177,7 @@ class ServiceImport:
             return
         remedy = f"To move it anew, run `covey service rm {name}`, and repeat the import"
         text = f"service {name} has started here before, and {state}. {remedy}"
+        # The move is incomplete if only the swarm runs the service, or if only a test run is left of it.
         if (runs_there and detail.service.stopped) or (receipt.is_for_test_run and not runs_there):
             self.left.append(text)
         else:
@@ -176,7 +198,7 @@ class ServiceImport:
         """Return the spec of the export, with the image that the service ran."""
         source, spec = self._wanted.sources[name], self._wanted.services[name]
         container = spec.task.container
-        if source.image_id:  # a plan loads none
+        if source.image_id:  # a plan loads no images, so the digest may be missing
             container = replace(
                 container, image=self._image_names[name], image_digest=digests.get(source.image_id, "")
             )
@@ -185,9 +207,10 @@ class ServiceImport:
         return replace(spec, task=replace(spec.task, container=container))
 
     async def _facts(self, spec: ServiceSpec, id: str, volumes: Mapping[str, VolumeFacts]) -> StartFacts:
+        """Gather what the start rule needs. `id` is empty if the service is yet to be created."""
         run, source = self._run, self._wanted.sources[spec.name]
-        held = (name for name, state in self._states.items() if state in (_State.HELD, _State.OUTDATED))
-        others = [self._present[name].revision.spec for name in sorted(self._present.keys() - set(held))]
+        idle = (name for name, state in self._states.items() if state in (_State.WAITING, _State.OUTDATED))
+        others = [self._present[name].revision.spec for name in sorted(self._present.keys() - set(idle))]
         return StartFacts(
             source,
             spec,
@@ -203,7 +226,10 @@ class ServiceImport:
         )
 
     async def _why_no_node(self, id: str) -> str:
-        """Ask the scheduler. A plan has not made the labels, images and volumes that it would need for that."""
+        """Return the scheduler's reason if it could assign no task of the service to a node, by a dry run of the start.
+
+        With `--plan` it is not asked: the labels, images and volumes that it would go by were not created.
+        """
         if self._run.options.plan:
             return ""
         cluster = self._run.cluster
@@ -225,7 +251,11 @@ class ServiceImport:
             return ""
 
     async def _create(self, spec: ServiceSpec, old: ServiceDetail | None, verdict: Verdict) -> str:
-        """Create a service stopped. An `old` one is removed, since a failed update would roll back to its release."""
+        """Create a service stopped, and return its id. `verdict` only affects the message.
+
+        An `old` service is removed first and not updated: a failed update would roll back to the old release, which
+        would then run on the new data.
+        """
         run, name, key = self._run, spec.name, str(Named(SERVICE, spec.name))
         run.tell.say(f"create {key}{' anew' if old else ''}{'' if verdict.starts else ', stopped'}")
         if run.options.plan:
@@ -269,6 +299,7 @@ class ServiceImport:
             self.left.append(f"service {name} is stopped: {obstacles}")
 
     async def _start(self, name: str, id: str) -> None:
+        """Start a service. The record first notes that tasks may use its volumes, and whether this is a test run."""
         run = self._run
         run.tell.say(f"start service {name}")
         self.started[name] = id

@@ -1,6 +1,6 @@
 """Reads the files of a host of the swarm, as root, with its `find` and GNU `tar`. That needs no running dockerd.
 
-Only `replace_files` writes, for the way back.
+Only `unpack_beside` and `replace_files` write, for the way back.
 """
 
 import asyncio
@@ -23,12 +23,15 @@ from ..shell_commands import over_ssh
 _SILENCE_TIMEOUT_S = 600.0
 _END_GRACE_S = 2.0
 _AS_ROOT = ("sh", "-c", '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"', "sh")
+# Prints the mounts of all processes that contain the text $1. That grep finds none (exit code 1) is no error.
 _MOUNTS = ("sh", "-c", 'cat /proc/[0-9]*/mountinfo 2>/dev/null | grep -F -e "$1"; [ $? -le 1 ]', "sh")
+# $1 is Docker's data root, $2 a time, and the rest are volumes. Prints those in which anything has changed since.
 _WRITTEN_SINCE = (
     'cd "$1/volumes" || exit; since=$2; shift 2; for name; do [ -d "./$name" ] || continue; '
     'find "./$name" -ignore_readdir_race -newerct "$since" -printf "%H\\n" -quit || exit; done'
 )
-# Entries as `covey.archives` packs them, so that their digest is that of the copy. ACLs are extended attributes.
+# Packs the same entries as `covey.archives`, so that the archive's digest equals that of the copy in the cluster. ACLs
+# are included, as they are extended attributes.
 _PACK = (
     *("tar", "--create", "--file=-", "--format=posix", "--sort=name", "--numeric-owner", "--sparse"),
     *(
@@ -38,10 +41,13 @@ _PACK = (
         "--xattrs-exclude=trusted.overlay.*",
     ),
 )
-_TAR_SAW_CHANGES = 1
+_TAR_SAW_CHANGES = 1  # tar's exit code if a file changed while it was read
+# Prints type, size, mtime, ctime and name of each entry under $1; nothing if $1 does not exist.
 _SURVEY = r'[ -e "$1" ] || exit 0; exec find -H "$1" -ignore_readdir_race -printf "%y %s %T@ %C@ %P\0"'
 _REFUSED = 79  # the exit code of the scripts below if they have said what is wrong
-# People move a volume to another disk by a link. A prune may have removed its folder, which Docker takes on again.
+# The start of the three scripts below. $1 is the volume's `_data` folder, and $data is that path with links resolved,
+# since people move a volume to another disk by a link. Only Docker's `volumes` folder must exist: a prune may have
+# removed the volume's own folder, and Docker accepts one that is created again.
 _TARGET = f"""set -e
 [ -d "${{1%/*/*}}" ] || {{ echo "there is no ${{1%/*/*}}" >&2; exit {_REFUSED}; }}
 data=$(readlink -m "$1")
@@ -57,7 +63,8 @@ mkdir -p "$data.new"
 tar --extract --file=- --preserve-permissions --numeric-owner --xattrs --xattrs-include="*" --directory "$data.new" ||
     {{ rm -rf "$data.new"; exit 1; }}
 """
-# Killed between its steps, it can be repeated: only the last one says that all is done.
+# Puts the unpacked files in place of the old ones. If it is killed, the copy back can be repeated: the file
+# `.returned`, whose digest ($2) says that all is done, is written last.
 _SWAP = f"""{_TARGET}
 sync --file-system "$data.new"
 if [ -e "$data" ]; then
@@ -69,13 +76,15 @@ mv -T "$data.new" "$data"
 echo "$2" >"$1.returned"
 sync --file-system "$data" "$1.returned"
 """
+# Prints those of the given node ids that the Covey node on this host has in its state file.
 _NODE_IDS = 'for id; do ! grep -qsF -e "$id" /run/covey/node.json || echo "id=$id"; done'
 
 
 class FolderSurvey(NamedTuple):
-    """What a folder has. Its `fingerprint` changes with any write, as it has the times of change, which none can set.
+    """A summary of the files in a folder.
 
-    A copy has the same `listing`.
+    `fingerprint` changes with any write, as it covers the files' ctimes, which no program can set. `listing` is the
+    digest of a `FolderListing`, which is the same for a copy of the folder.
     """
 
     fingerprint: str
@@ -89,7 +98,10 @@ class MissingFolderError(FailedPrecondition):
 
 
 class SourceHost:
-    """A node of the swarm: this machine if its address is a socket, else by ssh. Raises `FailedPrecondition`."""
+    """A host of the swarm. Its methods raise `FailedPrecondition` if a command fails there.
+
+    Commands run on this machine if the node's address is a Unix socket, and otherwise by ssh.
+    """
 
     def __init__(self, node: SwarmNode) -> None:
         self.node = node
@@ -103,7 +115,8 @@ class SourceHost:
             async for piece in pieces:
                 *entries, rest = (rest + piece).split(b"\0")
                 for entry in entries:
-                    total ^= int.from_bytes(hashlib.sha256(entry).digest())  # in any order
+                    # XOR, so that the order of the entries does not matter.
+                    total ^= int.from_bytes(hashlib.sha256(entry).digest())
                     if entry.startswith(b"f "):
                         _, length, modified, _, name = entry.split(b" ", 4)
                         files, size = files + 1, size + int(length)
@@ -115,27 +128,37 @@ class SourceHost:
         return FolderSurvey(f"{total:064x}", files, size, listing.hexdigest())
 
     def archive(self, volume: SwarmVolume, *, may_change: bool) -> AsyncGenerator[bytes, None]:
-        """Yield the files of a volume. It raises after the last piece if the archive lacks anything."""
+        """Yield a tar archive of a volume. It raises an error after the last piece if the archive lacks anything.
+
+        With `may_change`, it is no error if files change while they are read.
+        """
         return self._output([*_PACK, "--directory", volume.path, "."], _TAR_SAW_CHANGES if may_change else 0)
 
     async def check_tar(self) -> None:
-        """Raise the error now that `archive` would raise after the stop, if tar is not GNU's from version 1.28 on."""
+        """Raise an error unless tar is GNU tar 1.28 or later. `archive` would show that only after the stop."""
         await self._text([*_PACK, "--files-from=/dev/null"])
 
     async def is_mounted(self, volume: SwarmVolume, *, for_writing: bool) -> bool:
-        """Tell whether a container has a volume, be it of a service or not."""
+        """Tell whether any container, of a service or not, mounts a volume; with `for_writing`, mounts it writable."""
         mounts = (
             line.split() for line in (await self._text([*_MOUNTS, f"/{volume.name}/_data"])).splitlines()
         )
+        # In a line of mountinfo, index 3 is the mounted folder within its file system, and index 5 has the options.
         own = [each for each in mounts if f"/{volume.name}/_data/" in f"{each[3]}/"]
         return any(each[5].startswith("rw") or not for_writing for each in own)
 
     async def returned_digest(self, volume: SwarmVolume) -> str:
-        """Return the digest that `replace_files` was last given. Raises an error if it could not replace the files."""
+        """Return the digest that `replace_files` was last given for a volume; nothing if it was never copied back.
+
+        Raises an error if `replace_files` would refuse the volume's path.
+        """
         return _value("digest", await self._text(["sh", "-c", _RETURNED, "sh", volume.path]))
 
     async def own_node(self, ids: Iterable[str]) -> str:
-        """Tell which node of the cluster runs on this host, if any. A new machine may have got the name of an old one."""
+        """Return the one of these node ids of the cluster that runs on this host; nothing if none does.
+
+        Host names cannot tell that: a new machine may have got the name of an old one.
+        """
         return _value("id", await self._text(["sh", "-c", _NODE_IDS, "sh", *ids]))
 
     async def unpack_beside(self, volume: SwarmVolume, archive: AsyncIterable[bytes]) -> str:
@@ -148,7 +171,7 @@ class SourceHost:
                     async with asyncio.timeout(_SILENCE_TIMEOUT_S):
                         await tar.write(piece)
             except BrokenPipeError:
-                pass  # its exit code says whether it has had all
+                pass  # tar has ended; its exit code says whether it got the whole archive
             tar.end_input()
             async with asyncio.timeout(_SILENCE_TIMEOUT_S):
                 if code := await tar.wait():
@@ -167,7 +190,7 @@ class SourceHost:
         return [each.removeprefix("./") for each in (await self._text(command)).splitlines()]
 
     async def runs_containers(self) -> bool:
-        """Tell whether any container of Docker runs. They outlive a dockerd that was killed."""
+        """Tell whether any container of Docker runs. This looks at mounts, as containers outlive a killed dockerd."""
         if not self.node.data_root:
             raise FailedPrecondition(f"the export has not read node {self.node.name}")
         mounted = re.findall("[0-9a-f]{64}", await self._text([*_MOUNTS, "/containers/"]))
@@ -197,9 +220,8 @@ class SourceHost:
         argv, address = [*_AS_ROOT, *command], self.node.address
         if address.startswith("ssh://"):
             argv = over_ssh(RemoteAddress.parse(address), argv)
-            if (
-                self._login_problem is None
-            ):  # once, and here, as a `PipedProcess` has no terminal for a password
+            # Log in once, before the first command: a `PipedProcess` has no terminal to ask for a password.
+            if self._login_problem is None:
                 self._login_problem = await log_in(RemoteAddress.parse(address))
             if self._login_problem:
                 raise self._unreadable(self._login_problem)

@@ -43,12 +43,14 @@ async def find_activity(
     running = set[str]()
     for task in tasks:
         node_id = task.get("NodeID", "")
+        # A task on a node that is down keeps its last reported state. It counts as ended only if it was told to stop,
+        # and either its host runs no containers or it never had a node.
         is_over = task["DesiredState"] in ("shutdown", "remove") and (not node_id or node_id in off)
         if task.get("ServiceID") in names and task["Status"]["State"] not in ENDED and not is_over:
             running.add(names[task["ServiceID"]])
     named = node_names(nodes) | {id: each.node.name for id, each in by_id.items()}
     inventory = Inventory([SwarmNode(*each) for each in named.items()], {}, tasks)
-    live = {names[each["ID"]]: inventory.placed(each) for each in services if not is_reader(each)}
+    live = {names[each["ID"]]: inventory.from_manager(each) for each in services if not is_reader(each)}
     await asyncio.to_thread(_add_images, export, live, running, warn)
     return SwarmActivity(
         frozenset(running),
@@ -63,7 +65,10 @@ async def find_activity(
 def _add_images(
     export: SwarmExport, live: dict[str, SwarmService], running: Collection[str], warn: Callable[[str], None]
 ) -> None:
-    """Ask the nodes what runs by a tag: a task that has restarted since the export has the tag's newest image."""
+    """Set `last_run.image` in `live` for the running services whose spec has only a tag, by asking their nodes.
+
+    A task that has restarted since the export may run a newer image of that tag than the export has found.
+    """
     addresses = {each.name: each.address for each in export.nodes}
 
     @cache

@@ -24,9 +24,13 @@ from .secret_reader import is_reader, read_secrets, remove_ended_readers
 
 @dataclass(frozen=True, slots=True)
 class ExportOptions:
-    """`addresses` are those of nodes' daemons, by name. Secrets are read only if there is a `secrets_image`.
+    """The flags of `covey migrate export`.
 
-    The images of the services `saved` go into the export in any case.
+    * `address` (`--from`): a manager of the swarm.
+    * `addresses` (`--node`): the address of a node's dockerd, by the node's name.
+    * `skipped` (`--skip-node`): the nodes that are not asked for their volumes and images.
+    * `secrets_image`: the image of the service that reads secrets. If it is empty, no secrets are read.
+    * `saved` (`--save-image`): the services whose images go into the export even if a registry has them.
     """
 
     address: str
@@ -37,7 +41,10 @@ class ExportOptions:
 
 
 class SwarmReading(NamedTuple):
-    """A swarm, and `notes` on all that will not move. Of `unread` nodes, it has at most what was known earlier."""
+    """The result of `read_swarm`: the export, and `notes` on all that will not move.
+
+    `unread` names the nodes that were not asked this time. Of those, the export has at most what an earlier one knew.
+    """
 
     export: SwarmExport
     notes: list[str]
@@ -100,12 +107,15 @@ def _services(
     *,
     is_alone: bool,
 ) -> tuple[SwarmService, ...]:
+    """Describe all services, sorted by name. `is_alone`: the swarm has only one node."""
     found = dict[str, SwarmService]()
     for each in sorted(
         (each for each in services if not is_reader(each)), key=lambda each: each["Spec"]["Name"]
     ):
-        # These are stopped before there is a cluster to ask. Not all are asked for, as registries count that as a pull.
-        service = inventory.placed(each)
+        service = inventory.from_manager(each)
+        # A service with local data, or on the only host, may be stopped before there is a cluster to check its image.
+        # So its image is saved if the registry has deleted it. Other services' images are not checked, as registries
+        # count each check as a pull.
         is_stopped_early = service.nodes and (is_alone or service.volumes or any(bound_data(service)))
         found[service.name] = inventory.service(
             each,
@@ -124,7 +134,7 @@ def _services(
 
 
 def _is_deleted(docker: DockerApi, image: str) -> bool:
-    """Tell whether a registry says that it no longer has a pinned image. Of a private one, it says nothing."""
+    """Tell whether a registry says that it no longer has a pinned image. For a private image, the answer is no."""
     try:
         if "@" in image:
             docker.ask(f"/distribution/{image}/json")
@@ -164,6 +174,7 @@ def saved_images(
 def _read_nodes(
     listed: Sequence[Json], own_id: str, options: ExportOptions, earlier: SwarmExport | None, notes: list[str]
 ) -> tuple[list[SwarmNode], dict[str, DockerHost]]:
+    """Describe the `listed` nodes, and ask the dockerd of each that is up. Appends to `notes` what will not move."""
     names = node_names(listed)
     if unknown := sorted({*options.addresses, *options.skipped} - set(names.values())):
         raise InvalidArgument(
@@ -176,6 +187,7 @@ def _read_nodes(
     for each in sorted(listed, key=lambda each: names[each["ID"]]):
         name = names[each["ID"]]
         address, before = options.addresses.get(name, ""), read_before.get((each["ID"], name))
+        # A node that the swarm shows as down is still asked if `--node` names it and no earlier export has read it.
         is_up = each["Status"]["State"] == "ready" or (address and before is None)
         data_root = read_at = ""
         if name in options.skipped or not (is_up or before):
@@ -228,7 +240,11 @@ def _network_names(docker: DockerApi, networks: Sequence[Json], services: Sequen
 
 
 def _files(docker: DockerApi, node_id: str, image: str, *, is_active: bool) -> Iterator[SwarmFile]:
-    """Yield all configs and secrets. A template would come out filled in for the wrong service, so it is not read."""
+    """Yield all configs and secrets. Secrets get their data only if there is an `image` to read them with.
+
+    A secret of an external driver is not read. Neither is a template, which would be filled in for the reading service.
+    `is_active`: the manager `node_id` takes tasks.
+    """
     yield from (
         SwarmFile(FileKind.CONFIG, each["Spec"], each["CreatedAt"]) for each in docker.ask("/configs")
     )

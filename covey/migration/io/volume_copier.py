@@ -31,7 +31,7 @@ _REPORT_POLL_S = 0.1
 
 @dataclass(frozen=True, slots=True)
 class VolumeTransfer:
-    """One copy of a volume, and where it goes. `writers` are the services of the swarm that still run with it."""
+    """One copy of a volume, and where it goes. `writers` are the services that still write to it in the swarm."""
 
     volume: SwarmVolume
     source: SourceHost
@@ -53,30 +53,37 @@ class VolumeCopier:
     def __init__(self, run: ImportRun) -> None:
         self._cluster, self._store = run.cluster, run.store
         self._say, self._warn, self._show = run.tell.say, run.tell.warn, run.tell.show
-        self._plan, self._live = run.options.plan, run.options.copy_live
-        self._room_bytes = dict[str, int]()  # by node, after the volumes so far
+        self._plan, self._copy_live = run.options.plan, run.options.copy_live
+        self._room_bytes = dict[str, int]()  # free space by node id, less the volumes counted so far
 
-    async def bring(self, transfer: VolumeTransfer, survey: FolderSurvey) -> None:
-        """See to it that the cluster has the files of this `survey`. Raises an error that says why it has not."""
+    async def ensure_copied(self, transfer: VolumeTransfer, survey: FolderSurvey) -> None:
+        """Copy a volume unless the cluster already has the files that `survey` describes.
+
+        Raises `StillWrittenError` if services of the swarm still write to it, `TwoCopiesError` if a task of the cluster
+        may have used it, and other errors that say why the copy has failed.
+        """
         volume, source = transfer.volume, transfer.source
         receipt = self._receipts(volume).get(volume.node)
+        # Nodes that have got another swarm node's copy of this volume do not concern this transfer.
         others = {each.node_id for node, each in self._receipts(volume).items() if node != volume.node}
-        places = [
+        locations = [
             each
             for each in await self._cluster.list_volume_locations(volume.name)
             if each.node_id not in others
         ]
         is_current = receipt is not None and receipt.fingerprint == survey.fingerprint
-        if receipt is not None and is_current and receipt.released and places:
-            if receipt.is_for_test_run and not self._live:
-                await self._end_test_run(transfer, receipt, places)
+        # Services have started on the copy, and the swarm's files have not changed since it was made.
+        if receipt is not None and is_current and receipt.released and locations:
+            if receipt.is_for_test_run and not self._copy_live:
+                await self._end_test_run(transfer, receipt, locations)
             return
-        is_there = is_current and any(each.used for each in places)
+        is_there = is_current and any(each.used for each in locations)
+        # These checks come before that for writers, so that the user learns of their problems before the stop.
         if not is_there:
-            await self._refuse_used(transfer, receipt, places)
+            await self._refuse_used(transfer, receipt, locations)
             await source.check_tar()
             await self._warn_if_full(transfer, survey)
-        if not self._live and (transfer.writers or await source.is_mounted(volume, for_writing=True)):
+        if not self._copy_live and (transfer.writers or await source.is_mounted(volume, for_writing=True)):
             writers = listed(transfer.writers) or f"a container on {volume.node}"
             raise (StillWrittenError if transfer.writers else FailedPrecondition)(
                 f"{writers} still writes to it in the swarm; stop that, or use --copy-live"
@@ -99,17 +106,21 @@ class VolumeCopier:
                 await _ask(self._cluster.channel, NodeCallRequest(node_id=node.id, create_volume=wanted))
 
     async def _end_test_run(
-        self, transfer: VolumeTransfer, receipt: CopyReceipt, places: Sequence[VolumeLocation]
+        self, transfer: VolumeTransfer, receipt: CopyReceipt, locations: Sequence[VolumeLocation]
     ) -> None:
-        """Refuse a copy that a test run has changed, although the swarm's is the same as it was."""
+        """Accept the copy of a test run as the real one, once the swarm's writers are stopped.
+
+        The caller has seen that the swarm's files are unchanged. Raises `TwoCopiesError` if the test run has changed
+        the cluster's.
+        """
         name = transfer.volume.name
         if await volume_digest(self._cluster.channel, name, receipt.node_id) not in receipt.digests:
-            await self._refuse_used(transfer, receipt, places)
+            await self._refuse_used(transfer, receipt, locations)
         if not (transfer.writers or self._plan):
-            await self._note(transfer.volume, replace(receipt, is_for_test_run=False))
+            await self._save_receipt(transfer.volume, replace(receipt, is_for_test_run=False))
 
     async def _warn_if_full(self, transfer: VolumeTransfer, survey: FolderSurvey) -> None:
-        """It is no error, since holes and compression may let the files fit."""
+        """Warn if the target has too little room. That is no error: sparse files and compression may let it fit."""
         node = transfer.target
         if node.id not in self._room_bytes:
             request = NodeCallRequest(node_id=node.id, list_volumes=ListVolumes())
@@ -125,18 +136,18 @@ class VolumeCopier:
     def _receipts(self, volume: SwarmVolume) -> Mapping[str, CopyReceipt]:
         return self._store.record.copies.get(volume.name, {})
 
-    async def _note(self, volume: SwarmVolume, receipt: CopyReceipt) -> None:
+    async def _save_receipt(self, volume: SwarmVolume, receipt: CopyReceipt) -> None:
         self._store.record.copies.setdefault(volume.name, {})[volume.node] = receipt
         await self._store.save()
 
     async def _refuse_used(
-        self, transfer: VolumeTransfer, receipt: CopyReceipt | None, places: Sequence[VolumeLocation]
+        self, transfer: VolumeTransfer, receipt: CopyReceipt | None, locations: Sequence[VolumeLocation]
     ) -> None:
-        """Raise an error with both copies if a task of the cluster has had the volume."""
+        """Raise `TwoCopiesError` if a task of the cluster may have used the volume, which a copy would overwrite."""
         volume, target = transfer.volume, transfer.target
         used = [
             each.node_id
-            for each in places
+            for each in locations
             if each.claims
             or each.former_claims
             or (receipt and receipt.released)
@@ -146,9 +157,8 @@ class VolumeCopier:
             used = [target.id]
         if used:
             node = node_name(await self._cluster.get_node(used[0]))
-            keep = f"To keep Covey's, add --use-existing volume:{volume.name}. " * any(
-                each.used for each in places
-            )
+            has_data = any(each.used for each in locations)
+            keep = f"To keep Covey's, add --use-existing volume:{volume.name}. " if has_data else ""
             raise TwoCopiesError(
                 f"there are two copies that differ: {volume.path} on the swarm's node {volume.node}, and that on "
                 f"Covey's node {node}, which a task may have used. {keep}"
@@ -156,7 +166,10 @@ class VolumeCopier:
             )
 
     async def _was_written(self, name: str, node: Node, digests: Sequence[str]) -> bool:
-        """Ask the node, as managers know no claims of global services and one-off tasks."""
+        """Tell whether a node's copy is in use, or has files that no import has sent (`digests`).
+
+        The node is asked, because the managers record no claims for global services and one-off tasks.
+        """
         request = NodeCallRequest(node_id=node.id, list_volumes=ListVolumes())
         volumes = (await _ask(self._cluster.channel, request)).volumes.volumes
         if (found := next((each for each in volumes if each.name == name), None)) is None:
@@ -168,9 +181,13 @@ class VolumeCopier:
         )
 
     async def _copy(self, transfer: VolumeTransfer, survey: FolderSurvey, text: str) -> None:
+        """Send the files, verify them by their digest, and wait until the managers know of the copy.
+
+        Only then does the receipt get the source's fingerprint, so an interrupted copy is repeated.
+        """
         volume, node, channel = transfer.volume, transfer.target, self._cluster.channel
         before = self._receipts(volume).get(volume.node)
-        await self._note(volume, CopyReceipt(node.id, digests=before.digests if before else ()))
+        await self._save_receipt(volume, CopyReceipt(node.id, digests=before.digests if before else ()))
         wanted = CreateVolume(name=volume.name, labels=volume.labels)
         await _ask(channel, NodeCallRequest(node_id=node.id, create_volume=wanted))
         request = NodeCallRequest(
@@ -197,22 +214,25 @@ class VolumeCopier:
 
         if not await poll_until(is_reported, _REPORT_POLL_S, _REPORT_TIMEOUT_S):
             raise Unavailable(f"node {node_name(node)} has not told the managers of it; repeat the command")
-        await self._note(volume, CopyReceipt(node.id, survey.fingerprint, (digest,)))
+        await self._save_receipt(volume, CopyReceipt(node.id, survey.fingerprint, (digest,)))
 
     async def _pieces(
         self, transfer: VolumeTransfer, survey: FolderSurvey, text: str
     ) -> AsyncGenerator[bytes, None]:
-        """Yield the archive. The node keeps none of it unless this ends without an error."""
+        """Yield the archive of the source. The node keeps none of it unless this generator ends without an error.
+
+        So the archive's digest is saved before the end: a later import must recognize the files as sent by an import.
+        """
         volume, digest, done = transfer.volume, ArchiveDigest(), 0
-        async with aclosing(transfer.source.archive(volume, may_change=self._live)) as pieces:
+        async with aclosing(transfer.source.archive(volume, may_change=self._copy_live)) as pieces:
             async for piece in pieces:
                 digest.update(piece)
                 self._show(MoveStep(text, done := done + len(piece), survey.size_bytes))
                 yield piece
-        if not self._live and await transfer.source.survey(volume.path) != survey:
+        if not self._copy_live and await transfer.source.survey(volume.path) != survey:
             raise FailedPrecondition(f"it changed during the copy; stop what writes to it on {volume.node}")
         receipt = self._receipts(volume)[volume.node]
-        await self._note(volume, replace(receipt, digests=(*receipt.digests, digest.hexdigest())))
+        await self._save_receipt(volume, replace(receipt, digests=(*receipt.digests, digest.hexdigest())))
 
 
 async def volume_digest(channel: Channel, name: str, node_id: str) -> str:

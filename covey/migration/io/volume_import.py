@@ -20,20 +20,26 @@ class _NotExportedError(FailedPrecondition):
 
 
 class VolumeImport:
-    """The named volumes of one import. Those that are `kept` are the cluster's, if it has them."""
+    """Imports the named volumes.
+
+    `kept` are the volumes that `--use-existing` names. If the cluster has such a volume, the swarm's is not copied.
+    """
 
     def __init__(self, run: ImportRun, kept: Collection[str]) -> None:
         self._run, self._export, self._kept = run, run.export, kept
         self._copier = VolumeCopier(run)
-        self._written_elsewhere = dict[str, set[str]]()
+        self._written_elsewhere = dict[str, set[str]]()  # by volume: the nodes that may have a newer copy
 
-    async def bring(self, names: Sequence[str]) -> dict[str, VolumeFacts]:
-        """Copy what can be copied now."""
+    async def copy_all(self, names: Sequence[str]) -> dict[str, VolumeFacts]:
+        """Copy the volumes that can be copied now, and return the state of each, by name."""
         await self._find_newer_copies([each for each in names if not self._chosen_nodes(each)])
-        return {name: await self._facts(name) for name in names}
+        return {name: await self._import_volume(name) for name in names}
 
     async def _find_newer_copies(self, names: Sequence[str]) -> None:
-        """Look at the other nodes, too: the swarm may have moved a task since the export, to a copy of its own."""
+        """Find the volumes that were written since the export on other nodes than those that the export names.
+
+        The swarm may have moved a task to such a node, where it has written to another copy.
+        """
         for node, host in self._run.hosts.items():
             others = [each for each in names if node not in self._current_nodes(each)]
             try:
@@ -42,7 +48,8 @@ class VolumeImport:
             except FailedPrecondition as error:
                 self._run.tell.warn(f"it is not known whether {node} has newer copies of volumes: {error}")
 
-    async def _facts(self, name: str) -> VolumeFacts:
+    async def _import_volume(self, name: str) -> VolumeFacts:
+        """Keep, create or copy one volume. An error becomes the `problem` of the result, and the import goes on."""
         try:
             if name in self._kept and (found := await self._existing(name)):
                 return found
@@ -67,16 +74,22 @@ class VolumeImport:
             return VolumeFacts(str(error), is_disputed=isinstance(error, TwoCopiesError))
 
     async def _existing(self, name: str) -> VolumeFacts | None:
-        """Describe the cluster's own volume. An empty one cannot take the place of the swarm's."""
+        """Describe the cluster's own volume. None if it is missing or empty, and so cannot replace the swarm's."""
         found = await find_volumes(self._run.cluster.channel, self._run.nodes.values(), name, sizes=True)
         if mounted := frozenset(each.node_id for each in found.volumes if each.options):
             return VolumeFacts(has_files=True, also_on=mounted, is_mounted=True)
-        places = await self._run.cluster.list_volume_locations(name)
+        locations = await self._run.cluster.list_volume_locations(name)
         filled = {node.id for node, answer in found.answers if name in answer.volumes.used}
-        filled |= {each.node_id for each in places if each.used} - {node.id for node, _ in found.answers}
+        # For a node that has not answered, the managers' last knowledge counts.
+        filled |= {each.node_id for each in locations if each.used} - {node.id for node, _ in found.answers}
         return VolumeFacts(has_files=True, also_on=frozenset(filled)) if filled else None
 
     async def _create_mounted(self, counting: Sequence[SwarmVolume]) -> VolumeFacts:
+        """Create a volume whose options mount something. `counting` are its current copies. No files are copied.
+
+        A bound folder, a file server or a file system in memory is set up on all nodes. A local disk is set up only on
+        the same hosts, which must have joined the cluster.
+        """
         first, nodes = counting[0], self._run.nodes
         if any(each.options != first.options for each in counting):
             raise FailedPrecondition(
@@ -84,7 +97,7 @@ class VolumeImport:
                 f"--volume {first.name}=NODE"
             )
         kind = mounted_type(first.options)
-        if kind == "none" or is_shared(kind):  # the rule compares the files of a bound folder
+        if kind == "none" or is_shared(kind):  # "none" is a bound folder; `start_rule` compares its files
             await self._copier.create_mounted(first, list(nodes.values()))
             return VolumeFacts(options=first.options, also_on=frozenset(nodes), is_mounted=True)
         freed = await self._run.freed_hosts(each.node for each in counting)
@@ -106,13 +119,13 @@ class VolumeImport:
             survey = await transfer.source.survey(transfer.volume.path)
             facts = replace(facts, has_files=facts.has_files or bool(survey.files))
             try:
-                await self._copier.bring(transfer, survey)
-            except StillWrittenError as error:  # another copy may have a problem that outlasts the stop
+                await self._copier.ensure_copied(transfer, survey)
+            except StillWrittenError as error:  # go on: another copy may fail for a lasting reason
                 facts = replace(facts, problem=str(error), waits_for_stop=True)
         return facts
 
     def _chosen_nodes(self, name: str) -> list[str]:
-        """List the nodes that `--volume` names, or named when the services started."""
+        """List the nodes that `--volume` names, or else those whose copies an import has started services on."""
         copies = self._export.copies(name)
         receipts = self._run.record.copies.get(name, {}).items()
         return self._run.options.chosen_nodes(name) or [
@@ -123,10 +136,11 @@ class VolumeImport:
         return self._chosen_nodes(name) or self._export.current_nodes(name)
 
     def _transfers(self, name: str) -> list[VolumeTransfer]:
+        """Pair each current copy of a volume with its node in the cluster. Raises an error if that is not possible."""
         copies, current, targets = self._export.copies(name), self._current_nodes(name), self._run.targets
-        if lacking := [
-            each for each in (current or self._export.unread_nodes * (not copies)) if each not in copies
-        ]:
+        # If neither a task nor a copy is known, the volume may be on a node that the export has not read.
+        expected = current or ([] if copies else self._export.unread_nodes)
+        if lacking := [each for each in expected if each not in copies]:
             raise _NotExportedError(
                 f"the export does not say where it is on {listed(lacking)}; import an earlier export that has that node, "
                 "or export again while its Docker runs. If it is lost, `covey service start` starts a service without it"
@@ -150,7 +164,10 @@ class VolumeImport:
         return transfers
 
     def _check_unambiguous(self, name: str, current: Sequence[str]) -> None:
-        """Refuse to guess if tasks have had other copies. A task that the swarm has moved may have begun an empty one."""
+        """Raise an error if tasks have had other copies than the `current` ones; the user must choose with `--volume`.
+
+        The newest copy need not be the right one: a task that the swarm has moved may have begun with an empty volume.
+        """
         copies, users = self._export.copies(name), self._export.users(name)
         if copies and not current:
             raise FailedPrecondition(
