@@ -24,7 +24,7 @@ class ImportOutcome:
     * `is_in_place`: the swarm and the cluster are one and the same host.
     * `outdated`: the started services that cannot take over from the swarm's (see `ServiceImport`).
     * `updated`: the started services that were given another image or environment in the cluster.
-    * `places`: the locations of the cluster's volumes.
+    * `locations`: the locations of the cluster's volumes.
     """
 
     export: SwarmExport
@@ -40,7 +40,7 @@ class ImportOutcome:
     is_in_place: bool = False
     outdated: Collection[str] = ()
     updated: Collection[str] = ()
-    places: Sequence[VolumeLocation] = ()
+    locations: Sequence[VolumeLocation] = ()
 
     def to_stop(self, *, ready: bool) -> list[SwarmService]:
         """List the imported services that still run in the swarm, and are `ready` for the stop, or are not.
@@ -134,11 +134,12 @@ class ImportOutcome:
             in_swarm = any(
                 each.name in self.swarm.running and mount.writes for each, mount in self.export.users(name)
             )
-            if in_swarm or self.volumes.get(name, VolumeFacts()).is_disputed:
+            facts, receipts = self.volumes.get(name, VolumeFacts()), self.record.copies.get(name, {})
+            is_of_test_run = facts.problem and any(each.is_for_test_run for each in receipts.values())
+            if in_swarm or facts.is_disputed or is_of_test_run:
                 continue
             copies = self.export.copies(name)
-            receipts = self.record.copies.get(name, {})
-            moved_to = counting([each for each in self.places if each.name == name])
+            moved_to = counting([each for each in self.locations if each.name == name])
             for node, receipt in receipts.items():
                 if node in copies and node in self._source_nodes(name):
                     # The volume may have been moved within the cluster. Only a single copy can be traced.

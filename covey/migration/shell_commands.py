@@ -42,7 +42,9 @@ class SwarmManager(NamedTuple):
         return shlex.join(["docker", "-H", self.address or "MANAGER", *words])
 
 
-def in_swarm(manager: SwarmManager, services: Sequence[SwarmService], *, running: bool) -> Iterator[str]:
+def stop_or_start_commands(
+    manager: SwarmManager, services: Sequence[SwarmService], *, running: bool
+) -> Iterator[str]:
     """Yield the commands that stop services in the swarm, or with `running` start them again.
 
     A replicated service is scaled. A global service cannot be, so it gets or loses `STOP_CONSTRAINT`.
@@ -91,7 +93,7 @@ class WayBack:
     def commands(self) -> list[str]:
         """Return the lines. Each runs only if the one before it has succeeded, and each can be repeated."""
         lines = [*self._in_cluster(), *self._restart_hosts(), *self._keep_with_data()]
-        lines += in_swarm(
+        lines += stop_or_start_commands(
             self._manager, [each for each in self.returning if each not in self._left_stopped()], running=True
         )
         return [f"{line} &&" for line in lines[:-1]] + lines[-1:]
@@ -217,7 +219,7 @@ class WayBack:
             hosts, paths = listed(sorted(service.nodes)) or "its host", ", ".join(self._not_returned(service))
             needs = [f"{hosts} has the newest files of {paths}"] if paths else []
             needs += ["the swarm has the release that it runs here"] if service.name in self.updated else []
-            start = " && ".join(in_swarm(self._manager, [service], running=True))
+            start = " && ".join(stop_or_start_commands(self._manager, [service], running=True))
             leaves = f"It leaves {service.name} stopped"
             if self._no_manager:
                 leaves = f"Docker starts {service.name} at once, unless it was stopped"

@@ -79,7 +79,7 @@ class FolderFacts:
     * `in_cluster`: the digests by the ids of the cluster's nodes. A node that lacks the path has no entry.
     * `writers`: other services whose files may be at this path on the cluster's nodes, and must not be overwritten.
     * `writes`: whether the service itself may write there.
-    * `is_dockers`: the path is in the folder in which Docker keeps its volumes.
+    * `is_in_docker_volumes`: the path is in the folder in which Docker keeps its volumes.
     * `swarm_writers`: other services that still write there in the swarm, each with whether it is part of this import,
       which then prints the command that stops it.
     """
@@ -89,7 +89,7 @@ class FolderFacts:
     in_cluster: Mapping[str, str | None] = field(default_factory=dict)
     writers: Sequence[str] = ()
     writes: bool = False
-    is_dockers: bool = False
+    is_in_docker_volumes: bool = False
     swarm_writers: Mapping[str, bool] = field(default_factory=dict)
 
 
@@ -352,7 +352,7 @@ def _unclear_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[No
         yield Obstacle(
             f"its bind mount {path} is a template; see that its nodes have the files, then use {facts.last_resort}"
         )
-    elif folder.is_dockers:
+    elif folder.is_in_docker_volumes:
         yield Obstacle(
             f"it binds {path}, where Docker's volumes stay as they were; mount the volumes by their names with `covey "
             f"service update`, or use {facts.last_resort}"

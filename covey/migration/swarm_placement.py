@@ -51,6 +51,13 @@ def bound_data(service: SwarmService) -> Iterator[tuple[str, bool]]:
             yield mount["Source"], not mount.get("ReadOnly")
 
 
+def written_folders(export: SwarmExport, service: SwarmService) -> Iterator[str]:
+    """Yield the host folders to which a service may write: by bind mounts, and by volumes whose options bind one."""
+    yield from (path for path, writes in bound_data(service) if writes)
+    copies = (copy for each in service.volumes if each.writes for copy in export.copies(each.name).values())
+    yield from (each.options.get("device", "") for each in copies if mounted_type(each.options) == "none")
+
+
 def allowed_nodes(export: SwarmExport, service: SwarmService) -> list[SwarmNode]:
     """List the nodes that a service's constraints allow. A constraint that cannot be evaluated excludes none."""
     try:

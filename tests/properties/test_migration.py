@@ -174,7 +174,22 @@ def test_a_service_starts_in_its_last_release_on_its_last_data_or_not_at_all(
         move.finish()
 
 
-def test_the_real_move_does_not_take_the_data_of_a_test_run() -> None:
+def test_a_copy_on_another_node_than_to_names_does_not_start_a_service() -> None:
+    move = Move()
+    db = move.swarm.services["db"]
+    with pytest.MonkeyPatch.context() as patch:
+        move.cluster.install(patch)
+        move.export()
+        move.stop(db)
+        move.delete_image(db, 0)
+        move.run(move.exports[-1])
+        move.swarm.deleted.clear()
+        outcome = move.run(move.exports[-1], renamed={"h1": "h2"})
+    assert ("db" in outcome.started, outcome.volumes["db"].is_disputed) == (False, True)
+
+
+@pytest.mark.parametrize("copy_live", [False, True])
+def test_the_real_move_does_not_take_the_data_of_a_test_run(copy_live: bool) -> None:
     move = Move()
     with pytest.MonkeyPatch.context() as patch:
         cluster = move.cluster = ModelCluster(move.swarm, lambda _: None)
@@ -186,7 +201,7 @@ def test_the_real_move_does_not_take_the_data_of_a_test_run() -> None:
         cluster.started.clear()
         for each in move.swarm.services.values():
             move.stop(each)
-        outcome = move.run(move.exports[-1])
+        outcome = move.run(move.exports[-1], copy_live=copy_live)
     assert (list(outcome.started), outcome.volumes["db"].is_disputed) == (["seed"], True)
 
 

@@ -36,7 +36,7 @@ from covey.migration.io.source_host import SourceHost
 from covey.migration.io.swarm_reader import ExportOptions, SwarmReading, read_swarm, saved_images
 from covey.migration.next_steps import ImportOutcome
 from covey.migration.options import ImportOptions
-from covey.migration.shell_commands import SwarmManager, in_swarm
+from covey.migration.shell_commands import SwarmManager, stop_or_start_commands
 from covey.migration.swarm_placement import harmed_by_drain, local_data, tied_to
 from covey.model.names import listed
 from covey.model.quantity import counted
@@ -150,7 +150,7 @@ def export(
         names = ", ".join(f"{each.name} ({listed(local_data(found, each))})" for each in harmed)
         _print_section(
             f"A drain of {node.name} would start these elsewhere, without their data: {names}. To stop them first:",
-            in_swarm(reading.manager, harmed, running=False),
+            stop_or_start_commands(reading.manager, harmed, running=False),
         )
 
 
@@ -324,7 +324,7 @@ def _print_commands(host: Host, outcome: ImportOutcome) -> None:
             "Do not stop these yet, as they or others of their stack would not start here. Once you mean to:",
         ),
     ):
-        _print_section(title, in_swarm(manager, outcome.to_stop(ready=ready), running=False))
+        _print_section(title, stop_or_start_commands(manager, outcome.to_stop(ready=ready), running=False))
     back = outcome.way_back(str(host.remote or f"unix://{host.daemon_socket}"))
     _print_section("The way back:", back.commands())
     _print_section("About the way back:", back.notes())

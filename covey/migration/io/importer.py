@@ -110,7 +110,7 @@ class _Importer:
             is_in_place=may_be_in_place and bool(await run.freed_hosts(run.hosts)),
             outdated=services.outdated,
             updated=services.updated,
-            places=await self._cluster.list_volume_locations(),
+            locations=await self._cluster.list_volume_locations(),
         )
 
     # --- before anything changes ---

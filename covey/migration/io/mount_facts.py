@@ -16,7 +16,7 @@ from covey.v1.volumes_pb2 import HostPaths
 
 from ..exported import MountedVolume, SwarmExport, SwarmService
 from ..start_rule import FolderFacts
-from ..swarm_placement import bound_data, is_system_path
+from ..swarm_placement import is_system_path, written_folders
 from ..translation import host_paths
 from .import_run import ImportRun
 from .source_host import MissingFolderError, SourceHost
@@ -104,7 +104,7 @@ async def bound_folders(
                 | {each.name for each in _other_writers(run, service, path) if not {*each.nodes} <= {*nodes}}
             ),
             writes=_writes_to(spec, path),
-            is_dockers=any(PurePosixPath(path).is_relative_to(f"{each}/volumes") for each in roots),
+            is_in_docker_volumes=any(PurePosixPath(path).is_relative_to(f"{each}/volumes") for each in roots),
             swarm_writers={
                 each.name: run.options.stack in ("", each.stack)
                 for each in _other_writers(run, service, path)
@@ -122,7 +122,7 @@ def _other_writers(run: ImportRun, service: SwarmService, path: str) -> list[Swa
         for each in run.export.services
         if each.name != service.name
         and not is_system_path(path)
-        and any(writes and PurePosixPath(own).is_relative_to(path) for own, writes in bound_data(each))
+        and any(PurePosixPath(own).is_relative_to(path) for own in written_folders(run.export, each))
     ]
 
 

@@ -23,7 +23,7 @@ from ..history import changed_settings, settings_of
 from ..inventory import image_names
 from ..record import ServiceReceipt
 from ..start_rule import StartFacts, Verdict, VolumeFacts, decide
-from ..swarm_placement import bound_data
+from ..swarm_placement import written_folders
 from ..translation import SERVICE, Named, Translation, needs
 from .import_run import ImportRun
 from .mount_facts import bound_folders, filled_anonymous_volumes
@@ -171,7 +171,7 @@ class ServiceImport:
             state = "lacks what has changed in the swarm since"
         elif detail.service.stopped and not is_at_rest:
             state = f"was stopped; `covey service start {name}` starts it"
-        elif (runs_there or receipt.is_for_test_run) and any(writes for _, writes in bound_data(source)):
+        elif (runs_there or receipt.is_for_test_run) and any(written_folders(self._run.export, source)):
             state = "lacks what the swarm has written to its bound folders since"
         else:
             return

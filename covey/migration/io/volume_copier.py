@@ -74,10 +74,10 @@ class VolumeCopier:
         is_current = receipt is not None and receipt.fingerprint == survey.fingerprint
         # Services have started on the copy, and the swarm's files have not changed since it was made.
         if receipt is not None and is_current and receipt.released and locations:
-            if receipt.is_for_test_run and not self._copy_live:
+            if receipt.is_for_test_run and not (self._copy_live and transfer.writers):
                 await self._end_test_run(transfer, receipt, locations)
             return
-        is_there = is_current and any(each.used for each in locations)
+        is_there = is_current and any(each.used and each.node_id == transfer.target.id for each in locations)
         # These checks come before that for writers, so that the user learns of their problems before the stop.
         if not is_there:
             await self._refuse_used(transfer, receipt, locations)

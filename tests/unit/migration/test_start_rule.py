@@ -20,6 +20,7 @@ from covey.migration.start_rule import (
     VolumeFacts,
     decide,
 )
+from covey.migration.swarm_placement import written_folders
 from covey.migration.translation import Translation
 from covey.model.objects import Node, NodeDescription, VolumeLocation
 
@@ -116,7 +117,7 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
             "different files",
         ),
         (
-            facts(service(BIND), folders=[FolderFacts("/var/lib/docker/volumes", is_dockers=True)]),
+            facts(service(BIND), folders=[FolderFacts("/var/lib/docker/volumes", is_in_docker_volumes=True)]),
             "Docker's volumes stay",
         ),
         (
@@ -152,7 +153,7 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
         ),
     ],
 )
-def test_a_service_is_held_with_the_reason(given: StartFacts, words: str) -> None:
+def test_a_service_is_kept_stopped_with_the_reason(given: StartFacts, words: str) -> None:
     assert words in said(given)
 
 
@@ -257,19 +258,37 @@ def test_the_way_back_starts_nothing_after_a_failure(failing: int) -> None:
     ] == [True] * min(failing + 1, 6)
 
 
-def test_the_data_of_a_trial_does_not_go_back() -> None:
+def test_the_data_of_a_test_run_does_not_go_back() -> None:
     db = service(DATA)
     test_run = outcome(SwarmActivity(frozenset({"db"}), services={"db": db}), db, started={"db": "id"})
     assert not test_run.way_back("ssh://h1").copies
     assert "stays here: volume data" in " ".join(test_run.way_back("ssh://h1").notes())
 
 
+def test_nor_does_it_while_the_swarms_copy_cannot_be_read() -> None:
+    db = service(DATA)
+    record = ImportRecord(copies={"data": {"h1": CopyReceipt(H1.id, released=True, is_for_test_run=True)}})
+    unread = {"data": VolumeFacts("h1 does not answer")}
+    done = outcome(
+        SwarmActivity(services={"db": db}), db, started={"db": "id"}, record=record, volumes=unread
+    )
+    assert not done.way_back("ssh://h1").copies
+
+
+def test_a_volume_that_binds_a_folder_writes_to_it() -> None:
+    options = {"type": "none", "o": "bind", "device": "/srv/db"}
+    export = SwarmExport(
+        "s", "", "", volumes=(SwarmVolume("data", "h1", "/docker/data/_data", options=options),)
+    )
+    assert list(written_folders(export, service(DATA, BIND))) == ["/srv/site", "/srv/db"]
+
+
 def test_a_volume_goes_back_from_where_it_was_moved_to() -> None:
-    places = [
+    locations = [
         VolumeLocation(name="data", node_id=each.id, used=True, superseded=each is H1) for each in (H1, H2)
     ]
     done = outcome(
-        SwarmActivity(is_off=True), service(DATA), started={"db": "id"}, places=places, nodes=[H1, H2]
+        SwarmActivity(is_off=True), service(DATA), started={"db": "id"}, locations=locations, nodes=[H1, H2]
     )
     assert [node for _, node in done.way_back("ssh://h1").copies] == ["h2"]
 
