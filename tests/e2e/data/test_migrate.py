@@ -136,7 +136,7 @@ def test_a_repeat_copies_what_has_changed_but_never_over_what_a_task_has_used(
     dev.covey("exec", "db", "touch", "/data/written")
     migration.program("systemctl", "true")
     migration.program("docker", "true")
-    assert "It leaves db stopped" in done
+    assert f"First see that old has the newest files of {bound}" in done
     migration.follow(done, "The way back:")
     assert files_of(data) == files_of(copy_on(dev, "w1"))
     assert (data / "written").exists()
@@ -184,7 +184,7 @@ def test_a_volume_whose_writer_runs_is_copied_only_on_request(dev: DevCluster, t
 
 
 @pytest.mark.campaign
-def test_the_remedies_of_a_held_service_start_it_with_its_data(dev: DevCluster, tmp_path: Path) -> None:
+def test_the_remedies_of_a_stopped_service_start_it_with_its_data(dev: DevCluster, tmp_path: Path) -> None:
     db, to = with_volume(dev, "db", "Global"), ("--to", "old=w1", "--use-existing", "data")
     ignored = {"DriverConfig": {"Options": {"type": "none", "o": "bind", "device": str(tmp_path / "bin")}}}
     db.spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"] = ignored
@@ -196,7 +196,7 @@ def test_the_remedies_of_a_held_service_start_it_with_its_data(dev: DevCluster, 
     said = migration.run("import", *to, code=1)
     assert not placed(dev, "db", "gone")
     assert "service huge is stopped: no node would take its tasks" in said
-    remedies = re.findall("`covey (service update --[^`]*)`", said)
+    remedies = re.findall("`covey (service update --\\w+-add [^`]*)`", said)
     assert [each.split()[2] for each in remedies] == ["--mount-add", "--constraint-add"]
     for remedy in remedies:
         dev.covey(*shlex.split(remedy))
