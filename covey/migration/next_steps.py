@@ -10,6 +10,7 @@ from .exported import SwarmExport, SwarmService, SwarmVolume
 from .record import ImportRecord
 from .shell_commands import WayBack
 from .start_rule import SwarmActivity, Verdict, VolumeFacts
+from .swarm_placement import is_local, written_folders
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +69,7 @@ class ImportOutcome:
         ):
             if not any(self.volumes.get(each.name, VolumeFacts()).is_disputed for each in service.volumes):
                 ready.add(service.name)
-        unready = [each for each in self.services if each.name not in ready]
+        unready = [each for each in self.services if each.name not in ready or self._has_stale_data(each)]
         # Add the running writers that are not part of this import. No stop is printed for them, so their volumes
         # could not be copied.
         unready += (
@@ -79,6 +80,12 @@ class ImportOutcome:
         for one in unready:  # the loop also visits the services that it appends
             unready += (each for each in self.services if each not in unready and _belong_together(one, each))
         return {each.name for each in unready}
+
+    def _has_stale_data(self, service: SwarmService) -> bool:
+        """Tell whether a service has a test run here, while its original still writes to the data in the swarm."""
+        volumes = [each for each in _written_volumes(service) if is_local(self.export, each)]
+        runs_twice = service.name in self.started and service.name in self.swarm.running
+        return runs_twice and any((*volumes, *written_folders(self.export, service)))
 
     def way_back(self, host: str) -> WayBack:
         """Return what undoes the import, and the stop of the services that are ready for it."""

@@ -180,15 +180,23 @@ class WayBack:
         return found + [path for path, writes in bound_data(service) if writes and not self.is_in_place]
 
     def _left_stopped(self) -> list[SwarmService]:
-        """List the returning services that stay stopped, because the swarm lacks their newest data or release.
+        """List the returning services that stay stopped, as the swarm would start them without their data or release.
 
         A service that still runs in the swarm is not listed: it has only had a test run in the cluster.
         """
         return [
             each
             for each in self.returning
-            if each.name not in self.swarm.running and (self._not_returned(each) or each.name in self.updated)
+            if each.name not in self.swarm.running
+            and (self._not_returned(each) or self._of_slots(each) or each.name in self.updated)
         ]
+
+    def _of_slots(self, service: SwarmService) -> list[str]:
+        """Name the volumes of a service's slots, if those are on several nodes. The swarm may give a slot any node."""
+        own = [each for each in service.volumes if not (each.anonymous or each.by_host)]
+        names = sorted({each.name for each in own if is_local(self.export, each.name)})
+        is_by_slot = len({each.name for each in own}) > len({each.target for each in own})
+        return names if is_by_slot and len(service.nodes) > 1 else []
 
     def notes(self) -> Iterator[str]:
         """Say what the commands do besides, and what they leave to people."""
@@ -206,10 +214,6 @@ class WayBack:
             yield f"The swarm no longer has {', '.join(gone)}; deploy that again afterwards, on the hosts with its data."
         if kept := [each.name for each in self.returning if self._data_constraints(each)]:
             yield f"It adds constraints to {', '.join(kept)}, as the swarm would start tasks anywhere, on empty volumes."
-        for service in self.returning:
-            names = {each.name for each in service.volumes if not (each.anonymous or each.by_host)}
-            if len(names) > len({each.target for each in service.volumes}) and len(service.nodes) > 1:
-                yield f"The swarm may give a slot of {service.name} another node than before; check its volumes."
         if self._no_manager and any(map(self._data_constraints, self.returning)):
             yield "A swarm that comes up may move tasks before that; see `docker service ps` before clients return."
         for service in (each for each in self.export.services if each.name in self.swarm.running):
@@ -218,6 +222,10 @@ class WayBack:
         for service in self._left_stopped():
             hosts, paths = listed(sorted(service.nodes)) or "its host", ", ".join(self._not_returned(service))
             needs = [f"{hosts} has the newest files of {paths}"] if paths else []
+            if names := self._of_slots(service):
+                needs.append(
+                    f"each of {hosts} has a copy of {listed(names)}, as a slot may get any of these nodes"
+                )
             needs += ["the swarm has the release that it runs here"] if service.name in self.updated else []
             start = " && ".join(stop_or_start_commands(self._manager, [service], running=True))
             leaves = f"It leaves {service.name} stopped"

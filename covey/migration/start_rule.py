@@ -241,9 +241,15 @@ def _spec_obstacles(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obst
         yield Obstacle(f"it has changed in the swarm since the export ({', '.join(changed)}); export again")
     last_run = (facts.live or facts.source).last_run
     if last_run.is_half_updated:
+        # After the stop, Docker's rollback would undo the stop, and start all tasks in the spec's release.
+        remedy = (
+            "finish it or roll it back"
+            if name in facts.swarm.running
+            else "for the earlier release, update it"
+        )
         yield Obstacle(
-            "its update in the swarm is under way or has failed, so tasks run another release than its spec's; finish it "
-            f"or roll it back there, and export again. For the spec's release, use {facts.last_resort}"
+            "its update in the swarm is under way or has failed, so tasks have run another release than its spec's; "
+            f"{remedy} there, and export again. For the spec's release, use {facts.last_resort}"
         )
     elif facts.source.unpinned_image and last_run.image not in ("", facts.source.unpinned_image):
         yield Obstacle(

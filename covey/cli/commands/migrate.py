@@ -321,7 +321,7 @@ def _print_commands(host: Host, outcome: ImportOutcome) -> None:
         (True, "To stop these services in the swarm:"),
         (
             False,
-            "Do not stop these yet, as they or others of their stack would not start here. Once you mean to:",
+            "Do not stop these yet, as they or others of their stack could not take over here. Once you mean to:",
         ),
     ):
         _print_section(title, stop_or_start_commands(manager, outcome.to_stop(ready=ready), running=False))

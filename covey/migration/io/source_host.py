@@ -42,8 +42,12 @@ _PACK = (
     ),
 )
 _TAR_SAW_CHANGES = 1  # tar's exit code if a file changed while it was read
-# Prints type, size, mtime, ctime and name of each entry under $1; nothing if $1 does not exist.
-_SURVEY = r'[ -e "$1" ] || exit 0; exec find -H "$1" -ignore_readdir_race -printf "%y %s %T@ %C@ %P\0"'
+# Prints type, size, mtime, ctime and name of each entry under $1, and for a link also its target; nothing if $1 does not
+# exist.
+_SURVEY = (
+    r'[ -e "$1" ] || exit 0; exec find -H "$1" -ignore_readdir_race -printf "%y %s %T@ %C@ %P\0" '
+    r'-type l -printf ">%P/%l\0"'
+)
 _REFUSED = 79  # the exit code of the scripts below if they have said what is wrong
 # The start of the three scripts below. $1 is the volume's `_data` folder, and $data is that path with links resolved,
 # since people move a volume to another disk by a link. Only Docker's `volumes` folder must exist: a prune may have
@@ -115,6 +119,9 @@ class SourceHost:
             async for piece in pieces:
                 *entries, rest = (rest + piece).split(b"\0")
                 for entry in entries:
+                    if entry.startswith(b">"):  # not part of the fingerprint, which release 0.4.0 has stored
+                        listing.add_link(entry[1:])
+                        continue
                     # XOR, so that the order of the entries does not matter.
                     total ^= int.from_bytes(hashlib.sha256(entry).digest())
                     if entry.startswith(b"f "):

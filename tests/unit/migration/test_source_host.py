@@ -29,8 +29,11 @@ def test_a_node_and_a_host_of_the_swarm_list_a_copy_alike(tmp_path: Path) -> Non
         return {listing_of(str(path), time.monotonic() + 100), asyncio.run(HOST.survey(str(path))).listing}
 
     (tmp_path / "site" / "a b").mkdir(parents=True)
-    (tmp_path / "site" / "link").symlink_to("/etc")
     assert listings(tmp_path / "site") == {""}
+    (tmp_path / "site" / "current").symlink_to("a b")
+    (tmp_path / "other").mkdir()
+    (tmp_path / "other" / "current").symlink_to("/etc")
+    assert len({""} | listings(tmp_path / "site") | listings(tmp_path / "other")) == 3
     file = tmp_path / "site" / "a b" / os.fsdecode(b"\xff\n")
     file.write_text("rows")
     shutil.copytree(tmp_path / "site", tmp_path / "copy", symlinks=True)

@@ -283,6 +283,28 @@ def test_a_volume_that_binds_a_folder_writes_to_it() -> None:
     assert list(written_folders(export, service(DATA, BIND))) == ["/srv/site", "/srv/db"]
 
 
+def test_no_stop_is_advised_by_the_import_that_begins_a_test_run() -> None:
+    services = service(DATA), service(name="web")
+    names = frozenset(each.name for each in services)
+    verdicts, started = dict.fromkeys(names, Verdict()), dict.fromkeys(names, "id")
+    done = outcome(SwarmActivity(names), *services, verdicts=verdicts, started=started)
+    assert [each.name for each in done.to_stop(ready=True)] == ["web"]
+
+
+def test_the_way_back_starts_no_slot_that_may_get_the_node_of_another() -> None:
+    volumes = MountedVolume("v1", "/data", ("h1",)), MountedVolume("v2", "/data", ("h2",))
+    db = replace(service(DATA), nodes=("h1", "h2"), volumes=volumes)
+    back = outcome(SwarmActivity(services={"db": replace(db, is_stopped=True)}), db).way_back("ssh://h1")
+    assert "scale" not in " ".join(back.commands())
+    assert "It leaves db stopped. First see that each of h1" in " ".join(back.notes())
+
+
+def test_no_rollback_is_advised_after_the_stop() -> None:
+    db = replace(service(), last_run=LastRun(is_half_updated=True))
+    running = SwarmActivity(frozenset({"db"}), services={"db": db})
+    assert ["roll it back" in said(each) for each in (facts(db), facts(db, swarm=running))] == [False, True]
+
+
 def test_a_volume_goes_back_from_where_it_was_moved_to() -> None:
     locations = [
         VolumeLocation(name="data", node_id=each.id, used=True, superseded=each is H1) for each in (H1, H2)
@@ -295,9 +317,10 @@ def test_a_volume_goes_back_from_where_it_was_moved_to() -> None:
 
 def test_no_stop_is_advised_for_what_has_started_and_could_not_take_over() -> None:
     swarm, started = SwarmActivity(frozenset({"db"})), {"db": "id"}
-    assert outcome(swarm, service(DATA), started=started).to_stop(ready=True)
+    reader = replace(service(DATA), volumes=(MountedVolume("data", "/data", ("h1",), writes=False),))
+    assert outcome(swarm, reader, started=started).to_stop(ready=True)
     for more in ({"outdated": {"db"}}, {"volumes": {"data": VolumeFacts("they differ", is_disputed=True)}}):
-        assert not outcome(swarm, service(DATA), started=started, **more).to_stop(ready=True)
+        assert not outcome(swarm, reader, started=started, **more).to_stop(ready=True)
 
 
 @pytest.mark.parametrize(
