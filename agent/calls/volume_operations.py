@@ -124,11 +124,8 @@ class VolumeOperations:
                 continue
             try:
                 await self._remove(name, ended_count=True)
-            except (
-                NotFound,
-                FailedPrecondition,
-                Conflict,
-            ):  # somebody has just begun to use it, or removed it
+            except (NotFound, FailedPrecondition, Conflict):
+                # Somebody has just begun to use it, or removed it.
                 continue
             removed.names.append(name)
             removed.bytes += sizes.get(name, 0)

@@ -7,14 +7,8 @@ from covey.metrics.family import MetricFamily, counter, gauge
 from .io.name_server import DnsTraffic
 from .io.upstream_client import UPSTREAM
 
-_RESULTS = (
-    "ok",
-    "format_error",
-    "server_failure",
-    "no_such_name",
-    "not_implemented",
-    "refused",
-)  # RFC 1035, 4.1.1
+# In the order of RFC 1035, 4.1.1.
+_RESULTS = ("ok", "format_error", "server_failure", "no_such_name", "not_implemented", "refused")
 
 
 def dns_families(

@@ -44,9 +44,8 @@ class BlobStore:
     def __init__(self, root: Path) -> None:
         self.root = root
         self._complete, self._partial = root / "sha256", root / "partial"
-        self._lock = (
-            threading.Lock()
-        )  # two writes must not count on the same room, nor a load on what is removed
+        # Two writes must not count on the same room, nor a load on what is removed.
+        self._lock = threading.Lock()
         try:
             if self._partial.exists():
                 shutil.rmtree(self._partial)

@@ -228,9 +228,8 @@ class ClusterBlobs:
                 reason = reason or str(error)
             except (CoveyError, TimeoutError) as error:
                 self._failed_s[address] = time.monotonic()
-                if (
-                    not reason or type(error) is Unavailable
-                ):  # what a manager says tells more than a lost connection
+                # What a manager says tells more than a lost connection.
+                if not reason or type(error) is Unavailable:
                     reason = str(error) or f"{address} has stopped sending"
         raise Unavailable(reason or "this node knows no manager")
 

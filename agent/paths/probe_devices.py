@@ -108,9 +108,8 @@ class ProbeDevices:
     def close(self) -> None:
         """Remove the devices and the namespace."""
         try:
-            self.set_devices(
-                {}
-            )  # the kernel would do it later, and keep their VNI from the next agent until then
+            # The kernel would remove them later, and keep their VNI from the next agent until then.
+            self.set_devices({})
         finally:
             self._opened.close()
 

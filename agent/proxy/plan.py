@@ -214,9 +214,8 @@ def _load_certificate(name: str, host: str, pem: bytes, state: ProxyState) -> It
     yield AbortTransaction()
     if name not in state.stored:
         yield ProxyCommand(f"new ssl cert {name}", "New empty certificate store")
-    lines = b"".join(
-        line + b"\n" for line in pem.splitlines() if line.strip()
-    )  # an empty line ends a payload
+    # An empty line ends a payload.
+    lines = b"".join(line + b"\n" for line in pem.splitlines() if line.strip())
     yield ProxyCommand(f"set ssl cert {name}", "Transaction", lines)
     yield ProxyCommand(f"commit ssl cert {name}", "Success!")
     if name not in state.listed:

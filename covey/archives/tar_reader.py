@@ -192,9 +192,8 @@ class TarReader:
             },
         )
         _check_values(entry)
-        if entry.kind is ArchivedKind.FILE and name.endswith(
-            b"/"
-        ):  # from before there were folders in archives
+        # Archives from before there were folders mark them so.
+        if entry.kind is ArchivedKind.FILE and name.endswith(b"/"):
             entry.kind = ArchivedKind.FOLDER
         if kind == b"S":
             yield from self._old_sparse(block, entry)

@@ -88,9 +88,8 @@ class Unpacking:
     def finish(self) -> None:
         """Finish the work, as no more data come. Raises `InvalidArgument` if the archive is not complete."""
         self.add(b"")
-        if (
-            self._steps is not None
-        ):  # else the archive has had its end marker, and what follows does not count
+        # After the archive's end marker, what follows does not count.
+        if self._steps is not None:
             self._decompression.require_end()
         self._go_on(b"")
 

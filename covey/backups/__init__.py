@@ -1,12 +1,19 @@
-"""Backups in restic repositories: the destination, and all that is done there. It needs no cluster.
+"""Backups in restic repositories: the destination, and all that is done there. This package needs no cluster.
 
 * `destination`: reads the secret that names the destination.
-* `databases`: the databases that Covey knows. `dumped_files`: which files of volumes a dump stands for.
-* `tags`: what a snapshot says of its backup.
+* `databases`: the databases that Covey knows.
+* `dumped_files`: which files of volumes a dump covers, so that they are not saved as files.
+* `tags`: how the facts about a backup are stored as tags of its snapshot.
 * `retention`: which backups of a series stay.
-* `selection`: which backups people mean by their names.
+* `selection`: which series and backups the names on a command line mean.
 * `io.restic`: runs restic on one repository. Nodes use only its `save` and `read`.
-* `io.catalog`: the series of a destination, their keys and their whole backups, for whoever has the owner's password.
+* `io.catalog`: the series of a destination, with their keys and backups. It needs the owner's password.
 
-Credentials never stand in an argument, a file or a message of an error.
+The *owner's password* is the `RESTIC_PASSWORD` of the destination's secret, and opens all repositories. Each series
+also has a *key* of its own: a second password, which opens only that series. A node gets that key, never the owner's
+password.
+
+A backup is *whole* once its snapshot is tagged as complete. Other snapshots are never listed or restored.
+
+Credentials never appear in a command's arguments, in a file on disk, or in an error message.
 """

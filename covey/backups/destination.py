@@ -1,4 +1,4 @@
-"""Reads the secret that names the destination of backups. Pure. No error quotes a value, since any may be a key.
+"""Reads the secret that names the destination of backups. Pure. No error quotes a value: any may be a credential.
 
 The secret has lines `NAME=VALUE` with restic's variables. Blocks of PEM may stand between them: a private key for SFTP,
 and the certificate of a CA for HTTPS.
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 
 _S3_KEYS = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
-_PASSED_ON = (*_S3_KEYS, "AWS_SESSION_TOKEN", "AWS_DEFAULT_REGION", "NO_PROXY")
+_PASSED_ON = (*_S3_KEYS, "AWS_SESSION_TOKEN", "AWS_DEFAULT_REGION", "NO_PROXY")  # to restic, unchanged
 _NAMES = (
     "RESTIC_REPOSITORY",
     "RESTIC_PASSWORD",
@@ -34,7 +34,10 @@ _FORMS = (
 
 
 class Repository(Struct, frozen=True):
-    """All that restic needs to open a repository. For a destination, `address` is what the repositories lie below."""
+    """All that restic needs to open a repository.
+
+    The destination is a `Repository` too. Its `address` is the parent directory of the real repositories (see `below`).
+    """
 
     address: str = ""
     password: str = ""
@@ -53,14 +56,17 @@ class Repository(Struct, frozen=True):
         return _LOGIN.sub("", self.address)
 
     def below(self, name: str, password: str = "") -> "Repository":
-        """Return a repository of this destination, to be opened by the owner's password or by this one."""
+        """Return the repository `name` of this destination. Without a `password`, the owner's password opens it."""
         return replace(self, address=f"{self.address}/{name}", password=password or self.password)
 
     def redacted(self, text: str) -> str:
         """Return what restic wrote without the credentials."""
         text = _LOGIN.sub("", text)
+        # The first three variables are S3's two keys and its session token.
         for secret in (self.password, *(self.env.get(name, "") for name in _PASSED_ON[:3])):
-            if secret:  # whole words only: a short one would garble the text, and so give itself away
+            if secret:
+                # Only whole words are replaced. A short secret also occurs inside ordinary words, and the gaps in those
+                # would reveal it.
                 text = re.sub(rf"(?<![\w/]){re.escape(secret)}(?![\w/])", "***", text)
         return text
 
@@ -75,6 +81,7 @@ def read_destination(data: bytes) -> Repository:
     """Read the data of a secret. Raises `InvalidArgument`."""
     text = _text(data)
     blocks = [(found[1], found[0] + "\n") for found in _PEM.finditer(text)]
+    # Blank lines replace the PEM blocks, so that errors have the right line numbers.
     values = _values(_PEM.sub(lambda found: "\n" * found[0].count("\n"), text))
     _require(values, ("RESTIC_REPOSITORY", "RESTIC_PASSWORD"), "")
     destination = Repository(
@@ -90,7 +97,7 @@ def read_destination(data: bytes) -> Repository:
 
 
 def with_password(data: bytes, password: str) -> bytes:
-    """Return the data of a secret with another password. Raises `InvalidArgument` if a line cannot hold that."""
+    """Return the data of a secret with a new password. Raises `InvalidArgument` if that cannot be written as a line."""
     if not password or not password.isprintable() or password != password.strip():
         raise InvalidArgument("the new password must be one line, not empty, and without spaces at its ends")
     return _PASSWORD_LINE.sub(lambda _: f"RESTIC_PASSWORD='{password}'", _text(data)).encode()
@@ -144,6 +151,7 @@ def _with_login(address: str, values: dict[str, str]) -> str:
 
 
 def _check_storage(destination: Repository, values: dict[str, str]) -> None:
+    """Check that the address has a known form, and that the secret has the credentials which that storage needs."""
     address = destination.address
     if "@" in _LOGIN.sub("", address) and address.startswith(("rest:", "s3:")):
         raise InvalidArgument(

@@ -1,7 +1,7 @@
-"""Writes what is known of a backup as the tags of its snapshot, and reads that. Pure.
+"""Converts between a `Backup` and the tags of its restic snapshot. Pure.
 
-restic splits tags at commas, so values are quoted as in a URL. A node can write to its series: no tag is trusted to be
-well-formed, and none is a command.
+restic splits tags at commas, so values are quoted as in a URL. A node can write any tags to the series that it saves
+to. So a tag is never trusted to be well-formed, and never contains a command to run.
 """
 
 import re
@@ -57,4 +57,5 @@ def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> 
 
 
 def _number(text: str) -> int:
+    """Read a number from a tag; 0 if it is malformed, or too large for a signed 64-bit field."""
     return int(text) if _NUMBER.fullmatch(text) and int(text) < 2**63 - 1 else 0

@@ -21,7 +21,7 @@ from .views import NodePlan, Plan, ServiceDetail
 
 
 async def scale_service(cluster: ClusterClient, detail: ServiceDetail, replicas: int) -> None:
-    """Change the number of replicas, or of a job's completions. This ends no hold, of a deploy or at canaries."""
+    """Change the number of replicas, or of a job's completions. This ends neither a deploy's hold nor a trial."""
     service, spec = detail.service, _scaled(detail, replicas)
     if service.hold is None or (spec, spec.mode) != (detail.revision.spec, detail.stable.spec.mode):
         request = pb.UpdateServiceRequest(
@@ -68,7 +68,7 @@ def _started(detail: ServiceDetail) -> ServiceSpec:
 
 
 async def promote_service(cluster: ClusterClient, detail: ServiceDetail, *, force: bool = False) -> None:
-    """Let an update go on that holds at its canaries; with `force` also if not all of them are healthy."""
+    """Let an update go on that waits at its canaries; with `force` also if not all of them are healthy."""
     service = detail.service
     request = pb.PromoteServiceRequest(service_id=service.id, version=service.meta.version, force=force)
     await change_once(lambda: cluster.channel.call(ControlService.promote_service, request))

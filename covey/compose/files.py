@@ -29,9 +29,8 @@ def read_file(path: str, required: bool = True) -> bytes | None:
             with Path(path).open("rb") as file:
                 data = file.read(most + 1)
     except OSError as error:
-        if not required and isinstance(
-            error, FileNotFoundError | IsADirectoryError
-        ):  # `.env` can be a Python environment
+        # `.env` can be a Python environment.
+        if not required and isinstance(error, FileNotFoundError | IsADirectoryError):
             return None
         if isinstance(error, FileNotFoundError):
             raise InvalidArgument(f"{path} does not exist; check the path") from None

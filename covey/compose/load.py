@@ -110,9 +110,8 @@ def load_project(project: Project, read: ReadFile, named: Collection[str] = ()) 
     of_named = (layer for key in named for layer in layers.sections["services"].get(key, ()))
     profiles = {*project.profiles, *(profile for layer in of_named for profile in _profiles(layer.item))}
     loaded = _loaded(name, layers, profiles, variables, problems)
-    return replace(
-        loaded, corrected=(), is_project=True, named=tuple(named)
-    )  # earlier releases had no projects
+    # Earlier releases had no projects.
+    return replace(loaded, corrected=(), is_project=True, named=tuple(named))
 
 
 def _project_sources(

@@ -171,9 +171,8 @@ def published_ports(container: NodeContainer) -> tuple[DockerPublishedPort, ...]
     found = []
     for name, opened in bindings(container).items():
         number, _, protocol = name.partition("/")
-        inside = (
-            int(number) if number.isdecimal() else 0
-        )  # images can also name ranges, which lists have no form for
+        # Images can also name ranges, which lists have no form for.
+        inside = int(number) if number.isdecimal() else 0
         if opened is None:
             found.append(DockerPublishedPort(PrivatePort=inside, Type=protocol or "tcp"))
         else:

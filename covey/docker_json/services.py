@@ -245,9 +245,8 @@ def service(
     """
     mine, revision = detail.service, detail.revision
     spec = revision_spec(revision, defaults)
-    job = (
-        spec.Mode.ReplicatedJob
-    )  # it always wants this many, as `docker service ls` shows: 0/2 (2/2 completed)
+    # A job always wants this many, as `docker service ls` shows: 0/2 (2/2 completed).
+    job = spec.Mode.ReplicatedJob
     desired = job.MaxConcurrent if job else detail.desired
     return DockerService(
         *stored(mine.id, mine.meta),

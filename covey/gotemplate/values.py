@@ -34,9 +34,8 @@ def field(value: Any, name: str) -> Any:
     """Return a field of a value. Raises `GoTemplateFault` if there cannot be one."""
     if isinstance(value, msgspec.Struct):
         names = _names(type(value))
-        if (
-            name not in names and name[:1].isupper()
-        ):  # Go says APIVersion and ID where the JSON has ApiVersion and Id
+        # Go says APIVersion and ID where the JSON has ApiVersion and Id.
+        if name not in names and name[:1].isupper():
             name = next((each for each in names if each.lower() == name.lower()), name)
         if name in names:
             found = getattr(value, names[name])

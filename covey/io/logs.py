@@ -66,9 +66,8 @@ def start(process: str, file: Path) -> NodeConfig:
     configure(process, config.log_level, config.log_format, config.run / "logs")
 
     def reload(_signal: int, _frame: object) -> None:
-        with suppress(
-            CoveyError, OSError
-        ):  # nothing may be logged here: it could interrupt the writing of a line
+        # Nothing may be logged here: it could interrupt the writing of a line.
+        with suppress(CoveyError, OSError):
             changed = node_config.load(file)
             _apply(process, changed.log_level, changed.log_format)
 

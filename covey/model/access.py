@@ -2,7 +2,7 @@
 
 An *allow list* has the subnets whose clients are admitted; without one, everybody is. A *login* is a secret with users
 and passwords, which routes ask for. Both are *limits*. A new or narrower limit is in force at once. One that is removed
-or widened stays while an update holds, at its canaries or for other services, because the old tasks still serve.
+or widened stays during a trial or a deploy's hold, because the old tasks still serve.
 """
 
 import ipaddress

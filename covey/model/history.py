@@ -48,7 +48,7 @@ def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision |
 
 
 def rollback_target(service: Service, revisions: Iterable[Revision]) -> Revision | None:
-    """Find the revision that a rollback of a service restores: while an update is held, the one that serves."""
+    """Find the revision that a rollback of a service restores: during a trial or a hold, the one that runs."""
     kept = {revision.id: revision for revision in revisions}
     if service.trial is not None:
         return kept.get(service.trial.stable_revision_id)

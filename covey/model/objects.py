@@ -378,11 +378,12 @@ class Hold(Part, frozen=True):
 
 
 class Trial(Part, frozen=True):
-    """An update that holds at its canaries. Read it through `covey.model.canaries.stable_revision`.
+    """An update that waits at its canaries. Read it through `covey.derived.stable_revision`.
 
     Other tasks keep the stable revision. Ports, routes and the like are those of `settings_revision_id`, and there are
-    `replicas` such tasks; where these are not set, the current revision says. `ready`: all canaries serve. `renews`: the
-    stable tasks are being replaced, after a revocation or a restart. `promoted`: the orchestrator's next pass ends it.
+    `replicas` such tasks; where these are not set, the current revision says. `ready`: all canaries serve, or are
+    healthy previews. `renews`: the stable tasks are being replaced, after a revocation or a restart. `promoted`: the
+    orchestrator's next pass ends it.
     """
 
     stable_revision_id: str = ""
@@ -698,21 +699,17 @@ class VolumeMove(Part, frozen=True):
 
 
 class VolumeLocation(Part, frozen=True):
-    """A named volume on one node. Its id is `location_id(node_id, name)`; `name` has no templates any more.
+    """A *copy*: a named volume on one node. Its id is `location_id(node_id, name)`; `name` has no templates any more.
 
-    The node's agent says that the volume exists (`reported`), whether it holds data (`used`), whether its files are on
-    a file server or in memory (`shared`), and when a backup was last restored to it (`restored_ns`, only compared with
-    itself).
+    The node's agent says that the volume exists (`reported`), whether it has files (`used`), whether those are on a file
+    server or in memory (`shared`), and when a backup was last restored to it (`restored_ns`, only compared with itself).
 
-    `superseded`: its slots went on with another copy, so this is old data. `restored_on` is the node on which a backup
-    was restored since this copy was last in use. While there is a `move`, no task may use the volume.
-    `left_by` names the services that went on without this data, empty or with another copy. A move leaves nothing out.
+    The marks `superseded`, `leftover`, `borrowed` and `unconfirmed` make up its state: see `covey.derived.copy_state`.
+    `from_backup`: all that is known of it is from a restored backup of the cluster (`manager.volumes.cluster_restore`).
 
-    `former_claims` are of the slots that left it. A `leftover` is the target of a move that is not complete: it is
-    superseded, and the next move may overwrite it. `moved_by` is the id of the move that has made this copy.
-
-    A `borrowed` copy was begun by a one-off task that could not go to the data; other copies with data come first.
-    `from_backup` and `unconfirmed` are set after a restore of the cluster: see `manager.volumes.cluster_restore`.
+    `restored_on` is the node on which a backup was restored since this copy was last in use. While there is a `move`, no
+    task may use the volume; `moved_by` is the id of the move that has made this copy. `former_claims` are of the slots
+    that left it. `left_by` names the services that went on without this data, empty or with another copy.
     """
 
     id: str = ""

@@ -594,7 +594,7 @@ class Autoscale(Spec, frozen=True):
 
 
 class Canary(Spec, frozen=True):
-    """Lets an update start `count` new tasks beside the old ones (0: one for each replica), and hold.
+    """Lets an update start `count` new tasks beside the old ones (0: one for each replica), and wait.
 
     With a `preview` name, they get traffic only by that. With `promote_ns`, the update goes on by itself once they have
     been healthy for so long.

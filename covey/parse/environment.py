@@ -31,9 +31,8 @@ def env_file(content: str, name: str, environment: Mapping[str, str]) -> list[st
             remedy = (
                 "leave out export" if stripped.startswith("export ") else "the name is empty or has spaces"
             )
-            shown = stripped.partition("=")[0] + (
-                "=..." if "=" in stripped else ""
-            )  # the value can be a password
+            # The value can be a password.
+            shown = stripped.partition("=")[0] + ("=..." if "=" in stripped else "")
             raise InvalidArgument(f"{name}, line {number}: {shown!r} is not NAME=VALUE: {remedy}") from None
         if read is not None:
             found.append(read)

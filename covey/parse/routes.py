@@ -88,9 +88,8 @@ def _in_ascii(label: str) -> str:
     """Encode a label by IDNA. Python has the rules of 2003, which turn a few names into others (ß into ss)."""
     if label.isascii():
         return label
-    if (
-        len(unicodedata.normalize("NFC", label)) > limits.name_length_chars_max
-    ):  # encoding takes quadratic time
+    # Encoding takes quadratic time.
+    if len(unicodedata.normalize("NFC", label)) > limits.name_length_chars_max:
         raise InvalidArgument(
             f"{label[:20]!r}... is too long for a part of a host name; the maximum is {limits.name_length_chars_max}"
         )

@@ -7,9 +7,8 @@ from covey.option import checking
 
 from .errors import invalid
 
-_SOME_TIME_NS = (
-    1_700_000_000 * 10**9
-)  # the calendar repeats itself, so any time shows whether a schedule is ever due
+# The calendar repeats itself, so any time shows whether a schedule is ever due.
+_SOME_TIME_NS = 1_700_000_000 * 10**9
 _CRON_CHARS_MAX = 500
 _ONLY_JOBS = "is only for jobs; use mode replicated-job or global-job"
 

@@ -134,9 +134,8 @@ class Channel:
             await self._received(call)
         except grpc.aio.AioRpcError as error:
             status = first.of(error)
-            if (
-                status.code() is not grpc.StatusCode.OK
-            ):  # else all responses have come, and only a send failed
+            # With OK, all responses have come, and only a send failed.
+            if status.code() is not grpc.StatusCode.OK:
                 raise self._error(status) from error
         except asyncio.CancelledError as error:
             raise self._why_cancelled(source) from error

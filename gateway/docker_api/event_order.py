@@ -15,9 +15,8 @@ _EVENTS_WAITING = 8
 EventSource = AsyncGenerator[DockerEvent | None, None]
 """Yields past events in their order, then None, and then new ones as they happen. Later None are ignored."""
 
-_Arrivals = asyncio.Queue[
-    DockerEvent | Exception | None
-]  # None: a source has ended; an exception: it has failed
+# None: a source has ended; an exception: it has failed.
+_Arrivals = asyncio.Queue[DockerEvent | Exception | None]
 
 
 async def in_order(sources: Sequence[EventSource], *, past: bool) -> EventSource:

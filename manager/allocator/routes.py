@@ -68,9 +68,8 @@ def _refuse_loops(draft: Draft, spec: ServiceSpec, had: Sequence[HttpRoute]) -> 
     A service can always be removed. If that leaves a loop, proxies answer 503 in its place.
     """
     others = [route for other, route in claimed_routes(draft) if other.name != spec.name]
-    others.sort(
-        key=lambda route: bool(route.redirect_host)
-    )  # of the two sides of a trial, the redirect counts
+    # Of the two sides of a trial, the redirect counts.
+    others.sort(key=lambda route: bool(route.redirect_host))
     if any(route.redirect_host for route in (*others, *spec.endpoint.routes)):
         check_redirects([*others, *spec.endpoint.routes], [*others, *had])
         for cluster in draft.all(Cluster):

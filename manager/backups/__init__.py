@@ -1,18 +1,19 @@
-"""Decides what is saved when, and what a restore has to do. `manager.api.backup` has the nodes and restic do it.
+"""Decides what is saved when, and what a restore has to do. `manager.api.backup` carries that out, with nodes and restic.
 
-* `destination`: the secret that names the destination, and what may not be done with it.
-* `sources`: the copies of volumes and the tasks that a service's backups are of, and the cluster's own.
-* `planner`: keeps a `BackupSeries` for each of them, begins attempts, and records how they end.
-* `known_series`: what the store knows better than the destination's list.
+* `destination`: the secret that names the destination, and the checks that guard it.
+* `sources`: finds what is to be saved (`BackupItem`): copies of volumes, dumps, and the cluster's state and images.
+* `planner`: keeps a `BackupSeries` for each such item, begins attempts to save it, and records how they end.
+* `known_series`: corrects the destination's list of series by what the store knows, such as backups that are missing.
 * `restore_target`: the slot and the node that get a restore.
 * `restore_plan`: where the backups that people have chosen go, and what the store notes before and after.
 * `cluster_restore`: the data that a restored cluster waits for.
 
-What always holds:
+Invariants:
 
-* Only a copy that a slot claims now is saved. So a superseded one never is, nor one that a dump is being loaded into.
+* A copy is saved only while a slot claims it, and no dump is being loaded into it. So a superseded copy is never saved.
 * While the cluster is paused, as after its restore, nothing is written to the destination or removed there.
-* Only a copy that is as new as its series has the series' lineage, unless somebody has chosen it for the slot.
-* A series has one attempt or check at a time. A due time stays owed until one succeeds.
+* A copy whose data is older than the newest backup of a series does not have that series' lineage, so it cannot add old
+  data to the series. The exception is a copy that somebody has chosen for the slot.
+* A series has one attempt or check at a time. A backup that is due stays due (`owed_ns`) until an attempt succeeds.
 * The stable revision decides: canaries are not saved, and a candidate's settings count once it is promoted.
 """

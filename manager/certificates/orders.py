@@ -44,9 +44,8 @@ POLL_NS = (SECOND_NS, 60 * SECOND_NS)  # the shortest and longest pause between 
 HINT_NS = (60 * SECOND_NS, 86_400 * SECOND_NS)  # the same between requests for ARI hints (RFC 9773, 4.3.2)
 HINT_USUAL_NS = 6 * 3_600 * SECOND_NS
 RETRY_PARTS = 8  # a pause takes at most one of so many parts of the time until a certificate ends
-RETRY_NS_NEAR_END = (
-    15 * 60 * SECOND_NS
-)  # but may take this long: Let's Encrypt forgives a failure every 12 minutes
+# Near a certificate's end, retries may be this far apart: Let's Encrypt forgives a failure every 12 minutes.
+RETRY_NS_NEAR_END = 15 * 60 * SECOND_NS
 RETRY_NS_MAX = 7 * 86_400 * SECOND_NS  # caps Retry-After. A later time was written with a wrong clock
 
 

@@ -25,9 +25,8 @@ from manager.store.routes import current_routes
 from manager.store.transaction import Change, Commit
 from manager.store.view import View
 
-_DENIED = ProxyCertificates(
-    full=True, digest=b"denied", denied=True
-)  # agents of release 0.3.0 drop their keys, too
+# Agents of release 0.3.0 drop their keys, too.
+_DENIED = ProxyCertificates(full=True, digest=b"denied", denied=True)
 
 
 class CertificateDelivery:

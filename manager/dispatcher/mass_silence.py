@@ -39,9 +39,8 @@ class MassSilence:
     kept_ms: dict[str, int] = field(default_factory=dict[str, int])
     until_ms: int = 0  # no node is released before
     next_release_ms: int = 0
-    inherited: list[str] = field(
-        init=False
-    )  # from the leader before, until the first step, which has a clock
+    # From the leader before. They are kept here until the first step, which has a clock.
+    inherited: list[str] = field(init=False)
 
     def __post_init__(self) -> None:
         """Take over the nodes that keep their tasks according to the store."""

@@ -82,9 +82,8 @@ def refusal(spec: StoredFileSpec, why: str) -> InvalidArgument:
 
 def receivers_in(view: View, secret: str) -> tuple[StoredFile, list[Receiver]]:
     """Return a secret, and the receivers in its newest version."""
-    named = view.find(
-        StoredFile, BY_NAME, file_key(FileKind.SECRET, secret)
-    )  # another may have this as its id
+    # By name only: another secret may have this text as its id.
+    named = view.find(StoredFile, BY_NAME, file_key(FileKind.SECRET, secret))
     file = named[0] if named else find_file(view, FileKind.SECRET, secret)
     content = view.get(FileContent, content_id(file.id, file.versions[-1].number))
     assert content is not None, "the data of the newest version is always kept"

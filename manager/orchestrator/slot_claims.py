@@ -1,14 +1,15 @@
 """Keeps the claims of a service's slots in line with what has really run (see `manager.volumes`).
 
-The scheduler makes a claim when it places a task. It has to be corrected in three cases:
+The scheduler makes a claim when it places a task. This module corrects the claims in three cases:
 
-* The task ran before the cluster tracked volumes, or its job before jobs made claims. Its slot claims the node on
-  which it runs, or last ran.
+* The task ran before the cluster tracked volumes, or it belongs to a job and ran before jobs made claims. Its slot
+  then claims the copy on the node where the task runs, or last ran.
 * A new task got another node, but never took over: the update was rolled back, or the drain was called off. The claim
   returns to the task that runs.
 * A slot's first task never started. There is no data then, so the slot is free again.
 
-A backup that was restored elsewhere while a node was silent is outdated as soon as a task runs on that node again.
+It also clears `restored_on`: a backup that was restored elsewhere while a node was silent is outdated as soon as a task
+runs on that node again.
 """
 
 from msgspec.structs import replace
@@ -43,20 +44,23 @@ def update_claims(ctx: ServiceContext) -> None:
 
 
 def _claim(ctx: ServiceContext, task: Task, node_id: str) -> None:
+    """Make the slot of a task claim its volumes on a node, and count the changed claims against the pass's limit."""
     volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.draft.get(Node, node_id)
     if volumes is None or node is None:
         return
     if ctx.is_job and any(each.superseded for each in volumes.locations(task, node)):
-        return  # the data has gone on since this run began
+        return  # the data has moved to another node since this run began
     before = volumes.claimed(task)
     claims.claim(ctx.plan.draft, volumes, task, node)
     ctx.plan.objects_left -= sum(each not in before for each in volumes.claimed(task))
     for location in volumes.claimed(task):
-        if is_folder(location.name) and not location.used and may_have_run(task):  # no agent says so
+        # Agents do not report folders, so a folder counts as used once a task may have written to it.
+        if is_folder(location.name) and not location.used and may_have_run(task):
             ctx.plan.draft.put(replace(location, used=True))
 
 
 def _outdate_backups(ctx: ServiceContext, task: Task) -> None:
+    """Clear `restored_on` of the copies that a task uses on a ready node: they are newer than any restored backup."""
     volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.node(task.node_id)
     if volumes is None or node is None or node.status.state is not NodeState.READY:
         return
@@ -68,7 +72,7 @@ def _outdate_backups(ctx: ServiceContext, task: Task) -> None:
 
 
 def _drop_unused(ctx: ServiceContext, slot: Slot) -> None:
-    """Drop claims to volumes that their agent says are unused, if the slot's tasks there ended before they started."""
+    """Drop a slot's claims to copies that are still empty, if all its tasks on that node ended before they started."""
     last = slot.newest
     volumes = None if last is None else ctx.volumes.get(last.revision_id)
     if last is None or volumes is None:
@@ -82,13 +86,14 @@ def _drop_unused(ctx: ServiceContext, slot: Slot) -> None:
 
 
 def _claim_last_run(ctx: ServiceContext, slot: Slot) -> None:
-    """Have a slot without claims claim the node of its last task, unless the volumes have been removed there."""
+    """Make a slot without claims claim the copies on the node where it last ran, unless they have been removed."""
     ran = (task for task in slot.tasks if task.node_id and may_have_run(task))
     last = max(ran, key=age_key, default=None)
     volumes = None if last is None else ctx.volumes.get(last.revision_id)
     if last is None or volumes is None or volumes.claimed(last):
         return
-    # Earlier releases made no claims for jobs, and their volumes may have been moved since the last run.
+    # Earlier releases made no claims for jobs, and the volumes may have been moved since the job's last run. So if
+    # exactly one node has the data now, a job claims the copies there.
     nodes = volumes.find(last).nodes if ctx.is_job else ()
     if len(nodes) == 1:
         _claim(ctx, last, *nodes)
@@ -97,6 +102,7 @@ def _claim_last_run(ctx: ServiceContext, slot: Slot) -> None:
 
 
 def _has_data(ctx: ServiceContext, volumes: ServiceVolumes, task: Task) -> bool:
+    """Tell whether the node of a task may still have its data. That is assumed for folders and for old agents."""
     node = ctx.plan.draft.get(Node, task.node_id)
     if node is None:
         return False
@@ -106,4 +112,5 @@ def _has_data(ctx: ServiceContext, volumes: ServiceVolumes, task: Task) -> bool:
 
 
 def _reports_volumes(node: Node) -> bool:
+    """Tell whether the agent of a node is new enough to report its volumes."""
     return node.description.feature_level >= VOLUME_LOCATIONS.level

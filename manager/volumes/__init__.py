@@ -1,14 +1,17 @@
-"""Knows which node has the data of a slot. The scheduler, the orchestrator and the dispatcher share this.
+"""Tracks which node has the data of a slot. The scheduler, the orchestrator and the dispatcher use this package.
 
-Each named volume of each node is a `VolumeLocation` in the store. Agents report the volumes that they have. The scheduler
-adds a *claim* when it gives a node to a task that writes to a volume there: the service's name and the slot's number.
+A *copy* is a named volume on one node. The store has a `VolumeLocation` for each, so the code also calls it a location.
+Agents report the volumes that they have. When the scheduler assigns a task that writes to a volume, it adds a *claim* to
+the copy on that node: the service's name and the slot's number.
+
+A task *follows* a copy, and the copy *binds* the task, if the task has to run on the node of that copy.
 
 * `service_volumes`: which copies of its volumes a task has to follow.
 * `claims`: how claims are made, moved and dropped.
-* `cluster_restore`: what nodes have that a restored backup of the cluster does not know.
+* `cluster_restore`: finds the data on nodes that a restored backup of the cluster does not know of.
 * `awaited_backups`: the data that the services with backups wait for in a restored cluster.
 * `data_notes`: what users are told of a service whose tasks wait for their data, or went on without it.
-* `inventory`: what follows from an agent's report.
+* `inventory`: updates the locations from an agent's report of its volumes.
 * `moves`: the leases of moves, and how one is called off. The rest is in `manager.control.volumes`.
 
 A folder that a service of a Compose project writes to (`covey.model.volumes.claimed_folders`) is a location, too, with
@@ -21,15 +24,16 @@ Which copy a task must use, for each of its volumes:
 | its slot has a claim | that node, unless a new constraint of the service excludes it |
 | it is of a job, which has one claim to a copy for all of its slots | a copy that the job claims |
 | it writes, and another slot of its service claims a volume of this name | any node: each has a copy of its own |
-| any other, also readers and one-off tasks, which have no claims | a claimed copy, else one that holds data |
+| any other, also readers and one-off tasks, which have no claims | a claimed copy, else one that has data |
 
-What always holds:
+Invariants:
 
-* A slot has at most one claim for a mount. It is on the node of the slot's task, if there is exactly one.
-* A copy that loses its last claim to another node is *superseded*. It attracts no task, and no prune removes it.
+* A slot has at most one claim for a mount. If the slot has exactly one task, the claim is on that task's node.
+* A copy that loses its last claim to another node is *superseded*. No task follows it, and no prune removes it.
   A task that had no claim to a copy never supersedes it.
 * Volumes on file servers and in memory bind no task. Neither do those of global services, whose slot is the node.
 * Below feature level 3 nothing of this is stored, and tasks are placed without regard to their volumes.
 
-What a task does while that node cannot take it: `manager.scheduler.data_placement`, `manager.orchestrator.data_wait`.
+For what happens while the node with its data cannot take a task, see `manager.scheduler.data_placement` and
+`manager.orchestrator.data_wait`.
 """

@@ -8,13 +8,14 @@ from covey import limits
 from covey.model.objects import VolumeLocation, VolumeMove
 from manager.store.draft import Draft
 
-CALL_OFF_RETRY_MS = 500  # the plan that calls a move off may be refused
+CALL_OFF_RETRY_MS = 500  # until the next attempt, in case the transaction that calls a move off is refused
 
 
 def call_off(draft: Draft, location: VolumeLocation) -> None:
     """Cancel a move at its source or target. The source stays the current copy, and the target stays a leftover.
 
-    No file is copied before the target's agent has reported the volume. So one that is not reported can be forgotten.
+    No file is copied before the target's agent has reported the volume. So a target that is not reported yet is empty,
+    and its location is deleted.
     """
     if location.leftover and not location.reported:
         draft.delete(VolumeLocation, location.id)

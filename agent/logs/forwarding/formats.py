@@ -80,9 +80,8 @@ class LogEncoder:
             case "syslog":
                 return self._syslog([entry for entry in entries if entry.data])
             case _:
-                return self._gelf(
-                    [entry for entry in entries if entry.data.strip()]
-                )  # Graylog refuses others
+                # Graylog refuses an empty message.
+                return self._gelf([entry for entry in entries if entry.data.strip()])
 
     def _entries(self, line: OutputLine) -> Iterator[Entry]:
         """Split a long line, but not within a character of UTF-8. A terminal's carriage return is left out."""

@@ -31,9 +31,8 @@ from .connection import CollectorConnection, connect, tls_context
 from .formats import LogEncoder, Messages
 
 LOG_FORWARD_CHECK_S = 0.25
-LOG_FORWARD_BATCH_BYTES = (
-    256 * 1024
-)  # of messages, for each round trip of TCP; a restart of the agent repeats one batch
+# Of messages, for each round trip of TCP. A restart of the agent repeats one batch.
+LOG_FORWARD_BATCH_BYTES = 256 * 1024
 LOG_RETRY_S, LOG_RETRY_S_MAX = 0.25, 5.0
 _COLLECTORS_SHOWN = 3
 _DROP_REASONS = ("rotated", "removed", "too_large")

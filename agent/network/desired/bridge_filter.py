@@ -154,8 +154,9 @@ def _to_task(task: str, admitted: tuple[str, ...]) -> Chain:
         for each in FAMILIES
         if (listed := subnets_in(each, admitted))
     ]
+    # Routers report the path's MTU.
     rules += [
         (_IP[Family.IPV4], IsIcmp(4), Accept()),
         (_IPV6, IsIcmp(6), Accept()),
-    ]  # routers report the path's MTU
+    ]
     return Chain(f"to-{task}", (*rules, (_ARP, Accept()), (Drop(),)))

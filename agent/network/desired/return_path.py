@@ -75,9 +75,8 @@ def return_path(
     for family, subnet in subnets.items():
         gateway, default = RETURN_GATEWAY[family], DEFAULT_ROUTE[family]
         routes.append(Route(default, gateway, link, onlink=True, table=RETURN_ROUTING_TABLE))
-        if (
-            family not in own_addresses
-        ):  # without any route to the client, the task could not even begin an answer
+        # Without any route to the client, the task could not even begin an answer.
+        if family not in own_addresses:
             routes.append(Route(default, gateway, link, onlink=True))
         routing_rules.append(_routing_rule(subnet))
         neighbours[link, gateway] = RETURN_GATEWAY_MAC

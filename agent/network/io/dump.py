@@ -151,9 +151,8 @@ def addresses(channel: NetlinkChannel, names: Mapping[int, str]) -> frozenset[Ad
     for _, body in channel.dump(NetlinkMessage(rt.RTM_GETADDR, 0, rt.IFADDR.pack(0, 0, 0, 0, 0))):
         family, prefix, _, _, index = rt.IFADDR.unpack_from(body)
         entry = attributes(body[rt.IFADDR.size :])
-        own = entry.get(
-            rt.IFA_LOCAL, entry.get(rt.IFA_ADDRESS)
-        )  # IPv6 has IFA_LOCAL only on point-to-point links
+        # IPv6 has IFA_LOCAL only on point-to-point links.
+        own = entry.get(rt.IFA_LOCAL, entry.get(rt.IFA_ADDRESS))
         if family not in _FAMILIES or index not in names or own is None or own[:2] == _LINK_LOCAL:
             continue
         found.add(Address(names[index], f"{socket.inet_ntop(family, own)}/{prefix}"))

@@ -22,9 +22,8 @@ _ENTRY = struct.Struct("=4x48s12xI")  # struct inet_diag_msg: the socket's id, a
 _PEER = struct.Struct("!2xH16x4s")  # in the id
 
 _ESTABLISHED, _FIN_WAIT1, _FIN_WAIT2 = 1, 4, 5
-_AWAITING = sum(
-    1 << state for state in (_ESTABLISHED, _FIN_WAIT1, _FIN_WAIT2)
-)  # the task has not closed its side
+# The states in which the task has not closed its side.
+_AWAITING = sum(1 << state for state in (_ESTABLISHED, _FIN_WAIT1, _FIN_WAIT2))
 
 
 def abort_connections(addresses: Collection[str]) -> None:

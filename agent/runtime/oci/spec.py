@@ -145,9 +145,8 @@ def _linux(
     container: Container, host: HostInfo, devices: DeviceEdits, block_io: Mapping[str, object] | None
 ) -> dict[str, object]:
     privileged, nodes = container.spec.privileged, devices.nodes.values()
-    rules: list[dict[str, object]] = [
-        {"allow": privileged, "access": "rwm"}
-    ]  # the runtime adds the harmless ones
+    # The runtime adds the harmless devices.
+    rules: list[dict[str, object]] = [{"allow": privileged, "access": "rwm"}]
     files = list[dict[str, object]]()
     for node in nodes:
         number = {"type": node.type, "major": node.major, "minor": node.minor}

@@ -237,9 +237,8 @@ def _container(wanted: DockerContainerCreate) -> ContainerSpec:
     found = container_spec(like_of_service, DockerDriver(config.LogConfig.Type, config.LogConfig.Config))
     found = replace(found, **from_docker(wanted), **from_docker(config))
     for option in config.SecurityOpt:
-        found = replace(
-            found, **security_option(option, read=str)
-        )  # clients send a profile's text, not its path
+        # Clients send a profile's text, not its path.
+        found = replace(found, **security_option(option, read=str))
     return replace(
         _with_devices(found, config),
         env=tuple(each for each in found.env if "=" in each),  # not `-e NAME`, if the client's shell lacks it

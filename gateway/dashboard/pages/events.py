@@ -23,14 +23,8 @@ _TONES = {
     **dict.fromkeys(("running", "complete", "create"), "ok"),
     **dict.fromkeys(("update", "run", "autoscale", "rebalance"), "busy"),
 }
-_STEPS = (
-    "new",
-    "assigned",
-    "accepted",
-    "preparing",
-    "ready",
-    "starting",
-)  # of each start; time lines have them
+# Each start has these steps; time lines show them.
+_STEPS = ("new", "assigned", "accepted", "preparing", "ready", "starting")
 
 
 @dataclass(slots=True)

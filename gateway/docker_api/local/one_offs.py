@@ -106,17 +106,15 @@ async def next_container(request: LocalRequest, ended: ContainerDetails) -> Cont
     """Wait for the container of the next start; None if the one-off task is removed instead."""
     async with request.call(NodeCallRequest(watch_containers=WatchContainers())) as call:
         async for response in call.responses:
-            event = (
-                response.container_event
-            )  # the first one is empty, and says that none is missed from now on
+            # The first one is empty, and says that none is missed from now on.
+            event = response.container_event
             if event.kind and (event.id != id_of(ended) or event.action not in ("create", "destroy")):
                 continue
             found = next((each for each in await request.containers() if id_of(each) == id_of(ended)), None)
             if found is not None and found.id != ended.id:
                 return found
-            if found is None and not await _exists(
-                request, id_of(ended)
-            ):  # the old one can go before the new one comes
+            # The old one can go before the new one comes.
+            if found is None and not await _exists(request, id_of(ended)):
                 return None
     raise Unavailable("the agent of this node has ended; try again")
 

@@ -1,4 +1,14 @@
-"""Backups: all of a cluster's desired state in one file, written while the cluster runs.
+"""Makes and restores backups: scheduled ones at the destination, and the file with the cluster's state.
+
+Scheduled backups, which `manager.backups` plans:
+
+* `series_server`: handles the RPCs of `covey backup`.
+* `backup_loop`: runs the planner on the leader, and starts attempts and checks.
+* `attempts`: carries out one attempt to make a backup, or one check.
+* `restorer`: carries out a restore.
+* `destination_access`: lets only one attempt, check or command at a time change a series.
+
+The backup file has all of a cluster's desired state, and is written while the cluster runs:
 
     COVEY-BACKUP 1\\n                 the format, readable by `head -1`
     length (4 bytes, big-endian), header as msgpack: cluster id, epoch, index, when, by which version
@@ -8,18 +18,15 @@
 
 * `archive`: writes and reads the format. It refuses a file that is damaged, cut off or of another format, with the
   reason.
-* `backup_server`: `Control.Backup`.
+* `backup_server`: handles the RPC `Control.Backup`, which streams the file.
 * `cluster_series`: saves this file, and the images, on a schedule.
 
-Scheduled backups, as `manager.backups` decides them: `backup_loop` begins `attempts` and checks, `series_server` serves
-the commands, `restorer` carries out a restore, and `destination_access` lets one of them at a time work on a series.
-
-A backup has the state at one index, whatever is written meanwhile: objects are immutable, so the rows are copied at
+The file has the state at one index, whatever is written meanwhile: objects are immutable, so the rows are copied at
 once, and encoded chunk by chunk. Nothing of a file is used before its checksum was verified. A backup contains the
 cluster's root key, join tokens, secrets and registry credentials, so only root can read it.
 
 With a passphrase, `covey cluster backup` encrypts all of this as it arrives (`covey.io.encrypted_file`). So a manager
-never learns the passphrase, and does not wait for the making of the key.
+never learns the passphrase, and does not wait while the key is derived from it.
 """
 
 from .archive import Archive, BackupHeader, open_archive, pack

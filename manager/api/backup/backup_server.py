@@ -19,13 +19,13 @@ from .archive import BackupHeader, pack
 
 
 class BackupServer:
-    """Serves `ControlService.Backup` from this manager's own store."""
+    """Handles `ControlService.Backup`, from this manager's own store."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
 
     def bindings(self) -> list[Binding]:
-        """List the methods this serves."""
+        """List the RPCs that this server handles."""
         return [bind(ControlService.backup, self.backup)]
 
     async def backup(self, request: pb.BackupRequest, caller: Caller) -> AsyncIterator[pb.BackupResponse]:

@@ -1,4 +1,7 @@
-"""Saves the cluster's state and its images, and restores the images. The leader runs restic: no node gets these keys."""
+"""Saves the cluster's state and its images, and restores the images.
+
+The leader runs restic itself, so that no node gets the keys of these two series.
+"""
 
 # shell: reads the store and blobs, and runs restic
 
@@ -27,9 +30,10 @@ from .backup_server import state_pieces
 
 
 class ClusterData(NamedTuple):
-    """What a backup of the cluster's is to have.
+    """What to save in one of the cluster's own series: a `file`, whose bytes `pieces` yields.
 
-    Equal data has the same `tag`, if it has one. `lacks` says what only the older backups have, which must stay then.
+    `tag`, if not empty, is the same for equal data, so that unchanged data need not be saved again. `lacks` is a
+    message about images that cannot be saved now. Only older backups have those images, so none of them may be removed.
     """
 
     file: str
@@ -38,7 +42,7 @@ class ClusterData(NamedTuple):
     lacks: str = ""
 
     async def save(self, restic: Restic, at_ns: int) -> pb.SavedBackup:
-        """Write a snapshot, and name it if it has all."""
+        """Write the data as a snapshot, and return its id and size. If reading the data fails, the error is raised."""
         saved = pb.SavedBackup()
 
         async def counted() -> AsyncIterator[bytes]:
@@ -76,7 +80,7 @@ class ClusterSeries:
     async def restore_images(
         self, catalog: Catalog, series: SeriesEntry, only_id: str
     ) -> AsyncGenerator[pb.BackupProgress, None]:
-        """Bring back the images that have no holder: from one backup, or from the newest that have them."""
+        """Bring back the images that have no holder: from backup `only_id`, or else from the newest that have them."""
         if not (images := images_without_holder(self._store)):
             yield pb.BackupProgress(
                 note="nodes hold all images of the cluster, so there is nothing to restore"

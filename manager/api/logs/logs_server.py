@@ -243,9 +243,8 @@ class LogsServer:
         self._warn_absent(reader, self._subscribe(reader, tasks))
         if request.options.HasField("tail") and request.options.tail == 0:
             for position in reader.positions.values():
-                position.after_ns = (
-                    time.time_ns()
-                )  # by another clock, so only until the agent says where that is
+                # This is by another clock, so it counts only until the agent says where that is.
+                position.after_ns = time.time_ns()
 
     async def _follow(self, reader: LogReader, request: ReadLogsRequest, watch: Watch) -> None:
         """Subscribe to new tasks while the reader reads, until the service is removed.

@@ -71,12 +71,8 @@ class TagDigests:
         try:
             async with asyncio.timeout(IMAGE_DIGEST_TIMEOUT_S):
                 return await self._ask(image, login)
-        except (
-            OSError,
-            ValueError,
-            aiohttp.ClientError,
-            msgspec.MsgspecError,
-        ):  # skopeo finds out what is wrong
+        except (OSError, ValueError, aiohttp.ClientError, msgspec.MsgspecError):
+            # skopeo finds out what is wrong.
             self._contexts.pop(image.registry, None)  # the CA file may have been replaced
             return ""
 

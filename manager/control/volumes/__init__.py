@@ -1,7 +1,7 @@
 """The control API's requests about the locations of volumes.
 
-The volumes themselves are their agents' business: creating, removing, backing up and restoring are calls to nodes
-(`manager.api.node_calls`). What is here reads and changes which copy a slot uses (`manager.volumes`).
+Agents manage the volumes themselves: creating, removing, backing up and restoring are calls to nodes
+(`manager.api.node_calls`). This package reads and changes which copy a slot uses (`manager.volumes`).
 
 * `move_plan`: which volumes move together and where, or why they cannot. `moves`: the steps of a move.
 * `other_copy`: sending slots to another copy. `empty_start`: letting them start without their data.

@@ -1,6 +1,6 @@
-"""Serves the control API's requests about the locations of volumes."""
+"""Handles the control API's requests about the locations of volumes."""
 
-# shell: serves the requests about the locations of volumes
+# shell: handles the requests about the locations of volumes
 
 import time
 from collections.abc import AsyncIterator, Iterable
@@ -29,7 +29,7 @@ from .other_copy import use_volume
 
 
 class VolumeServer:
-    """Serves the part of `covey.v1.Control` that is about volumes."""
+    """Implements the part of `covey.v1.Control` that is about volumes."""
 
     def __init__(self, store: Store, rng: Random, require_feature: RequireFeature) -> None:
         self._store = store
@@ -37,7 +37,7 @@ class VolumeServer:
         self._require_feature = require_feature
 
     def bindings(self) -> list[Binding]:
-        """List the methods this serves."""
+        """List the methods that this class implements."""
         return [
             bind(ControlService.list_volume_locations, self._list),
             bind(ControlService.plan_volume_moves, self._plan_moves),

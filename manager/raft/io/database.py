@@ -46,9 +46,8 @@ def probe(path: Path, cluster_id: str) -> int | None:
 
     To be called before anything else opens the log: sqlite deletes what it takes for an incomplete end.
     """
-    if (
-        not path.exists() or not path.stat().st_size
-    ):  # sqlite would delete the write-ahead file of an empty one
+    # SQLite would delete the write-ahead file of an empty database.
+    if not path.exists() or not path.stat().st_size:
         _refuse_if_lost(path)
         return None
     ahead = path.with_name(f"{path.name}-wal")

@@ -261,7 +261,7 @@ def test_turning_it_on_and_off_restarts_no_task() -> None:
 
 
 def tried(settings: str) -> Loaded:
-    """Four tasks have 40 connections, and an update with other bounds holds at its canaries."""
+    """Four tasks have 40 connections, and an update with other bounds waits at its canaries."""
     cluster = Loaded("min=1,max=10,connections=10,window=20s,warmup=1s", 4)
     cluster.connections = 40
     cluster.go(5)

@@ -212,9 +212,8 @@ async def _upgrade_all(host: Host, upgrades: dict[str, _HostUpgrade], timeout_ns
             )
         node, step = pending[0], left[pending[0].id]
         blocking = blocking_managers(node, nodes, status) if step.restarts else []
-        if (
-            blocking and await patience.again()
-        ):  # after an election, the new leader first has to hear from all
+        # After an election, the new leader first has to hear from all.
+        if blocking and await patience.again():
             continue
         _refuse_restart(node, blocking)
         if step.restarts or why_not_back(node, status, step.package.covey_version):

@@ -216,8 +216,7 @@ def registry_settings(environment: Mapping[str, str], forwards: LocalhostForward
         text = f'{_SEARCH} = ["docker.io"]\n{text}'
     if forwards:
         where = f'prefix = "{forwards.registry}"\nlocation = "127.0.0.1:{forwards.registry_port}"'
-        before, header, others = text.partition(
-            "\n[[registry]]"
-        )  # of entries for one prefix, the first counts
+        # Of entries for one prefix, the first counts.
+        before, header, others = text.partition("\n[[registry]]")
         text = f"{before}\n[[registry]]\n{where}\ninsecure = true\n{header}{others}"
     return text

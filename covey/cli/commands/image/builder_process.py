@@ -47,10 +47,8 @@ class Build:
             flag = f"--{name.replace('_', '-')}"
             if value is True:
                 yield flag
-            elif value and (name, value) != (
-                "network",
-                "default",
-            ):  # buildah would look for a network of that name
+            elif value and (name, value) != ("network", "default"):
+                # buildah would look for a network of that name.
                 yield from (f"{flag}={each}" for each in ((value,) if isinstance(value, str) else value))
 
     def values(self, flag: str) -> tuple[str, ...]:

@@ -12,10 +12,8 @@ from covey.errors import FailedPrecondition
 from covey.io import debian_package
 
 _HERE = Path(__file__).resolve()
-_FOLDERS = (
-    _HERE.parents[3] / "deploy",
-    _HERE.parents[4] / "deploy",
-)  # of an installed package; of a checkout
+# Those of an installed package, and of a checkout.
+_FOLDERS = (_HERE.parents[3] / "deploy", _HERE.parents[4] / "deploy")
 _UNIT = "coveyd.service"
 _DEFAULT_PATH = "/usr/local/bin/coveyd"
 
