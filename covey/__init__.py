@@ -6,6 +6,7 @@ agents never import each other; they share only the packages here.
 
 * `covey.model`: the data model. Frozen structs for specs (what people ask for), objects and their status (what
   exists), and what managers send to agents (assignments and network tables).
+* `covey.derived`: what follows from those objects, such as whether a task serves.
 * `covey.option` and `covey.feature_level`: what the model's fields declare, and which release a value needs.
   `covey.older_nodes`: the options that all nodes must know.
 * `covey.version`: the version that all programs report.

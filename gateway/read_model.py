@@ -1,14 +1,16 @@
 """The cluster's state as the gateway knows it, kept from the change feed. Pure."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any, TypeVar
 
 import msgspec
 from msgspec import Struct, field
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
+from covey.derived.objects_by_id import ObjectsById
 from covey.model.objects import (
     Cluster,
+    ClusterImage,
     ClusterVersion,
     Endpoint,
     Network,
@@ -61,6 +63,23 @@ class StateTables(Struct):
             self.shown_tasks.pop(id, None)
         elif kind == "endpoint":
             _regroup(self.endpoints_of, lambda each: each.task_id, before, after)
+
+
+class TablesView(ObjectsById):
+    """The tables, as `covey.derived` and `covey.problems` read them. The change feed lacks some kinds."""
+
+    def __init__(self, tables: StateTables) -> None:
+        kinds = (Cluster, Node, Service, Revision, Task, Network)
+        super().__init__({kind: getattr(tables, kind.__name__.lower()) for kind in kinds})
+        self._tables = tables
+
+    def tasks_of(self, service_id: str) -> Collection[Task]:
+        """See `ClusterView`."""
+        return self._tables.tasks_of.get(service_id, {}).values()
+
+    def images_in_use(self) -> Iterable[ClusterImage]:
+        """See `ClusterView`."""
+        return ()
 
 
 def _regroup(

@@ -51,7 +51,6 @@ from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
 from manager.api.status.status_server import StatusServer, status_client
 from manager.ca import AuthorityServer, join_token, rotate_token
-from manager.ca.admission import get_cluster
 from manager.ca.own_certificate import OwnCertificate
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
@@ -83,6 +82,7 @@ from .api.certificates import CertificateServer, IssuingLoop
 from .api.node_calls import NodeCallServer
 from .api.notifications import Notifications
 from .api.root_rotation import RotationServer
+from .store.lookup import get_cluster
 
 SERVER_STOP_GRACE_S = 2.0
 

@@ -1,4 +1,7 @@
-"""Writes volumes and dumps to restic, and reads them back. The keys come with each call, and end with it."""
+"""Writes volumes and dumps to restic, and reads them back.
+
+Each call brings the credentials for its repository. The agent does not keep them after the call.
+"""
 
 # shell: runs restic, and commands in containers
 
@@ -23,7 +26,8 @@ from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
 from .volume_users import volume_users
 
-_PEOPLES_CALLS = ("back_up_volume", "restore_volume", "revert_volume", "digest_volume", "remove_volumes")
+# The calls that users' commands make on volumes. They cancel a running `save_backup` of the same volume.
+_PREEMPTING_CALLS = ("back_up_volume", "restore_volume", "revert_volume", "digest_volume", "remove_volumes")
 
 
 class BackupOperations:
@@ -32,28 +36,30 @@ class BackupOperations:
     def __init__(self, node: NodeParts) -> None:
         self._node = node
         self._volumes = node.runtime.volumes
-        self._saving = dict[str, asyncio.Task[SavedBackup]]()  # by volume
-        self._wanted = Counter[str]()  # the volumes that other calls work on
+        self._saving = dict[str, asyncio.Task[SavedBackup]]()  # the running backups, by volume
+        self._needed = Counter[str]()  # for each volume, how many calls keep backups off it now
 
     def operations(self, of_volumes: Operations) -> Operations:
-        """List the operations, and those `of_volumes`, to which backups give way."""
-        first = {name: self._taking_over(name, of_volumes[name]) for name in _PEOPLES_CALLS}
-        return {**of_volumes, **first, "save_backup": self.save, "load_backup": self.load}
+        """Return the operations `of_volumes` and those for backups. The `_PREEMPTING_CALLS` get priority over backups."""
+        wrapped = {name: self._preempting(name, of_volumes[name]) for name in _PREEMPTING_CALLS}
+        return {**of_volumes, **wrapped, "save_backup": self.save, "load_backup": self.load}
 
-    def _taking_over(self, kind: str, operation: Operation) -> Operation:
+    def _preempting(self, kind: str, operation: Operation) -> Operation:
+        """Wrap an operation, so that the volumes in its request are not backed up while it runs."""
+
         async def run(call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
             request = getattr(call.request, kind)
             names = request.names if kind == "remove_volumes" else [request.name]
-            async with self._taken_over(*names), aclosing(operation(call)) as responses:
+            async with self._no_backups(*names), aclosing(operation(call)) as responses:
                 async for response in responses:
                     yield response
 
         return run
 
     @asynccontextmanager
-    async def _taken_over(self, *names: str) -> AsyncIterator[None]:
-        """End the scheduled backups of these volumes, and let none begin."""
-        self._wanted += Counter(names)
+    async def _no_backups(self, *names: str) -> AsyncIterator[None]:
+        """Cancel the running backups of these volumes, and refuse new ones until the block ends."""
+        self._needed += Counter(names)
         try:
             if running := [task for name, task in self._saving.items() if name in names]:
                 for task in running:
@@ -61,18 +67,19 @@ class BackupOperations:
                 await asyncio.wait(running)
             yield
         finally:
-            self._wanted -= Counter(names)
+            self._needed -= Counter(names)
 
     async def save(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
-        """Write a snapshot, and name it if it has all that its producer had to give."""
+        """Write a dump or a volume to a snapshot. Answers with the snapshot's id only if all the data was written."""
         request = call.request.save_backup
         if request.command or request.database:
             yield NodeCallResponse(saved_backup=await _save(request, DUMP_FILE, make_dump(self._node, call)))
             return
         name = request.volume
-        gave_way = Unavailable(f"another command needs volume {name}, and the backup has given way")
-        if self._wanted[name] or name in self._saving:
-            raise gave_way
+        preempted = Unavailable(f"another command needs volume {name}, and the backup has given way")
+        if self._needed[name] or name in self._saving:
+            raise preempted
+        # A task of its own, so that `_no_backups` can cancel the backup, and this call can still answer why.
         saving = self._saving[name] = asyncio.create_task(
             _save(request, VOLUME_FILE, self._volumes.back_up(name, list(request.without)))
         )
@@ -82,7 +89,7 @@ class BackupOperations:
         finally:
             await cancel_and_wait(saving)
         if saving.cancelled():
-            raise gave_way
+            raise preempted
         yield NodeCallResponse(saved_backup=saving.result())
 
     async def load(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
@@ -97,7 +104,7 @@ class BackupOperations:
 
     async def _load_volume(self, request: LoadBackup) -> list[str]:
         name = request.volume
-        async with self._taken_over(name):
+        async with self._no_backups(name):
             uses = self._volumes.uses(name)
             if users := [each for each in (await volume_users(self._node)).get(name, ()) if not each.ended]:
                 raise FailedPrecondition(
@@ -107,7 +114,8 @@ class BackupOperations:
             filled = (each.name for each in report.volumes if each.used or each.shared)
             if not request.overwrite and name in (*filled, *report.unreadable):
                 raise FailedPrecondition(f"volume {name} has data; --force replaces that")
-            if request.only_empty:  # the data stays unless the dump that is to replace it can be read here
+            if request.only_empty:
+                # The volume is emptied for a dump that is loaded later. Check first that this node can read the dump.
                 async with aclosing(_read(request, DUMP_FILE)) as dump:
                     await anext(dump, b"")
             archive = _empty_archive() if request.only_empty else _read(request, VOLUME_FILE)

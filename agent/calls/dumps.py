@@ -23,18 +23,18 @@ from .received_call import ReceivedCall
 
 log = logging.getLogger(__name__)
 
-_CLEAN_TIMEOUT_S = 20  # to remove what a killed script has left; else the next one does that
+_CLEAN_TIMEOUT_S = 20  # to remove what a killed script has left; if that fails, the next script removes it
 _LINE_BYTES_MAX = 4096  # of a line of standard error; the rest is not looked at
 _ERROR = re.compile(r"(psql:\S* ?)?(ERROR|FATAL|PANIC|[Ee]rror|(Parse|Runtime) error)\b")
 _FILES = resources.files("covey.backups") / "scripts"
-_SCRIPTS = {  # read at once, as an upgrade replaces the files under a running agent
+_SCRIPTS = {  # read on import, as an upgrade replaces the files under a running agent
     each.script: "".join((_FILES / name).read_text() for name in ("common.sh", each.script)) + '"$action"\n'
     for each in DATABASES.values()
 }
 
 
 async def make_dump(node: NodeParts, call: ReceivedCall) -> AsyncGenerator[bytes, None]:
-    """Yield the dump that a `SaveBackup` asks for, and then raise an error unless it is whole."""
+    """Yield the dump that a `SaveBackup` asks for. If the dump is not whole, an error is raised after the last piece."""
     request, task_id = call.request.save_backup, known_task_id(node, call)
     if request.database:
         pieces = _dump_database(node, task_id, request.database)
@@ -54,20 +54,24 @@ async def load_dump(node: NodeParts, call: ReceivedCall, dump: AsyncGenerator[by
         return await _load_by_command(node, task_id, request.command, dump)
 
 
-class _Messages:
-    """What a command writes to standard error: its end, and for a database the first errors, without harmless ones."""
+class _Stderr:
+    """Collects what a command writes to standard error, to quote it in a message.
+
+    It keeps the end of the text. For a `database` it skips the harmless lines, and also keeps the first error lines, in
+    `errors`.
+    """
 
     def __init__(self, database: DatabaseKind | None = None) -> None:
         self._database = database
-        self._line = self._end = b""
+        self._open_line = self._tail = b""
         self.errors = ""
 
     def add(self, data: bytes) -> None:
         if self._database is None:
             self._keep(data)
             return
-        *lines, rest = (self._line + data).split(b"\n")
-        self._line = rest[:_LINE_BYTES_MAX]
+        *lines, rest = (self._open_line + data).split(b"\n")
+        self._open_line = rest[:_LINE_BYTES_MAX]
         for line in lines:
             text = line[:_LINE_BYTES_MAX].decode(errors="replace")
             if self._database.is_harmless(text):
@@ -77,16 +81,21 @@ class _Messages:
                 self.errors = f"{self.errors}{text}\n"[: limits.backup_reason_chars_max]
 
     def end(self) -> None:
-        if self._line:
+        """Process the last line, if it has no newline."""
+        if self._open_line:
             self.add(b"\n")
 
     def _keep(self, data: bytes) -> None:
-        self._end = (self._end + data)[-limits.backup_reason_chars_max :]
+        self._tail = (self._tail + data)[-limits.backup_reason_chars_max :]
 
     @property
-    def said(self) -> str:
-        """Quote the command. That stands on a line of its own, which is left out of notifications: it may hold data."""
-        text = " ".join((self.errors or self._end.decode(errors="replace")).split())
+    def quoted(self) -> str:
+        """The error lines, or else the end of the text, to be appended to a message; empty if there is nothing.
+
+        It begins a new line. Notifications have only the first line of a message, and this text may contain the user's
+        data.
+        """
+        text = " ".join((self.errors or self._tail.decode(errors="replace")).split())
         return f"\nit said: {text}" if text else ""
 
 
@@ -104,15 +113,15 @@ class _Edges:
 
 
 async def _dump_by_command(node: NodeParts, task_id: str, command: str) -> AsyncGenerator[bytes, None]:
-    messages, is_empty = _Messages(), True
+    stderr, is_empty = _Stderr(), True
     wanted = command_in(node, task_id, Exec(argv=command_argv(command)))
     async with node.runtime.open_command(task_id, wanted) as session:
-        async with aclosing(_output(session, messages)) as pieces:
+        async with aclosing(_output(session, stderr)) as pieces:
             async for piece in pieces:
                 is_empty = is_empty and not piece
                 yield piece
         code = (await session.wait()).code
-    check = f"try it with `covey exec`, and mend --backup-command{messages.said}"
+    check = f"try it with `covey exec`, and mend --backup-command{stderr.quoted}"
     if code != 0:
         raise FailedPrecondition(f"the backup command ended with code {code}; {check}")
     if is_empty:
@@ -124,22 +133,22 @@ async def _dump_by_command(node: NodeParts, task_id: str, command: str) -> Async
 async def _load_by_command(
     node: NodeParts, task_id: str, command: str, dump: AsyncIterator[bytes]
 ) -> list[str]:
-    messages = _Messages()
+    stderr = _Stderr()
     wanted = command_in(node, task_id, Exec(argv=command_argv(command), interactive=True))
     async with node.runtime.open_command(task_id, wanted) as session:
-        code, is_early = await _feed(session, dump, messages)
-    if is_early:
-        raise FailedPrecondition(f"the command ended early, with code {code}{messages.said}")
+        code, ended_early = await _feed(session, dump, stderr)
+    if ended_early:
+        raise FailedPrecondition(f"the command ended early, with code {code}{stderr.quoted}")
     if code != 0:
-        raise FailedPrecondition(f"the command ended with code {code}{messages.said}")
-    return [f"the command has succeeded{messages.said}"] if messages.said else []
+        raise FailedPrecondition(f"the command ended with code {code}{stderr.quoted}")
+    return [f"the command has succeeded{stderr.quoted}"] if stderr.quoted else []
 
 
 async def _dump_database(node: NodeParts, task_id: str, setting: str) -> AsyncGenerator[bytes, None]:
     database, _ = database_of(setting)
-    messages, edges = _Messages(database), _Edges()
+    stderr, edges = _Stderr(database), _Edges()
     async with _script(node, task_id, setting, "dump") as session:
-        async with aclosing(_output(session, messages)) as pieces:
+        async with aclosing(_output(session, stderr)) as pieces:
             async for piece in pieces:
                 edges.add(piece)
                 yield piece
@@ -147,51 +156,55 @@ async def _dump_database(node: NodeParts, task_id: str, setting: str) -> AsyncGe
         remedy = "see `covey service logs`, and try again with `covey backup run`"
         if code != 0:
             otherwise = f"the dump of {database.title} failed with code {code}; {remedy}"
-            raise FailedPrecondition((_failure(setting, code) or otherwise) + messages.said)
+            raise FailedPrecondition((_exit_text(setting, code) or otherwise) + stderr.quoted)
     if not database.is_whole(edges.head, edges.tail, edges.size_bytes):
-        raise FailedPrecondition(f"the dump of {database.title} is not complete; {remedy}{messages.said}")
+        raise FailedPrecondition(f"the dump of {database.title} is not complete; {remedy}{stderr.quoted}")
 
 
 async def _load_database(
     node: NodeParts, task_id: str, setting: str, dump: AsyncIterator[bytes]
 ) -> list[str]:
     database, _ = database_of(setting)
-    messages = _Messages(database)
-    async with aclosing(_checked(database, dump)) as pieces:
-        first = await anext(pieces)  # nothing is changed for what is no such dump
+    stderr = _Stderr(database)
+    async with aclosing(_verified(database, dump)) as pieces:
+        # Check the beginning before the script starts, so that a dump of the wrong kind changes nothing.
+        first = await anext(pieces)
         async with _script(node, task_id, setting, "load") as session:
-            code, is_early = await _feed(session, pieces, messages, first)
-            if code != 0 or is_early or messages.errors:
+            code, ended_early = await _feed(session, pieces, stderr, first)
+            if code != 0 or ended_early or stderr.errors:
                 otherwise = (
                     f"{database.title} has not loaded the whole dump; mend the cause, which `covey service logs` "
                     "may show, and restore again"
                 )
-                raise FailedPrecondition((_failure(setting, code) or otherwise) + messages.said)
-    return [f"{database.title} has loaded the dump{messages.said}"] if messages.said else []
+                raise FailedPrecondition((_exit_text(setting, code) or otherwise) + stderr.quoted)
+    return [f"{database.title} has loaded the dump{stderr.quoted}"] if stderr.quoted else []
 
 
-async def _checked(database: DatabaseKind, dump: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-    """Pass on a dump once its beginning is right. Raises an error in place of its end unless it is whole."""
-    edges, held = _Edges(), b""
+async def _verified(database: DatabaseKind, dump: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+    """Yield the pieces of a dump, but none before its beginning has been checked.
+
+    Raises `FailedPrecondition` if the beginning is wrong, or at the end if the dump is not whole.
+    """
+    edges, pending = _Edges(), b""
     async for piece in dump:
         edges.add(piece)
-        held += piece
+        pending += piece
         if edges.size_bytes >= DUMP_EDGE_BYTES:
             if not database.is_beginning(edges.head):
                 break
-            yield held
-            held = b""
+            yield pending
+            pending = b""
     if not database.is_whole(edges.head, edges.tail, edges.size_bytes):
         raise FailedPrecondition(
             f"the backup is no whole dump of {database.title}; choose another one from `covey backup ls`"
         )
-    if held:
-        yield held
+    if pending:
+        yield pending
 
 
 @asynccontextmanager
 async def _script(node: NodeParts, task_id: str, setting: str, action: str) -> AsyncIterator[CommandSession]:
-    """Run a database's script for the time of the block. If that fails, remove what the script has left."""
+    """Run a database's script during the block. If the block raises, remove what the script has left in the task."""
     database, path = database_of(setting)
     facts = (await node.runtime.describe([task_id])).get(task_id)
     env = database.variables(facts.args) if facts else []
@@ -210,7 +223,7 @@ async def _script(node: NodeParts, task_id: str, setting: str, action: str) -> A
             f"it out and save the volume while the service is stopped\n{error}"
         ) from error
     except BaseException:
-        if action in database.untidy and task_id in node.tasks.records:
+        if action in database.needs_clean_after and task_id in node.tasks.records:
             await _clean(open_script("clean", _CLEAN_TIMEOUT_S), task_id)
         raise
 
@@ -218,13 +231,13 @@ async def _script(node: NodeParts, task_id: str, setting: str, action: str) -> A
 async def _clean(script: AbstractAsyncContextManager[CommandSession], task_id: str) -> None:
     try:
         async with asyncio.timeout(_CLEAN_TIMEOUT_S), script as session:
-            await _run_to_end(session, _Messages())
+            await _run_to_end(session, _Stderr())
     except (CoveyError, TimeoutError) as error:
         log.warning("the temporary files of a dump may be left in task %s: %r", task_id, error)
 
 
-def _failure(setting: str, code: int | None) -> str:
-    """Explain an exit code of a script; empty if it is that of one of its programs."""
+def _exit_text(setting: str, code: int | None) -> str:
+    """Explain the exit code of a script. Empty for other codes, such as that of a program which the script ran."""
     database, path = database_of(setting)
     failures: dict[int | None, str] = {
         ScriptExit.NOT_READY: f"{database.title} has not become ready in {limits.backup_database_ready_s} s; see "
@@ -238,34 +251,38 @@ def _failure(setting: str, code: int | None) -> str:
 
 
 async def _feed(
-    session: CommandSession, dump: AsyncIterator[bytes], messages: _Messages, first: bytes = b""
+    session: CommandSession, dump: AsyncIterator[bytes], stderr: _Stderr, first: bytes = b""
 ) -> tuple[int | None, bool]:
-    """Write a dump to a command. Returns its exit code, and whether it has ended before the dump."""
-    listening = asyncio.create_task(_run_to_end(session, messages))
+    """Write `first` and then `dump` to a command's input.
+
+    Returns the exit code, and whether the command ended before all of the dump was written.
+    """
+    running = asyncio.create_task(_run_to_end(session, stderr))
     try:
         if first:
             await session.write(first)
-        async for piece in dump:  # if this raises, the command is killed with its input still open
-            if listening.done():
-                return listening.result(), True
+        # If `dump` raises, the command is killed with its input still open, so it cannot take a part for the whole dump.
+        async for piece in dump:
+            if running.done():
+                return running.result(), True
             await session.write(piece)
         session.end_input()
-        return await listening, False
+        return await running, False
     finally:
-        await cancel_and_wait(listening)
+        await cancel_and_wait(running)
 
 
-async def _run_to_end(session: CommandSession, messages: _Messages) -> int | None:
-    async for _ in _output(session, messages):
+async def _run_to_end(session: CommandSession, stderr: _Stderr) -> int | None:
+    async for _ in _output(session, stderr):
         pass
     return (await session.wait()).code
 
 
-async def _output(session: CommandSession, messages: _Messages) -> AsyncGenerator[bytes, None]:
+async def _output(session: CommandSession, stderr: _Stderr) -> AsyncGenerator[bytes, None]:
     """Yield the standard output of a command, and pass its standard error to `messages`."""
     async for data, is_error in session.output():
         if is_error:
-            messages.add(data)
+            stderr.add(data)
         else:
             yield data
-    messages.end()
+    stderr.end()

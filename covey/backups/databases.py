@@ -1,6 +1,7 @@
 """The databases that Covey knows: where their files are, and how they are dumped and loaded. Pure.
 
-To add one: a row in `DATABASES`, and a script in `scripts/`, whose `common.sh` says how it is called.
+To add a database, add an entry to `DATABASES` and a script to `scripts/`.
+`scripts/common.sh` says how a script is called.
 """
 
 import posixpath
@@ -14,7 +15,7 @@ from typing import NamedTuple
 
 from covey.errors import InvalidArgument
 
-DUMP_EDGE_BYTES = 256  # of each end of a dump, by which a whole one is recognised
+DUMP_EDGE_BYTES = 256  # how much of the beginning and of the end of a dump is checked to see that it is whole
 
 
 class ScriptExit(IntEnum):
@@ -34,24 +35,30 @@ class ScriptExit(IntEnum):
 class DatabaseKind(NamedTuple):
     """A kind of database.
 
-    Its files are in or below `paths`, and where the `path_variables` of its official image say. In a kind whose
-    `paths` have `{}`, people name the file. `needs_restart`: its program does not notice that a dump was loaded.
-
-    - `homes`: a pattern for the targets of volumes that are wholly its own, though volumes below them may not be.
-    - `script`: the file in `scripts/` that dumps and loads it. It must `clean` after `untidy` actions that are killed.
-    - `options`: the script gets the values of these options of the task's command, in these variables.
-    - `begins`, `ends`: patterns for the ends of a whole dump. `size` reads its length from its beginning.
-    - `harmless`: a pattern for the errors that a good load may have.
-    - `failures`: what exit codes of the script mean, with the remedy. `{}` is the path.
+    - `paths`: the database's files, or directories that contain them. `{}` stands for the PATH of `KIND:PATH`, in a
+      kind whose file the user has to name.
+    - `path_variables`: environment variables of the official image that name further such paths.
+    - `needs_restart`: the running program does not notice that a dump was loaded.
+    - `own_mount_targets`: a pattern for mount targets. A volume mounted at such a path has only the database's files.
+      That does not extend to other volumes, which are mounted below that path.
+    - `title`: the name in messages.
+    - `script`: the file in `scripts/` that dumps and loads the database.
+    - `needs_clean_after`: the script's actions that leave something behind if they are killed. Its action `clean`
+      removes that.
+    - `options`: maps options of the task's command to environment variables, in which the script gets their values.
+    - `begins`, `ends`: patterns for the beginning and the end of a whole dump.
+    - `size`: reads from the beginning of a dump how long the dump must be.
+    - `harmless`: a pattern for the error lines that even a successful load may print.
+    - `failures`: the message, with its remedy, for exit codes of the script. `{}` stands for the path.
     """
 
     paths: tuple[str, ...]
     path_variables: tuple[str, ...] = ()
     needs_restart: bool = False
-    homes: str = ""
+    own_mount_targets: str = ""
     title: str = ""
     script: str = ""
-    untidy: tuple[str, ...] = ()
+    needs_clean_after: tuple[str, ...] = ()
     options: Mapping[str, str] = {}
     begins: bytes = b""
     ends: bytes = b""
@@ -61,11 +68,11 @@ class DatabaseKind(NamedTuple):
 
     @property
     def takes_path(self) -> bool:
-        """Whether it is written `KIND:PATH`."""
+        """Whether the setting for this kind is written `KIND:PATH`."""
         return "{}" in self.paths
 
     def is_beginning(self, head: bytes) -> bool:
-        """Whether a dump can begin with these `DUMP_EDGE_BYTES`."""
+        """Whether `head`, the first `DUMP_EDGE_BYTES` of some data, is the beginning of a dump of this kind."""
         return re.match(self.begins, head, re.DOTALL) is not None
 
     def is_whole(self, head: bytes, tail: bytes, size_bytes: int) -> bool:
@@ -78,11 +85,14 @@ class DatabaseKind(NamedTuple):
         return bool(self.harmless and re.fullmatch(self.harmless, line))
 
     def variables(self, args: Sequence[str]) -> list[str]:
-        """Find the `options` in a task's command, also in that of `sh -c`. Returns `NAME=VALUE`."""
+        """Return `NAME=VALUE` for each of the `options` that a task's command has.
+
+        Arguments are split as by a shell, so that options inside `sh -c '...'` are found too.
+        """
         words = list[str]()
         for each in args:
             if words and words[-1] in self.options:
-                words.append(each)
+                words.append(each)  # an option's value is not split: a password may have spaces or quotes
             else:
                 with suppress(ValueError):
                     words += shlex.split(each)
@@ -96,12 +106,12 @@ def _sqlite_size(head: bytes) -> int:
     return (65_536 if page_bytes == 1 else page_bytes) * int.from_bytes(head[28:32])
 
 
-_ANOTHER_WAY = "or dump it with --backup-command"
+_OR_BY_COMMAND = "or dump it with --backup-command"
 DATABASES: Mapping[str, DatabaseKind] = {
     "postgres": DatabaseKind(
         ("/var/lib/postgresql/data",),
         ("PGDATA", "POSTGRES_INITDB_WALDIR"),
-        homes=r"/var/lib/postgresql(/\d+(/docker)?)?",
+        own_mount_targets=r"/var/lib/postgresql(/\d+(/docker)?)?",
         title="PostgreSQL",
         script="postgres.sh",
         begins=rb"--\n-- PostgreSQL database cluster dump\n",
@@ -109,7 +119,7 @@ DATABASES: Mapping[str, DatabaseKind] = {
         harmless=r'(psql:\S+ )?ERROR:  (role|tablespace) ".*" already exists',
         failures={
             ScriptExit.NO_PROGRAM: "the image lacks psql, pg_isready, pg_dump or pg_dumpall; add them to it, "
-            + _ANOTHER_WAY,
+            + _OR_BY_COMMAND,
             ScriptExit.NO_LOGIN: "PostgreSQL refuses the login; set POSTGRES_USER and POSTGRES_PASSWORD, or their "
             "_FILE forms, to those of a superuser",
         },
@@ -121,7 +131,7 @@ DATABASES: Mapping[str, DatabaseKind] = {
         begins=rb"(/\*[^\n]*\n)?-- (MariaDB|MySQL) dump ",
         ends=rb"\n-- Dump completed\n(FLUSH PRIVILEGES;\n)?-- End of the databases\n",
         failures={
-            ScriptExit.NO_PROGRAM: f"the image lacks mariadb or mariadb-dump; add them to it, {_ANOTHER_WAY}",
+            ScriptExit.NO_PROGRAM: f"the image lacks mariadb or mariadb-dump; add them to it, {_OR_BY_COMMAND}",
             ScriptExit.NO_LOGIN: "MariaDB refuses the login; set MARIADB_ROOT_PASSWORD or its _FILE form to the "
             "password that root has now, or with a random one, MARIADB_USER and MARIADB_PASSWORD",
             ScriptExit.NOT_LOADABLE: "MARIADB_USER could not load this dump, as another user has defined views, "
@@ -130,15 +140,16 @@ DATABASES: Mapping[str, DatabaseKind] = {
     ),
     "redis": DatabaseKind(
         ("/data/appendonlydir",),
-        homes="/data",
+        own_mount_targets="/data",
         title="Redis",
         script="redis.sh",
-        untidy=("load",),
+        needs_clean_after=("load",),
         options={"--requirepass": "COVEY_REQUIREPASS", "--port": "COVEY_PORT"},
         begins=rb"REDIS\d{4}|VALKEY\d{3}",
-        ends=rb"\xff.{8}([0-9a-f]{40})?",  # the end, the checksum, and the mark of a transfer without a file
+        # The end-of-file byte, the checksum, and the delimiter that follows a diskless transfer.
+        ends=rb"\xff.{8}([0-9a-f]{40})?",
         failures={
-            ScriptExit.NO_PROGRAM: f"the image lacks redis-cli or redis-server; add them to it, {_ANOTHER_WAY}",
+            ScriptExit.NO_PROGRAM: f"the image lacks redis-cli or redis-server; add them to it, {_OR_BY_COMMAND}",
             ScriptExit.NO_LOGIN: "Redis refuses the login; set REDIS_PASSWORD or REDIS_PASSWORD_FILE to its password",
             ScriptExit.NOT_LOADABLE: "Redis takes a dump only as a primary that allows CONFIG and REPLICAOF; start it "
             "so, and restore again",
@@ -149,7 +160,7 @@ DATABASES: Mapping[str, DatabaseKind] = {
         needs_restart=True,
         title="SQLite",
         script="sqlite.sh",
-        untidy=("dump", "load"),
+        needs_clean_after=("dump", "load"),
         begins=rb"SQLite format 3\x00",
         size=_sqlite_size,
         failures={

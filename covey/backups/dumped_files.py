@@ -1,4 +1,4 @@
-"""Which files of a service's volumes its dump stands for. All others are saved as files. Pure."""
+"""Which files of a service's volumes its dump covers. Those are left out when the volumes are saved as files. Pure."""
 
 import posixpath
 import re
@@ -13,36 +13,40 @@ ALL_FILES = "."
 
 
 def saved_mounts(spec: ServiceSpec) -> list[Mount]:
-    """List the mounts whose volumes the backups of a service are of."""
+    """List the mounts whose volumes the backups of a service save: the local ones that it can write to."""
     return [mount for mount in local_mounts(spec) if not mount.read_only]
 
 
 def dumped_files(spec: ServiceSpec, source: str) -> tuple[str, ...]:
-    """List the paths in a volume that the dump stands for, which may be `ALL_FILES`. `source` is that of its mounts."""
+    """List the paths that the dump covers in a volume, relative to the volume's top; `(ALL_FILES,)` if it covers all.
+
+    `source` is the volume's name as the mounts have it (`Mount.source`).
+    """
     found = set[str]()
     for mount in saved_mounts(spec):
         if mount.source != source:
             continue
         target = _path(mount.target)
-        is_home = spec.backup_database and re.fullmatch(
-            database_of(spec.backup_database)[0].homes, str(target)
+        is_all_database = spec.backup_database and re.fullmatch(
+            database_of(spec.backup_database)[0].own_mount_targets, str(target)
         )
-        for path in [target] if is_home else map(_path, _dumped_paths(spec)):
-            if target.is_relative_to(path):
+        for path in [target] if is_all_database else map(_path, _dumped_paths(spec)):
+            if target.is_relative_to(path):  # all of the mount is covered
                 found.add(posixpath.normpath(mount.subpath))
-            elif path.is_relative_to(target):
+            elif path.is_relative_to(target):  # a part of the mount is covered
                 found.add(posixpath.normpath(posixpath.join(mount.subpath, path.relative_to(target))))
-    # A plain command has always stood for whole volumes.
+    # A `--backup-command` without `dump-covers` covers the entire volume, even if only a subpath of it is mounted.
     is_whole = ALL_FILES in found or (bool(found) and _dumped_paths(spec) == ["/"])
     return (ALL_FILES,) if is_whole else tuple(sorted(found))
 
 
 def dumped_mounts(spec: ServiceSpec) -> list[Mount]:
-    """List the mounts whose volumes have any of what is dumped."""
+    """List the mounts of the volumes that the dump covers, entirely or in part."""
     return [mount for mount in saved_mounts(spec) if dumped_files(spec, mount.source)]
 
 
 def _dumped_paths(spec: ServiceSpec) -> list[str]:
+    """List the paths in the container that the dump covers. A command without `dump-covers` covers everything: `/`."""
     named = spec.backup.dump_covers if spec.backup else ()
     paths = [each for each in named if each.startswith("/")]
     if spec.backup_database:

@@ -1,6 +1,7 @@
 """Decides which backups of a series stay. Pure.
 
-What protects a backup is stated by the backups after it, so it outlives the cluster, and changes no id.
+The protection of a backup is recorded in the tags of later backups (`Backup.protects`). The store is not used, so that
+the protection outlives the cluster. Nor is the protected snapshot itself tagged, because that would change its id.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
@@ -29,7 +30,7 @@ def _order(backup: Backup) -> int:
 
 
 def protections(backups: Iterable[Backup], now_ns: int) -> dict[str, Protection]:
-    """Find what protects these backups now, by their ids."""
+    """Return the protections that are in force now, by the id of the protected backup."""
     present = {each.id: each for each in backups}
     stated = (each for backup in present.values() for each in backup.protects)
     return {each.id: each for each in stated if each.id in present and each.until_ns > now_ns}
@@ -43,27 +44,31 @@ def next_backup(
     was_replaced: bool = False,
     dump_has_shrunk: bool = False,
 ) -> Backup:
-    """Give a new backup its place after the `earlier` ones, and the protections that it has to state.
+    """Return the new backup `made` with its `order` and `protects` filled in, given the `earlier` ones of its series.
 
-    It repeats those that still hold, since the backup that stated one first may expire before it. `was_replaced` says
-    that the data was restored, although the generation of `made` does not show it yet. `dump_has_shrunk`
-    says that the dump that these files are saved with has been protected since their last backup.
+    It repeats all protections that are still in force, because the backup that first recorded a protection may be
+    removed before the protection ends. It also protects the previous backup in these cases:
+
+    - The data was restored since. `was_replaced` says so even though the generation of `made` does not show it yet.
+    - The data has shrunk, and `guards_size` is set. Only one backup of a series at a time is protected for this cause.
+    - `dump_has_shrunk`: this is a volume whose files are saved beside a dump, and that dump has shrunk since the
+      volume's previous backup. The protected dump needs the files of its time.
     """
     if not earlier:
         return replace(made, order=made.at_ns)
-    last, holding = in_order(earlier)[-1], protections(earlier, made.at_ns)
+    last, active = in_order(earlier)[-1], protections(earlier, made.at_ns)
     until_ns = made.at_ns + limits.backup_protected_s * _SECOND_NS
     if was_replaced or made.generation != last.generation:
-        holding[last.id] = Protection(last.id, until_ns, RESTORE)
-    elif guards_size and _has_shrunk(made, last) and all(e.cause != SHRINKING for e in holding.values()):
-        holding[last.id] = Protection(last.id, until_ns, SHRINKING)
+        active[last.id] = Protection(last.id, until_ns, RESTORE)
+    elif guards_size and _has_shrunk(made, last) and all(e.cause != SHRINKING for e in active.values()):
+        active[last.id] = Protection(last.id, until_ns, SHRINKING)
     elif dump_has_shrunk:
-        holding[last.id] = Protection(last.id, until_ns, DUMP_SHRINKING)
-    return replace(made, order=max(made.at_ns, _order(last) + 1), protects=tuple(holding.values()))
+        active[last.id] = Protection(last.id, until_ns, DUMP_SHRINKING)
+    return replace(made, order=max(made.at_ns, _order(last) + 1), protects=tuple(active.values()))
 
 
 def shrunk_from(made: Backup, earlier: Sequence[Backup]) -> Backup | None:
-    """Return the backup that `next_backup` has just protected because of a shrinking."""
+    """Return the backup that `next_backup` has newly protected because `made` is much smaller, or None."""
     last = [each for each in in_order(earlier)[-1:] if _has_shrunk(made, each)]
     protected = {each.id for each in made.protects if each.cause == SHRINKING}
     return next((each for each in last if each.id in protected - set(protections(earlier, made.at_ns))), None)
@@ -74,10 +79,10 @@ def _has_shrunk(made: Backup, last: Backup) -> bool:
 
 
 def expired(backups: Iterable[Backup], keep: Retention, zone: tzinfo, newest_id: str) -> list[Backup]:
-    """Select the backups that nothing keeps. Without rules, all stay.
+    """Select the backups that no rule keeps and that are not protected. Without `keep-` rules, all stay.
 
-    The rules count backups by hand apart from scheduled ones. The backup `newest_id` has just been made. It always
-    stays, and its time is taken for the present.
+    The rules apply separately to scheduled backups and to those made by hand. The backup `newest_id` has just been
+    made. It always stays, and its time is used as the current time.
     """
     if keep == Retention():
         return []
@@ -87,16 +92,21 @@ def expired(backups: Iterable[Backup], keep: Retention, zone: tzinfo, newest_id:
     kept = {newest_id, *protections(ordered, now_ns)}
     kept.update(_kept_by_rules([each for each in ordered if not each.by_hand], keep, zone))
     kept.update(_kept_by_rules(by_hand, keep, zone))
-    if keep != Retention(
-        last=keep.last
-    ):  # or one made before a repair would replace the one made before the mistake
+    # A rule for periods, such as keep-daily, keeps only the last backup of each period. A backup made by hand just
+    # before a repair would then push out the one made before the mistake. So all recent backups by hand stay, unless
+    # keep-last is the only rule.
+    if keep != Retention(last=keep.last):
         young_ns = limits.backup_by_hand_kept_s * _SECOND_NS
         kept.update(each.id for each in by_hand if abs(now_ns - each.at_ns) < young_ns)
     return [each for each in ordered if each.id not in kept]
 
 
 def _kept_by_rules(newest_first: Sequence[Backup], keep: Retention, zone: tzinfo) -> Iterator[str]:
-    """As with `restic forget`, a rule keeps the last backup in each of so many periods that have one."""
+    """Yield the ids of the backups that the rules keep.
+
+    As in `restic forget`, keep-daily=N keeps the last backup of each of the last N days that have a backup. The rules
+    for other periods work alike.
+    """
     yield from (each.id for each in newest_first[: keep.last])
     rules: tuple[tuple[int, _Period], ...] = (
         (keep.hourly, lambda at: (at.date(), at.hour)),

@@ -22,7 +22,7 @@ class ChosenBackup(NamedTuple):
 
 
 def series_meant(all_series: Sequence[SeriesEntry], names: Iterable[str]) -> list[SeriesEntry]:
-    """Select the series that any of the names means. Raises `NotFound` if one means none."""
+    """Select the series that any of the names means. Raises `NotFound` if a name means no series."""
     found = dict[str, SeriesEntry]()
     for name in names:
         if not (meant := _meant_by(all_series, name)):
@@ -42,7 +42,7 @@ def is_meant(series: SeriesEntry, name: str) -> bool:
 
 
 def backup_named(series: SeriesEntry, id: str) -> Backup:
-    """Return a whole backup of a series by its id, as Covey or restic shows it."""
+    """Return the backup of a series with this id, which may be short as Covey shows it, or restic's full id."""
     if (found := next((each for each in series.backups if id.startswith(each.id)), None)) is None:
         raise NotFound(
             f"series {series.name} has no backup {id!r}; `covey backup ls {series.name}` lists them"
@@ -51,23 +51,28 @@ def backup_named(series: SeriesEntry, id: str) -> Backup:
 
 
 def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> list[ChosenBackup]:
-    """Choose what to restore: a backup for each volume of one slot, and its dump first. It never guesses among series."""
+    """Choose the backups to restore for one slot: its dump first, if there is one, then one backup of each volume.
+
+    A name without `:BACKUP` means the newest backup. A dump brings along the volumes that were saved beside it. If the
+    names fit several slots, or several series of one volume, this does not guess: it raises `FailedPrecondition`.
+    """
     chosen = [each for name in dict.fromkeys(names) for each in _chosen_by(all_series, name)]
     if not chosen:
         raise InvalidArgument("name the service or the series to restore")
-    chosen.sort(key=lambda each: bool(each.series.source.volume))
+    chosen.sort(key=lambda each: bool(each.series.source.volume))  # a dump has no volume, and comes first
     first, volumes = chosen[0], [each.series.source.volume for each in chosen]
     slots = {(each.series.source.service, each.series.source.place) for each in chosen}
     if len(slots) > 1 or len(set(volumes)) < len(volumes):
-        raise FailedPrecondition(_which(names, chosen))
+        raise FailedPrecondition(_ambiguity_text(names, chosen))
     if not first.series.source.volume:
-        belong = {*first.backup.beside, *(name.partition(":")[0] for name in names)}
-        if any(each.series.name not in belong for each in chosen[1:]):
-            raise FailedPrecondition(_which(names, chosen))
+        # With a dump, each volume's series must have been saved beside that dump, or be named explicitly.
+        allowed = {*first.backup.beside, *(name.partition(":")[0] for name in names)}
+        if any(each.series.name not in allowed for each in chosen[1:]):
+            raise FailedPrecondition(_ambiguity_text(names, chosen))
         by_id = any(":" in name and is_meant(first.series, name) for name in names)
         chosen += _saved_beside(all_series, first, volumes, by_id=by_id)
         if not by_id:
-            _check_lack_database(chosen[1:], first)
+            _check_database_not_in_files(chosen[1:], first)
         return chosen
     if partial := next((each.series.name for each in chosen if each.backup.partial), ""):
         raise FailedPrecondition(
@@ -78,6 +83,7 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
 
 
 def _chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBackup]:
+    """Return the backup that `NAME:BACKUP` names or, for a plain name, the newest backup of each series that it means."""
     plain, colon, id = name.partition(":")
     meant = _meant_by(all_series, name)
     if not colon:
@@ -87,14 +93,18 @@ def _chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBacku
         raise NotFound(f"{plain} has no whole backup; `covey backup ls` lists those that there are")
     if not colon:
         return [
-            ChosenBackup(each, each.backups[-1]) for each in meant if not _goes_on_in_another(each, meant)
+            ChosenBackup(each, each.backups[-1]) for each in meant if not _continues_in_another(each, meant)
         ]
     having = [each for each in meant if any(id.startswith(backup.id) for backup in each.backups)]
     return [ChosenBackup(series := (having or meant)[0], backup_named(series, id))]
 
 
-def _goes_on_in_another(series: SeriesEntry, others: Sequence[SeriesEntry]) -> bool:
-    """Tell whether later dumps of the same data have another series, since they stand for fewer of the slot's volumes."""
+def _continues_in_another(series: SeriesEntry, others: Sequence[SeriesEntry]) -> bool:
+    """Tell whether a series of dumps has ended, and a later series among `others` has the dumps of the same data.
+
+    That happens when the dumps come to cover fewer of the slot's volumes, because the lineages of the covered volumes
+    are part of the name of the series.
+    """
     source = series.source
     return not source.volume and any(
         replace(each.source, lineage=source.lineage) == source
@@ -104,12 +114,15 @@ def _goes_on_in_another(series: SeriesEntry, others: Sequence[SeriesEntry]) -> b
     )
 
 
-def _check_readable(series: SeriesEntry, without: str = "") -> None:
-    """Refuse to take the newest backup that can be listed for the newest that was made."""
+def _check_readable(series: SeriesEntry, advice: str = "") -> None:
+    """Refuse a series whose newest backup may be unreadable, so that an older one is not restored unnoticed.
+
+    `advice` tells the user what to do if no backup of the series can be read.
+    """
     if not series.unreadable:
         return
-    without = without or "name another series, or a dump as SERIES:BACKUP; `covey backup ls` lists them"
-    remedy = f"none of its backups can be read; {without}"
+    advice = advice or "name another series, or a dump as SERIES:BACKUP; `covey backup ls` lists them"
+    remedy = f"none of its backups can be read; {advice}"
     if series.backups:
         last = series.backups[-1]
         remedy = (
@@ -123,7 +136,11 @@ def _check_readable(series: SeriesEntry, without: str = "") -> None:
 def _saved_beside(
     all_series: Sequence[SeriesEntry], dump: ChosenBackup, named_volumes: Sequence[str], *, by_id: bool
 ) -> list[ChosenBackup]:
-    """Choose the backups of the volumes that were saved with a dump: the newest or, for one named `by_id`, the next."""
+    """Choose a backup of each volume that was saved beside a dump, except for the `named_volumes`.
+
+    That is the volume's newest backup. If the user named the dump `by_id`, it is the first backup that is not older
+    than the dump, or else the newest.
+    """
     found = list[ChosenBackup]()
     for series in all_series:
         if series.name not in dump.backup.beside or series.source.volume in named_volumes:
@@ -137,8 +154,13 @@ def _saved_beside(
     return found
 
 
-def _check_lack_database(files: Iterable[ChosenBackup], dump: ChosenBackup) -> None:
-    """Refuse to load a dump over later files that have the database itself, unless somebody names that dump."""
+def _check_database_not_in_files(files: Iterable[ChosenBackup], dump: ChosenBackup) -> None:
+    """Refuse to load a dump if the newest backup of a volume contains the database's own file.
+
+    The service has stopped dumping its database then, so the file may be newer than the dump. This concerns only a
+    database that is named with its path (`sqlite:PATH`). The caller skips the check if the user named the dump by its
+    id.
+    """
     _, _, file = dump.backup.database.partition(":")
     for series, last in files:
         if file.startswith(f"{last.path.rstrip('/')}/") and not last.partial and last.path:
@@ -148,7 +170,8 @@ def _check_lack_database(files: Iterable[ChosenBackup], dump: ChosenBackup) -> N
             )
 
 
-def _which(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
+def _ambiguity_text(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
+    """Say that the names fit several series, and list those for the user to choose from."""
     advice = "for each volume of one slot, or one dump. The newest may be of a task that started empty"
     if not chosen[0].series.source.service:
         advice = "of them. They are of different clusters, or of different times"
@@ -163,12 +186,10 @@ def _which(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
 def choose_removals(
     all_series: Sequence[SeriesEntry], names: Iterable[str]
 ) -> list[tuple[SeriesEntry, list[str]]]:
-    """Return the series to remove from, each with the ids of backups; with none, all of it goes."""
-    by_name, ids, whole = (
-        {each.name: each for each in all_series},
-        defaultdict[str, list[str]](list),
-        set[str](),
-    )
+    """Return each named series with the ids of the backups to remove. An empty list means: remove the entire series."""
+    by_name = {each.name: each for each in all_series}
+    ids = defaultdict[str, list[str]](list)
+    entire = set[str]()  # the series that were named without a backup
     for name, colon, id in (each.partition(":") for each in names):
         if name not in by_name:
             series = listed([each.name for each in series_meant(all_series, [name])])
@@ -176,5 +197,5 @@ def choose_removals(
                 f"{name} is no series; to remove backups, name their series in full: {series}"
             )
         ids[name] += [backup_named(by_name[name], id).id] if colon else []
-        whole.update(() if colon else (name,))
-    return [(by_name[name], [] if name in whole else some) for name, some in ids.items()]
+        entire.update(() if colon else (name,))
+    return [(by_name[name], [] if name in entire else some) for name, some in ids.items()]

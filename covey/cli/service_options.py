@@ -166,7 +166,7 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--update-canary",
         ParsedType("settings", CANARY.checked),
-        "Let updates start so many new tasks (or all) beside the old ones, and hold until `covey service promote`. "
+        "Let updates start so many new tasks (or all) beside the old ones, and wait for `covey service promote`. "
         "With ,promote=5m they go on after so long of health; with ,preview=NAME the new tasks get traffic only by "
         "that name. 0 for none.",
     ),

@@ -96,7 +96,7 @@ def _reached(detail: ServiceDetail) -> str:
     if detail.awaited_promotions:
         return f"Service {name} {detail.service.update_status.message}"
     if detail.service.trial is not None:
-        return f"Service {name} holds: {detail.service.update_status.message}"
+        return f"Service {name} is on trial: {detail.service.update_status.message}"
     if detail.revision.spec.schedule is not None:
         return f"Job {name} has its schedule; `covey service runs {name}` lists the next and the last runs"
     if detail.revision.spec.mode.kind.job:

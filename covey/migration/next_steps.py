@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from covey.model.objects import Node, VolumeLocation
-from covey.model.volume_doubts import NodeNames, counting
+from covey.model.volume_doubts import NodeNames, copies_to_follow
 
 from .exported import SwarmExport, SwarmService, SwarmVolume
 from .record import ImportRecord
@@ -146,7 +146,7 @@ class ImportOutcome:
             if in_swarm or facts.is_disputed or is_of_test_run:
                 continue
             copies = self.export.copies(name)
-            moved_to = counting([each for each in self.locations if each.name == name])
+            moved_to = copies_to_follow([each for each in self.locations if each.name == name])
             for node, receipt in receipts.items():
                 if node in copies and node in self._source_nodes(name):
                     # The volume may have been moved within the cluster. Only a single copy can be traced.

@@ -1,8 +1,10 @@
-"""Backups as people see them: series, their names, and when one is overdue. Pure.
+"""Backups as users see them: series, their names, and when a series is overdue. Pure.
 
-A *series* has the backups of one copy of a volume, or the dumps of one task. The cluster has two of its own, whose
-sources have no service. The destination lists all series (`SeriesEntry`).
-The store knows only those that are being written, and only their last result (`BackupSeries`).
+A *series* has the backups of one copy of a volume, or the dumps of one task. The cluster has two series of its own
+(`STATE`, `IMAGES`), whose sources have no service.
+
+The destination lists all series, with their backups (`SeriesEntry`). The store knows only the series that still get new
+backups, and only their last result (`BackupSeries`).
 """
 
 import hashlib
@@ -22,17 +24,20 @@ from .schedules import schedule_text
 from .specs import BackupPolicy, ServiceSpec
 
 VOLUME_FILE, DUMP_FILE, STATE_FILE, IMAGES_FILE = "volume.tar", "dump", "state", "images.tar"
-"""The name of the one file in a backup."""
+"""The snapshot of a backup contains a single file, which has one of these names."""
 
 STATE, IMAGES = BackupSource(place="state"), BackupSource(place="images")
 """The sources of the cluster's own series."""
 
-_VOLUME_CHARS = 64  # in the name of a series, which is that of a directory
+_VOLUME_CHARS = 64  # of a volume's name that go into the name of a series, which is also a directory name
 _PLAIN_WORDS = re.compile(r"[\w./-]+( +[\w@%+=:,./-]+)*")
 
 
 class Protection(Struct, frozen=True):
-    """Keeps the earlier backup `id` from the `keep-` rules. It was the last before a `restore`, or a `shrinking`."""
+    """Keeps the `keep-` rules from removing the earlier backup `id`, until `until_ns`.
+
+    `cause` says why: that backup was the last before a restore, or before the data shrank (`covey.backups.retention`).
+    """
 
     id: str = ""
     until_ns: int = 0
@@ -40,14 +45,26 @@ class Protection(Struct, frozen=True):
 
 
 class Backup(Struct, frozen=True):
-    """A whole backup. `id` is the beginning of its snapshot's, and `size_bytes` is before compression.
+    """A *whole* backup: a restic snapshot that was tagged as complete, after all its data had been written.
 
-    `order` rises with each backup of a series, whatever the clocks said. `generation` changes whenever a restore has
-    replaced the data. It is in the series' repository with the number `repository`.
+    - `id`: the beginning of the snapshot's id.
+    - `size_bytes`: the size before compression.
+    - `by_hand`: a user asked for the backup (`covey backup run`), and not the schedule.
+    - `order`: rises with each backup of a series, even if a clock was wrong.
+    - `generation`: changes whenever a restore has replaced the data.
+    - `protects`: the earlier backups of the series that are protected.
+    - `repository`: the number of the series' repository that has the snapshot (see `SeriesEntry`).
 
-    A dump has the kind of `database` that it is of, unless a command made it, and the series of the volumes that were
-    saved `beside` it; `covers` is the value of `dump-covers`. A volume was mounted at `path`, and is `partial` if the
-    files of a database were left out.
+    Only for a dump:
+
+    - `database`: the value of `--backup-database`; empty if `--backup-command` made the dump.
+    - `beside`: the series of the volumes that were saved as files, together with the dump.
+    - `covers`: the value of `dump-covers`.
+
+    Only for a volume:
+
+    - `path`: where the task had mounted the volume.
+    - `partial`: the files of a database were left out, because a dump has their data.
     """
 
     id: str = ""
@@ -66,10 +83,15 @@ class Backup(Struct, frozen=True):
 
 
 class SeriesEntry(Struct, frozen=True):
-    """A series at the destination, begun on the node with the name `node`. `backups` are the oldest first.
+    """A series as the destination lists it, with its `backups`, the oldest first.
 
-    After damage, it goes on in a new repository, and keeps the `damaged_repositories` for their backups.
-    `unreadable` says why its newest backup may not be among `backups`.
+    `node` is the name of the node on which the series began.
+
+    When its repository is damaged, a series continues in a new one. The damaged repositories stay, because of the
+    backups in them. They are numbered from 0, so their count, `damaged_repositories`, is also the number of the current
+    one.
+
+    If `unreadable` is set, the newest backup may be missing from `backups`, and the text says why.
     """
 
     name: str = ""
@@ -81,7 +103,7 @@ class SeriesEntry(Struct, frozen=True):
 
 
 def series_name(cluster_id: str, source: BackupSource) -> str:
-    """Return the name of a series. No other cluster, and no other copy of the volume, has the same."""
+    """Return the name of a series. Its digest makes it differ between clusters, and between copies of a volume."""
     parts = (cluster_id, source.service, source.place, source.volume, source.lineage)
     digest = hashlib.sha256("\n".join(parts).encode()).hexdigest()[:10]
     if not source.service:
@@ -90,7 +112,7 @@ def series_name(cluster_id: str, source: BackupSource) -> str:
 
 
 def slot_name(source: BackupSource) -> str:
-    """Name the slot that a series is of: `db.1`; for a global service, with the beginning of the node's id."""
+    """Name the slot that a series belongs to: `db.1`. A global service has the start of the node's id there."""
     return f"{source.service or 'cluster'}.{source.place[:12]}"
 
 
@@ -100,7 +122,7 @@ def run_command(source: BackupSource) -> str:
 
 
 def source_text(source: BackupSource) -> str:
-    """Say what a series is of: `volume data of db.1`."""
+    """Say what a series backs up: `volume data of db.1`."""
     if not source.service:
         return f"the cluster's {source.place}"
     return f"{f'volume {source.volume}' if source.volume else 'the dump'} of {slot_name(source)}"
@@ -140,24 +162,31 @@ def command_argv(command: str) -> tuple[str, ...]:
 def series_by_copy(
     all_series: Iterable[BackupSeries], copies: Iterable[VolumeLocation]
 ) -> dict[str, BackupSeries]:
-    """Find the series with the newest good backup of each copy, by its id. A dump counts for those that it covers."""
-    fed = defaultdict[tuple[str, str], list[BackupSeries]](list)
+    """Map the id of each copy to the series that tells how recently the copy was backed up.
+
+    A series of dumps counts for each copy that the dumps cover. Copies without a series are left out.
+    """
+    by_copy = defaultdict[tuple[str, str], list[BackupSeries]](list)
     for series in all_series:
         for lineage in filter(None, series.source.lineage.split("+")):
-            fed[series.node_id, lineage].append(series)
-    found = ((copy.id, fed.get((copy.node_id, copy.lineage))) for copy in copies)
-    return {id: _weakest_of_best(some) for id, some in found if some}
+            by_copy[series.node_id, lineage].append(series)
+    found = ((copy.id, by_copy.get((copy.node_id, copy.lineage))) for copy in copies)
+    return {id: _deciding_series(some) for id, some in found if some}
 
 
-def _weakest_of_best(some: list[BackupSeries]) -> BackupSeries:
-    """A service needs both its dump and the files beside it; of several services, one suffices."""
+def _deciding_series(some: list[BackupSeries]) -> BackupSeries:
+    """Among the series of one copy, choose the one whose last good backup counts as the copy's.
+
+    To restore a service takes both its dump and the files saved beside the dump, so its oldest series counts. If
+    several services back up the copy, any one of them suffices, so the most recent of those series counts.
+    """
     by_age = sorted(some, key=lambda each: each.good_at_ns, reverse=True)
-    oldest = {each.source.service: each for each in by_age}
+    oldest = {each.source.service: each for each in by_age}  # the last of each service wins
     return max(oldest.values(), key=lambda each: each.good_at_ns)
 
 
 def unloaded_text(service: str) -> str:
-    """Say that a service waits for a dump, and the ways out."""
+    """Say that a service waits for a dump to be loaded, and what the user can do about it."""
     return (
         f"service {service} gets no clients and no backups, as the restore of its dump is under way or has failed. To "
         f"try again, stop it and restore with --force; to go on with the files that it has, as after `covey volume "
@@ -171,9 +200,10 @@ def awaits_whole_backup(series: BackupSeries) -> bool:
 
 
 def overdue_at_ns(series: BackupSeries) -> int:
-    """Return from when a series is overdue unless a backup succeeds; 0 if none is expected.
+    """Return the time from which a series is overdue, unless a backup succeeds first; 0 if no backup is expected.
 
-    A first attempt may take its time, since its limit makes it fail if it hangs.
+    Until an attempt has failed, a running attempt gets its full time limit before the series is overdue. That hides no
+    hanging attempt, because the limit makes it fail.
     """
     due_ns = series.owed_ns or series.schedule.next_ns
     if not due_ns:

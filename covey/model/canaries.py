@@ -1,33 +1,16 @@
-"""Which revision of a service serves, which tasks are previews, and canaries as people read them. Pure.
+"""Canaries as people read them, and what a trial keeps in force. Pure.
 
-The *current* revision of a service is what was last asked for: updates, `inspect` and `stack diff` start from it. The
-*stable* revision is what serves: its ports, routes, names and number of tasks count. They differ only while
-`Service.trial` is set. The current one is a *candidate* then, of which a few *canaries* run beside the stable tasks
-(`manager.orchestrator.canaries`). A *preview* is a canary that gets none of the service's traffic.
+While `Service.trial` is set, the current revision is a *candidate*. A few of its tasks, the *canaries*, run beside those
+of the stable revision (`covey.derived.stable_revision`). A *preview* is a canary that gets none of the service's traffic.
 """
 
-from collections.abc import Callable
-
-from msgspec.structs import replace
-
-from .objects import Revision, Service, Task
+from .objects import Service, Task
 from .quantity import counted, duration_text
-from .specs import Canary, ServiceSpec, TaskSpec
-
-
-def stable_revision(service: Service, revision_by_id: Callable[[str], Revision]) -> Revision:
-    """Return the revision that serves. During a trial it has the present number and settings, so never store it."""
-    current, trial = revision_by_id(service.revision_id), service.trial
-    if trial is None:
-        return current
-    stable = revision_by_id(trial.stable_revision_id)
-    spec = revision_by_id(settings_revision_id(service)).spec
-    mode = replace(spec.mode, replicas=trial.replicas or current.spec.mode.replicas)
-    return replace(stable, spec=replace(spec, mode=mode, task=_with_containers(spec.task, stable.spec.task)))
+from .specs import Canary, ServiceSpec
 
 
 def settings_revision_id(service: Service) -> str:
-    """Return the id of the stored revision that has the ports and routes of `stable_revision`.
+    """Return the id of the stored revision that has the ports and routes that are in force.
 
     In a trial that began below feature level 4, that is the candidate.
     """
@@ -40,13 +23,6 @@ def revision_ids_in_force(service: Service) -> tuple[str, ...]:
         return (service.revision_id,)
     ids = (service.revision_id, service.trial.stable_revision_id, settings_revision_id(service))
     return tuple(dict.fromkeys(ids))
-
-
-def _with_containers(settings: TaskSpec, running: TaskSpec) -> TaskSpec:
-    """Return `running` with those of the `settings` that need no new tasks."""
-    attachments = {each.target: each for each in settings.networks}
-    networks = tuple(attachments.get(each.target, each) for each in running.networks)
-    return replace(running, networks=networks, placement=settings.placement, restart=settings.restart)
 
 
 def preview_name(spec: ServiceSpec, task: Task) -> str:

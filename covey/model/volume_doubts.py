@@ -1,4 +1,7 @@
-"""After a restore of the cluster: of which copies of a volume only a person can say which is the newest. Pure."""
+"""Finds and describes the volumes that are in doubt after a restore of the cluster. Pure.
+
+A volume is *in doubt* if the managers cannot tell which of its copies has the newest data, so a person must choose.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -9,8 +12,8 @@ from .states import NodeRole, NodeState
 from .stored_objects import StoredObjects
 
 
-def awaits_reports(view: StoredObjects) -> tuple[str, ...]:
-    """List the unheard nodes, if tasks would wait for them."""
+def awaited_nodes(view: StoredObjects) -> tuple[str, ...]:
+    """List the ids of the unheard nodes. Empty if no slot claims a copy from the backup, and so would wait for them."""
     unheard = next((each.unheard_nodes for each in view.all(Cluster)), ())
     waits = unheard and any(each.from_backup and each.claims for each in view.all(VolumeLocation))
     return unheard if waits else ()
@@ -21,15 +24,24 @@ def is_gone(copy: VolumeLocation) -> bool:
     return copy.unconfirmed and bool(copy.claims)
 
 
-def counting(copies: Sequence[VolumeLocation]) -> list[VolumeLocation]:
-    """Select the copies of one volume that a task without a claim follows: the claimed ones, else those with data."""
+def copies_to_follow(copies: Sequence[VolumeLocation]) -> list[VolumeLocation]:
+    """Select the copies of one volume that a task without a claim follows: the claimed ones, else those with data.
+
+    Superseded and shared copies never count. Borrowed copies count only if there are no others.
+    """
     filled = [each for each in copies if (each.claims or each.used) and not (each.superseded or each.shared)]
     first = [each for each in filled if not each.borrowed] or filled
     return [each for each in first if each.claims] or first
 
 
-def rivals(followed: Sequence[VolumeLocation], copies: Sequence[VolumeLocation]) -> list[VolumeLocation]:
-    """List the copies to choose from, first those that a task has `followed` so far. Empty if there is no doubt."""
+def copies_in_doubt(
+    followed: Sequence[VolumeLocation], copies: Sequence[VolumeLocation]
+) -> list[VolumeLocation]:
+    """List the copies of a volume that a person must choose from. Empty if the volume is not in doubt.
+
+    `followed` are the copies that a task would use, and `copies` are all copies of the volume. The result has the
+    followed copies first, and then the unconfirmed ones.
+    """
     others = [each for each in copies if each.unconfirmed and not each.claims and each not in followed]
     found = [*followed, *others]
     in_doubt = any(map(is_gone, found)) or (len(found) > 1 and any(each.unconfirmed for each in found))
@@ -37,7 +49,7 @@ def rivals(followed: Sequence[VolumeLocation], copies: Sequence[VolumeLocation])
 
 
 def choice_text(copies: Sequence[VolumeLocation], nodes: Iterable[Node]) -> str:
-    """Name the `rivals` of a volume, and the command that chooses each."""
+    """Name the `copies_in_doubt` of a volume, and the command that chooses each."""
     name, names = copies[0].name, NodeNames(nodes)
     known = [names.shown(each.node_id) for each in copies if not each.unconfirmed]
     gone = [names.shown(each.node_id) for each in copies if is_gone(each)]
@@ -62,11 +74,18 @@ def choice_text(copies: Sequence[VolumeLocation], nodes: Iterable[Node]) -> str:
 def doubt_texts(volumes: Iterable[Sequence[VolumeLocation]], nodes: Iterable[Node]) -> list[str]:
     """Return the `choice_text` of each volume that is in doubt. A volume is given as all of its copies."""
     known = list(nodes)
-    return [choice_text(found, known) for copies in volumes if (found := rivals(counting(copies), copies))]
+    return [
+        choice_text(found, known)
+        for copies in volumes
+        if (found := copies_in_doubt(copies_to_follow(copies), copies))
+    ]
 
 
 def unheard_text(node_ids: Sequence[str], nodes: Iterable[Node], copy: VolumeLocation | None = None) -> str:
-    """Say which nodes may have a newer copy of one volume, or of any, and the ways out."""
+    """Say which unheard nodes may have newer data, and what the user can do about it.
+
+    With `copy`, the text is about that volume; otherwise it is about volumes in general.
+    """
     known = list(nodes)
     names = NodeNames(known)
     managers = {
@@ -83,18 +102,18 @@ def unheard_text(node_ids: Sequence[str], nodes: Iterable[Node], copy: VolumeLoc
 
 
 class NodeNames:
-    """Names nodes. A host that has joined again has the name of its former node, so these need their ids."""
+    """Names nodes in messages. If several nodes have the same name, as after a host has joined again, it uses ids."""
 
     def __init__(self, nodes: Iterable[Node]) -> None:
         self._names = {node.id: node_name(node) for node in nodes}
         self._times = Counter(self._names.values())
 
     def typed(self, node_id: str) -> str:
-        """Return what stands for a node in a command."""
+        """Return a node as a user types it in a command: its name, or its id if the name is ambiguous."""
         name = self._names.get(node_id, node_id)
         return name if self._times[name] == 1 else node_id
 
     def shown(self, node_id: str) -> str:
-        """Return what stands for a node in a sentence."""
+        """Return a node as a sentence shows it: its name, followed by its id if the name is ambiguous."""
         name = self._names.get(node_id, node_id)
         return name if self._times[name] <= 1 else f"{name} ({node_id})"

@@ -1,9 +1,14 @@
-"""The problems of scheduled backups. They go by the time since a backup was due, and not by errors."""
+"""The problems of scheduled backups.
+
+A failed attempt is no problem by itself. A series becomes one when its backup has been due for too long, for any
+reason.
+"""
 
 from collections.abc import Iterator
 from functools import partial
 
 from covey import limits
+from covey.derived.stable_revision import stable_revision
 from covey.model.backups import (
     awaits_whole_backup,
     has_dump,
@@ -12,7 +17,6 @@ from covey.model.backups import (
     run_command,
     source_text,
 )
-from covey.model.canaries import stable_revision
 from covey.model.objects import BackupSeries, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age
@@ -20,11 +24,11 @@ from covey.model.states import TaskState
 
 from .facts import ProblemFacts
 
-_SERIES_BEGUN_NS = 60 * 10**9  # by then, the leader has long made the series of a task that runs
+_SERIES_BEGUN_NS = 60 * 10**9  # ample time for the leader to create the series of a task that has started
 
 
 def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the series that are overdue, or whose old backups stay."""
+    """Find the series that are overdue, or whose expired backups cannot be removed. Report a missing destination once."""
     all_series = list(facts.view.all(BackupSeries))
     if all_series and not facts.cluster.backups.secret_id:
         yield ClusterProblem(
@@ -37,7 +41,8 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         )
         return
     for series in all_series:
-        # What a command has said stands below the first line of an error, and may hold data.
+        # The lines after an error's first quote the output of a command, which may contain the user's data. They go
+        # into the problem's `detail`, which notifications leave out.
         error, _, said = (series.error or series.schedule.error).partition("\n")
         what, key, service = source_text(series.source), f"backup:{series.id}", series.source.service
         if is_overdue(series, facts.now_ns) or series.schedule.error:
@@ -58,7 +63,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 service,
                 node_id=series.node_id,
             )
-        elif error and not series.failures:
+        elif error and not series.failures:  # the backup succeeded, so the error is from removing old ones
             title, kind = f"Old backups of {what} pile up", ProblemKind.BACKUP_RETENTION
             yield ClusterProblem(key, kind, ProblemSeverity.WARNING, title, error, service=service)
 
@@ -69,6 +74,7 @@ def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     for series in facts.view.all(BackupSeries):
         what, name = source_text(series.source), series.id
         problem = partial(ClusterProblem, severity=ProblemSeverity.WARNING, service=series.source.service)
+        # Damage is critical until a new backup has been made. After that it is a warning, while the finding is recent.
         if (found := series.damage) and ((is_open := awaits_whole_backup(series)) or found.at_ns > since_ns):
             since = f"{'no' if is_open else 'a'} whole one has been made since"
             yield problem(
@@ -103,14 +109,17 @@ def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 
 
 def without_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the services that run and are to save volumes, but feed no series, which could be overdue."""
+    """Find the running services that have `--backup` and no dump, but no series either, as they use no local volume.
+
+    Nothing of such a service is saved, and without a series `of_series` would never report that.
+    """
     if not facts.cluster.backups.secret_id:
         return
     saved = {each.source.service for each in facts.view.all(BackupSeries)}
     for service in facts.view.all(Service):
         if service.name in saved or service.unloaded or service.pending_delete:
             continue
-        stable = stable_revision(service, facts.revision)
+        stable = stable_revision(facts.view, service)
         if stable.spec.backup is None or has_dump(stable.spec):
             continue
         starts = [

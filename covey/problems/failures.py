@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 
 from covey import limits
-from covey.model.names import place_name
+from covey.derived.slot_key import SlotKey, slot_key
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.schedules import last_run
 from covey.model.states import Availability, NodeState, TaskState
@@ -24,34 +24,29 @@ def current_failures(
     if service.stopped or not any(task.status.state in FAILED_STATES for task in tasks):
         return []
     run = last_run(service)
-    found = dict[str, Task]()
+    kind, found = stable.spec.mode.kind, dict[SlotKey, Task]()
     for task in in_order(tasks):
-        place, state = slot_of(stable, task), task.status.state
+        key, state = slot_key(kind, task), task.status.state
         if state in FAILED_STATES:
             if is_still_wanted(view, service, stable, task) and (run is None or task.run == run.number):
-                found[place] = task
+                found[key] = task
         elif state.terminal or (state is _RUNNING and is_stable(task, now_ns)):
-            found.pop(place, None)
-    serves = dict[str, bool]()
+            found.pop(key, None)
+    runs_on = dict[SlotKey, bool]()
     for task in tasks if found else ():
         if task.desired_state.wants_up and not task.status.state.terminal:
-            place = slot_of(stable, task)
-            serves[place] = (
-                serves.get(place, True) and task.status.state is _RUNNING and is_stable(task, now_ns)
+            key = slot_key(kind, task)
+            runs_on[key] = (
+                runs_on.get(key, True) and task.status.state is _RUNNING and is_stable(task, now_ns)
             )
     return sorted(
-        (task for place, task in found.items() if not serves.get(place)), key=lambda each: -each.status.at_ns
+        (task for key, task in found.items() if not runs_on.get(key)), key=lambda each: -each.status.at_ns
     )
 
 
 def in_order(tasks: Iterable[Task]) -> list[Task]:
     """Sort tasks, the oldest first."""
     return sorted(tasks, key=lambda each: (each.meta.created_at_ns, each.meta.version))
-
-
-def slot_of(stable: Revision, task: Task) -> str:
-    """Name the slot of a task. A canary has one of its own."""
-    return place_name(stable.spec.mode.kind, task) + "+" * task.canary
 
 
 def is_stable(task: Task, now_ns: int) -> bool:

@@ -5,8 +5,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import stable_revision
 from covey.model.access import access_in_force
-from covey.model.canaries import settings_revision_id, stable_revision
+from covey.model.canaries import settings_revision_id
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import trouble_name
 from covey.model.objects import Network, Node, RouteCertificate, RouteFault, Service
@@ -121,7 +122,7 @@ def older_nodes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     endpoints = (
         (each.name, replace(revision.spec.endpoint, **access_in_force(each, facts.revision)._asdict()))
         for each in services
-        for revision in (stable_revision(each, facts.revision), facts.revision(each.revision_id))
+        for revision in (stable_revision(facts.view, each), facts.revision(each.revision_id))
     )
     texts = withheld_texts(facts.nodes, endpoints)
     for number, text in enumerate(texts):

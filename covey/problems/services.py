@@ -7,7 +7,9 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.canaries import stable_revision
+from covey.derived.serving import serves
+from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.stable_revision import stable_revision
 from covey.model.history import AUTOMATIC
 from covey.model.missing_data import awaited_data, left_data, left_text, waiting_summary
 from covey.model.names import listed, node_name
@@ -20,7 +22,7 @@ from covey.model.schedules import explained_run_text
 from covey.model.states import RunState, TaskState
 
 from .facts import ProblemFacts
-from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted, slot_of
+from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted
 
 _RUNNING = TaskState.RUNNING  # enum lookups are slow
 _SECOND_NS = 1_000_000_000
@@ -53,7 +55,8 @@ class ServiceCheck:
     def __init__(self, facts: ProblemFacts, service: Service) -> None:
         self._facts, self._service, self._name = facts, service, service.name
         self._tasks = facts.view.tasks_of(service.id)
-        self.stable = stable_revision(service, facts.revision)
+        self.stable = stable_revision(facts.view, service)
+        self._kind = self.stable.spec.mode.kind
         self.is_wanted = not (service.pending_delete or service.stopped)
 
     @cached_property
@@ -184,10 +187,10 @@ class ServiceCheck:
 
     def _failing_since(self, looping: Sequence[Task]) -> int:
         """Return the time of the first known failure in a row."""
-        slots = {slot_of(self.stable, task) for task in self.failures}
-        first = dict[str, int]()
+        slots = {slot_key(self._kind, task) for task in self.failures}
+        first = dict[SlotKey, int]()
         for task in in_order(each for each in self._tasks if each.status.state in FAILED_STATES):
-            slot = slot_of(self.stable, task)
+            slot = slot_key(self._kind, task)
             if slot in slots and (slot not in first or not task.quick_ends):
                 first[slot] = task.status.at_ns
         return min(first.values()) if first else _since(looping)
@@ -211,15 +214,15 @@ class ServiceCheck:
     def _restarting(self) -> ClusterProblem | None:
         """Find a slot whose tasks fail again and again, though each runs for a while."""
         after_ns = self._facts.now_ns - limits.problem_restarts_window_s * _SECOND_NS
-        slots = defaultdict[str, list[Task]](list)
+        slots = defaultdict[SlotKey, list[Task]](list)
         for task in self._tasks:
             if task.status.state in FAILED_STATES and not task.quick_ends and task.status.at_ns > after_ns:
                 own = self._facts.view.get(Revision, task.revision_id)
                 is_current = own is not None and own.restart_generation == self.stable.restart_generation
                 if is_current and is_still_wanted(self._facts.view, self._service, self.stable, task):
-                    slots[slot_of(self.stable, task)].append(task)
+                    slots[slot_key(self._kind, task)].append(task)
         worst = max(map(in_order, slots.values()), key=len, default=list[Task]())
-        if len(worst) < limits.problem_restarts or self.stable.spec.mode.kind.job:
+        if len(worst) < limits.problem_restarts or self._kind.job:
             return None
         window = duration_text(limits.problem_restarts_window_s * _SECOND_NS)
         cause = f"tasks of one slot have failed {len(worst)} times in {window}; the last: {_how(worst[-1])}"
@@ -254,11 +257,8 @@ class ServiceCheck:
         failure = failure or next(iter(self.failures), None)
         if not (mode.kind.job or mode.kind.everywhere):
             cause = f"{self._running} of {mode.replicas} tasks run; {cause}"
-        serves = any(
-            t.status.state is _RUNNING and not t.silence and is_stable(t, self._facts.now_ns)
-            for t in self._live
-        )
-        is_down = not (serves or mode.kind.job) and bool(mode.kind.everywhere or mode.replicas)
+        is_served = any(serves(self._facts.view, t) and is_stable(t, self._facts.now_ns) for t in self._live)
+        is_down = not (is_served or mode.kind.job) and bool(mode.kind.everywhere or mode.replicas)
         has_log = failure is not None and failure.status.state is TaskState.FAILED
         return ClusterProblem(
             service_key(name),
@@ -293,7 +293,7 @@ class ServiceCheck:
             if (task.status.state < _RUNNING or task.silence)
             and task_reason(task.status) != TaskReason.AWAITS_MOVE
         ]
-        if self.stable.spec.mode.kind.everywhere and self._running:
+        if self._kind.everywhere and self._running:
             return [task for task in late if not task.silence]
         return late
 
@@ -301,11 +301,11 @@ class ServiceCheck:
         """Return the key of a node's outage, if all of these tasks are on, wait for, or replace one on such a node."""
         if not self._facts.down or not tasks:
             return ""
-        former = {slot_of(self.stable, task): task.node_id for task in in_order(self._tasks) if task.node_id}
+        former = {slot_key(self._kind, task): task.node_id for task in in_order(self._tasks) if task.node_id}
         keys = [
             self._facts.outage_of(
                 [
-                    task.node_id or former.get(slot_of(self.stable, task), ""),
+                    task.node_id or former.get(slot_key(self._kind, task), ""),
                     missing.node_id if (missing := awaited_data(task)) else "",
                 ]
             )

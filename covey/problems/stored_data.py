@@ -4,11 +4,12 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from covey import limits
+from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.model.image_copies import available_holders, copies_needed, shortage_words
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
-from covey.model.volume_doubts import awaits_reports, doubt_texts, unheard_text
+from covey.model.volume_doubts import awaited_nodes, doubt_texts, unheard_text
 
 from .facts import ProblemFacts
 
@@ -35,7 +36,7 @@ def emptied_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Say for a while that the files of a volume have vanished from its node, unless a backup was restored since."""
     since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
     for copy in facts.view.all(VolumeLocation):
-        if copy.emptied_ns > max(since_ns, copy.restored_ns) and not copy.superseded:
+        if copy.emptied_ns > max(since_ns, copy.restored_ns) and copy_state(copy) not in OLD:
             node = node_name(facts.view.get(Node, copy.node_id) or Node(id=copy.node_id))
             service = copy.claims[0].service if copy.claims else ""
             yield ClusterProblem(
@@ -57,10 +58,10 @@ def volumes_in_doubt(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Say what has to be decided after a restore of the cluster, before tasks start on their volumes."""
     if facts.cluster.epoch == 1:
         return
-    if unheard := awaits_reports(facts.view):
+    if unheard := awaited_nodes(facts.view):
         text = f"new tasks with volumes wait: {unheard_text(unheard, facts.nodes)}"
         yield _doubt("volumes-unheard", "Volumes wait for reports of nodes", text)
-    doubted = {each.name for each in facts.view.all(VolumeLocation) if each.unconfirmed}
+    doubted = {each.name for each in facts.view.all(VolumeLocation) if copy_state(each) in IN_DOUBT}
     copies = defaultdict[str, list[VolumeLocation]](list)
     for each in facts.view.all(VolumeLocation) if doubted else ():
         if each.name in doubted:

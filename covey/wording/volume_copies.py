@@ -8,11 +8,12 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey.client.volumes import NodeAnswers, NodeVolume
+from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.errors import InvalidArgument, Unavailable
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
-from covey.model.volume_doubts import counting, doubt_texts
+from covey.model.volume_doubts import copies_to_follow, doubt_texts
 
 
 @dataclass(frozen=True)
@@ -42,8 +43,8 @@ class VolumeCopies:
                 replace(
                     volume,
                     claimed_by=claimants(location),
-                    superseded=location.superseded and not location.unconfirmed,
-                    unconfirmed=location.unconfirmed,
+                    superseded=copy_state(location) in OLD,
+                    unconfirmed=copy_state(location) in IN_DOUBT,
                     moving_to=names.get(target, target),
                 )
             )
@@ -56,7 +57,7 @@ class VolumeCopies:
     def doubts(self, names: Collection[str]) -> list[str]:
         """Say which of these volumes are in doubt since a restore of the cluster, and how to choose a copy."""
         known = self.locations or ()
-        doubted = sorted({each.name for each in known if each.unconfirmed and each.name in names})
+        doubted = sorted({each.name for each in known if copy_state(each) in IN_DOUBT and each.name in names})
         return doubt_texts(([each for each in known if each.name == name] for name in doubted), self.nodes)
 
     def current(self, name: str) -> NodeVolume | None:
@@ -71,7 +72,7 @@ class VolumeCopies:
         for doubt in self.doubts([name]) if len(copies) > 1 else ():
             raise InvalidArgument(f"{doubt}; or name a node with --node")
         known = [each for each in self.locations or () if each.name == name]
-        passed = {each.node_id for each in known} - {each.node_id for each in counting(known)}
+        passed = {each.node_id for each in known} - {each.node_id for each in copies_to_follow(known)}
         filled = [each for each in copies if each.node_id not in passed]
         best = [each for each in copies if each.claimed_by] or filled or copies
         if len(best) > 1:

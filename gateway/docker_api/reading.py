@@ -8,16 +8,17 @@ import msgspec
 
 from covey import docker_json
 from covey.client.views import ServiceDetail
+from covey.derived.stable_revision import stable_revision
 from covey.errors import NotFound
 from covey.model import predefined
-from covey.model.canaries import preview_name, stable_revision
+from covey.model.canaries import preview_name
 from covey.model.history import previous_revision
 from covey.model.names import node_name, task_name
 from covey.model.objects import Network, Node, Revision, Service, StoredFile, Task
 from covey.model.service_counts import count_tasks
 from covey.model.states import FileKind, TaskState
 
-from ..read_model import StateTables
+from ..read_model import StateTables, TablesView
 from .docker_request import TRUE, DockerRequest
 from .filters import DockerFilters, begins, check_values, contains, in_lower_case, labelled, one_of
 from .log_frames import LogFormat, log_format
@@ -71,7 +72,7 @@ def _service(request: DockerRequest, wanted: str) -> object:
 def _shown_service(request: DockerRequest, service: Service, revision: Revision) -> object:
     tasks = request.tables.tasks_of.get(service.id, {})
     counts = count_tasks(
-        stable_revision(service, request.tables.revision.__getitem__), tasks.values(), request.tables.revision
+        stable_revision(TablesView(request.tables), service), tasks.values(), request.tables.revision
     )
     return docker_json.service(
         ServiceDetail(service, revision, *counts),

@@ -6,6 +6,7 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import stable_revision
 from covey.errors import Refused
 from covey.model.network_options import LAN_DRIVERS, OVERLAY
 from covey.model.objects import (
@@ -23,7 +24,7 @@ from covey.model.objects import (
 from covey.model.reasons import TaskReason, with_reason
 from covey.model.states import EndpointMode, HealthState, Protocol, TaskState
 from manager.store.draft import Draft
-from manager.store.revisions import stable_revision
+from manager.store.lookup import find_cluster
 from manager.store.transaction import Change
 from manager.store.view import BY_NODE, BY_SERVICE
 
@@ -361,7 +362,7 @@ def _is_to_be_allocated(network: Network) -> bool:
 
 
 def _cluster(draft: Draft) -> Cluster:
-    return next(iter(draft.all(Cluster)), Cluster())
+    return find_cluster(draft) or Cluster()
 
 
 def differ_in_addresses(before: Service, after: Service) -> bool:

@@ -4,14 +4,15 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.derived.serving import awaits_dump, is_healthy
 from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
 from covey.model.network_options import LAN_DRIVERS
-from covey.model.objects import Endpoint, Network, Service, Task
+from covey.model.objects import Endpoint, Network, Task
 from covey.model.routes import uses_ingress
 from covey.model.specs import ServiceSpec
-from covey.model.states import EndpointState, HealthState, TaskState
+from covey.model.states import EndpointState, HealthState
 from manager.store.draft import Draft
 from manager.store.view import BY_TASK, View
 
@@ -53,11 +54,8 @@ def update_endpoints(draft: Draft, addresses: AddressPools, task_id: str) -> boo
 def wanted_state(view: View, task: Task) -> EndpointState:
     """Return the `endpoint_state`, unless a dump has yet to be loaded into the task's slot."""
     state = endpoint_state(task)
-    if state is EndpointState.ACTIVE or task.status.health is HealthState.STARTING:  # then it may get some
-        service = view.get(Service, task.service_id)
-        if service is not None and (str(task.slot) in service.unloaded or task.node_id in service.unloaded):
-            return EndpointState.DRAINING
-    return state
+    may_get_traffic = state is EndpointState.ACTIVE or task.status.health is HealthState.STARTING
+    return EndpointState.DRAINING if may_get_traffic and awaits_dump(view, task) else state
 
 
 def endpoint_state(task: Task) -> EndpointState:
@@ -67,9 +65,7 @@ def endpoint_state(task: Task) -> EndpointState:
     """
     if not task.desired_state.wants_up or task.status.health is HealthState.UNHEALTHY or task.silence:
         return EndpointState.DRAINING
-    if task.status.state is TaskState.RUNNING and task.status.health is not HealthState.STARTING:
-        return EndpointState.ACTIVE
-    return EndpointState.JOINING
+    return EndpointState.ACTIVE if is_healthy(task) else EndpointState.JOINING
 
 
 def create_endpoints(

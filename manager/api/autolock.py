@@ -22,8 +22,8 @@ from covey.v1 import node_pb2
 from covey.wire.channel import connect_unix
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, NodeDaemonService
-from manager.ca.admission import get_cluster
 from manager.control import clusters
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 
 UNLOCK_KEY_CHECK_S = 0.25  # while the store changes

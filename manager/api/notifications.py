@@ -23,12 +23,12 @@ from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.ca.admission import get_cluster
 from manager.notifications.io.delivery import IN_CALL_S, deliver, find_faults, lacks_apprise
 from manager.notifications.messages import trial_message
 from manager.notifications.notifier import Delivery, Notifier, is_notifying
 from manager.notifications.receivers import Receiver, is_notify_secret, read_receivers, receivers_in, refusal
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 
 from .status.status_server import AskStatus

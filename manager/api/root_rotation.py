@@ -23,11 +23,11 @@ from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.ca.admission import get_cluster
 from manager.ca.rotation import advance_rotation, begin_rotation, choose_root, is_step_complete
 from manager.control.clusters import update_cluster
 from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 
 ROOT_ROTATION_CHECK_S = 0.25  # how often the leader looks whether all nodes have completed a step

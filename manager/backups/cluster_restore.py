@@ -4,7 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from covey.backups.dumped_files import saved_mounts
-from covey.model.canaries import stable_revision
+from covey.derived.objects_by_id import ObjectsById
+from covey.derived.stable_revision import stable_revision
 from covey.model.names import node_name, place_name
 from covey.model.objects import AwaitedBackup, Cluster, Node, Object, Revision, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
@@ -14,8 +15,12 @@ from .sources import mounts_on
 
 
 def data_to_await(cluster: Cluster, objects: Sequence[Object]) -> tuple[AwaitedBackup, ...]:
-    """List where the services with backups have their data, and what the cluster has been waiting for already."""
-    revisions = {each.id: each for each in objects if isinstance(each, Revision)}
+    """List the data that a cluster has to wait for when it is restored from these `objects`.
+
+    That is the data of each slot of the services with backups, on the node that had it. Data that the cluster was still
+    waiting for when it was saved, because of an earlier restore, stays in the list.
+    """
+    revisions = ObjectsById({Revision: {each.id: each for each in objects if isinstance(each, Revision)}})
     nodes = {each.id: each for each in objects if isinstance(each, Node)}
     copies = [each for each in objects if isinstance(each, VolumeLocation) and not each.shared]
     tasks = defaultdict[str, list[Task]](list)
@@ -23,19 +28,20 @@ def data_to_await(cluster: Cluster, objects: Sequence[Object]) -> tuple[AwaitedB
         tasks[task.service_id].append(task)
     found = list[AwaitedBackup]()
     for service in (each for each in objects if isinstance(each, Service) and not each.pending_delete):
-        spec = stable_revision(service, revisions.__getitem__).spec
+        spec = stable_revision(revisions, service).spec
         if spec.backup is not None:
             has_volumes = bool(saved_mounts(spec))
             found += (
-                _of_volumes(spec, copies, nodes) if has_volumes else _of_tasks(spec, tasks[service.id], nodes)
+                _in_volumes(spec, copies, nodes) if has_volumes else _in_tasks(spec, tasks[service.id], nodes)
             )
     before = (each for each in cluster.awaited_backups if not each.now_on)
     return tuple({(each.service, each.place, each.source): each for each in (*found, *before)}.values())
 
 
-def _of_volumes(
+def _in_volumes(
     spec: ServiceSpec, copies: Iterable[VolumeLocation], nodes: Mapping[str, Node]
 ) -> Iterator[AwaitedBackup]:
+    """Yield an entry for each copy that a slot of a service writes to, and that its backups are of."""
     for copy in copies:
         if (node := nodes.get(copy.node_id)) is None:
             continue
@@ -50,8 +56,11 @@ def _of_volumes(
                 )
 
 
-def _of_tasks(spec: ServiceSpec, tasks: Iterable[Task], nodes: Mapping[str, Node]) -> Iterator[AwaitedBackup]:
-    """Yield the nodes of a service that is dumped and has no local volume, the last one of each slot last."""
+def _in_tasks(spec: ServiceSpec, tasks: Iterable[Task], nodes: Mapping[str, Node]) -> Iterator[AwaitedBackup]:
+    """Yield an entry for each task of a service that is dumped and has no local volume.
+
+    The oldest task comes first, because the caller keeps only the last entry of each slot.
+    """
     for task in sorted(tasks, key=lambda each: each.meta.created_at_ns):
         node = nodes.get(task.node_id)
         if node is not None and task.desired_state < TaskState.REMOVE and not task.canary:

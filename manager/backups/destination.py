@@ -1,4 +1,4 @@
-"""The secret that names the destination of backups. It holds the owner's password, so no task may have it."""
+"""The secret that names the destination of backups. It contains the owner's password, so no task may have it."""
 
 from msgspec.structs import replace
 
@@ -10,6 +10,7 @@ from covey.model.pause import RESUME_COMMAND
 from covey.model.specs import BackupPolicy, ClusterSpec
 from covey.validation.schedules import check_times
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import View
 
 from .sources import services_with_backups
@@ -40,7 +41,10 @@ def is_paused(view: View) -> bool:
 
 
 def check_not_paused(view: View, what: str) -> None:
-    """Refuse to change anything at the destination while the cluster is paused: it may be a drill."""
+    """Refuse to change anything at the destination while the cluster is paused. `what` names the action.
+
+    The restore may be a drill, while the real cluster still uses the same destination.
+    """
     if is_paused(view):
         raise FailedPrecondition(
             f"{what} is paused since the cluster was restored, as this may be a drill; if it is the cluster that "
@@ -56,7 +60,7 @@ def secret_data(view: View, secret: StoredFile) -> bytes:
 
 
 def destination_in(secret: StoredFile, data: bytes) -> Repository:
-    """Read data that a secret has or is to get."""
+    """Parse the present or proposed `data` of a secret as a destination. Raises `InvalidArgument` if it is none."""
     try:
         return read_destination(data)
     except InvalidArgument as error:
@@ -66,24 +70,27 @@ def destination_in(secret: StoredFile, data: bytes) -> Repository:
 
 
 def set_destination(draft: Draft, secret: StoredFile, checked: Repository) -> None:
-    """Use the destination that a secret names. It was `checked`, and must not have changed since."""
+    """Make the destination that a secret names the cluster's destination.
+
+    `checked` is the destination that the caller has tested. Raises `Conflict` if the secret no longer names it.
+    """
     present = draft.get(StoredFile, secret.id)
     if present is None or destination_in(present, secret_data(draft, present)) != checked:
         raise Conflict(f"secret {secret.spec.name} was changed in the meantime; repeat the command")
-    draft.touch(present)  # so that a service that begins to use it conflicts
-    cluster = next(iter(draft.all(Cluster)))
+    draft.touch(present)  # conflicts with a transaction that gives the secret to a service
+    cluster = get_cluster(draft)
     draft.put(replace(cluster, backups=replace(cluster.backups, secret_id=secret.id, address=checked.shown)))
 
 
 def clear_destination(draft: Draft) -> None:
     """Leave the cluster without a destination. The backups stay there."""
-    destination_secret(draft)
+    destination_secret(draft)  # raises if there is no destination
     if names := sorted(service.name for service, _ in services_with_backups(draft)):
         raise FailedPrecondition(
             f"the destination is in use by {listed(names)}; end their backups first: covey service update --backup none "
             "SERVICE"
         )
-    cluster = next(iter(draft.all(Cluster)))
+    cluster = get_cluster(draft)
     if cluster.spec.backup is not None:
         raise FailedPrecondition(
             "the destination is in use by the cluster itself; end its backups first: covey cluster update --backup none"
@@ -92,11 +99,14 @@ def clear_destination(draft: Draft) -> None:
 
 
 def with_backup_setting(view: View, spec: ClusterSpec, present: ClusterSpec) -> ClusterSpec:
-    """Check the schedule of the cluster's own backups in an update of its settings, and return what to store."""
+    """Check the schedule of the cluster's own backups in an update of its settings, and return what to store.
+
+    If `spec.backup` is None, the `present` setting stays. An empty `BackupPolicy` turns the backups off.
+    """
     if spec.backup is None or spec.backup == present.backup:
         return replace(spec, backup=present.backup)
     if spec.backup == BackupPolicy():
         return replace(spec, backup=None)
     check_times("backup", spec.backup.schedule)
-    destination_secret(view)
+    destination_secret(view)  # raises if there is no destination
     return spec

@@ -1,4 +1,4 @@
-"""Keeps a `BackupSeries` for all that is to be saved, begins attempts when they are due, and records how they end."""
+"""Keeps a `BackupSeries` for each `BackupItem`, begins attempts when they are due, and records how they end."""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -8,6 +8,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.serving import is_healthy
+from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
 from covey.feature_level import BACKUP_CHECKS, BACKUPS, DATABASES
 from covey.ids import new_id
@@ -25,21 +27,20 @@ from covey.model.objects import (
 from covey.model.schedules import due_ns, following, past_due
 from covey.model.specs import BackupPolicy, ServiceSpec
 from covey.model.states import NodeState
-from covey.model.volume_doubts import rivals
+from covey.model.volume_doubts import copies_in_doubt
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
-from manager.store.revisions import stable_revision
+from manager.store.lookup import find_cluster, get_cluster
 from manager.store.view import BY_NAME, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 
 from .destination import check_not_paused, destination_secret
 from .sources import (
-    Feed,
-    cluster_feeds,
-    feeds_of,
+    BackupItem,
+    cluster_items,
     generation_of,
     has_data,
-    is_ready,
+    items_of,
     services_with_backups,
     slots_of,
 )
@@ -49,126 +50,159 @@ _CHECK_RETRY_MS = 3_600_000
 
 
 class BackupAttempt(NamedTuple):
-    """An attempt that has begun. With an `obstacle`, it has failed already."""
+    """An attempt to make one backup of a series. `series` is as it was stored when the attempt began.
+
+    `obstacle`, if not empty, says why the backup cannot be made; the attempt then fails with that message. `generation`
+    is that of the item's data at the beginning (`generation_of`).
+    """
 
     series: BackupSeries
-    feed: Feed
+    item: BackupItem
     policy: BackupPolicy
     obstacle: str
     generation: str = ""
 
     @property
     def by_hand(self) -> bool:
-        """Whether somebody has asked for it."""
+        """Whether somebody has asked for this attempt, with `covey backup run`."""
         return _is_wanted(self.series)
 
 
 class BackupPlanner:
-    """The planner of one leader. A new one tries what has failed at once."""
+    """Decides when attempts and checks begin.
+
+    Each leader has its own planner. The delays before retries are not stored, so a new leader retries at once.
+    """
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
         self._retry_at_ms = dict[str, int]()
-        self._checked_at_ms = dict[tuple[str, str], int]()  # by series, and the damage that a restore has met
-        self._feeds: Mapping[str, Feed] = {}
+        # When checks began, by series and its `restore_error`. So damage that a restore meets is checked without delay.
+        self._checked_at_ms = dict[tuple[str, str], int]()
+        self._items: Mapping[str, BackupItem] = {}
 
     def plan(
-        self, draft: Draft, busy: Mapping[str, Feed | None], now_ms: int, now_ns: int
+        self, draft: Draft, busy: Mapping[str, BackupItem | None], now_ms: int, now_ns: int
     ) -> list[BackupAttempt]:
-        """Bring the series up to date, and begin attempts. The series in `busy` have one, or are restored or changed."""
-        cluster = next(iter(draft.all(Cluster)), None)
+        """Create, update and delete series to match the items, and return the attempts that begin now.
+
+        No attempt begins for a series in `busy`. Its value there is the item of the attempt that is running, or None if
+        a check or a command is using the series.
+        """
+        cluster = find_cluster(draft)
         if cluster is None or cluster.feature_level < BACKUPS.level:
             return []
-        feeds = _keep_fed(draft, cluster, cluster_feeds(draft, cluster), now_ns)
+        items = _update_series(draft, cluster, cluster_items(draft, cluster), now_ns)
         for service, spec in services_with_backups(draft):
-            feeds |= _keep_series(draft, cluster, service, spec, self._rng, now_ns)
+            items |= _update_service_series(draft, cluster, service, spec, self._rng, now_ns)
         for series in list(draft.all(BackupSeries)):
-            if series.id not in feeds and not _is_being_loaded(draft, series):
+            if series.id not in items and not _is_being_loaded(draft, series):
                 draft.delete(BackupSeries, series.id)
-            elif series.ends_by_ns and cluster.is_paused:  # it ran when the state was saved
+            elif series.ends_by_ns and cluster.is_paused:  # the attempt was running when the state was saved
                 draft.put(replace(series, ends_by_ns=0))
-            elif (
-                series.ends_by_ns and series.id not in busy
-            ):  # it was cancelled, or begun by an earlier leader
+            elif series.ends_by_ns and series.id not in busy:
+                # Its attempt was cancelled, or begun by an earlier leader.
                 draft.put(_interrupted(series))
         self._retry_at_ms = {
-            name: at for name, at in self._retry_at_ms.items() if name in feeds and at > now_ms
+            name: at for name, at in self._retry_at_ms.items() if name in items and at > now_ms
         }
-        self._feeds = feeds
+        self._items = items
         may_begin = cluster.backups.secret_id and not cluster.is_paused
-        return self._begin_due(draft, feeds, busy, now_ns) if may_begin else []
+        return self._begin_due(draft, items, busy, now_ns) if may_begin else []
 
     def _begin_due(
-        self, draft: Draft, feeds: Mapping[str, Feed], busy: Mapping[str, Feed | None], now_ns: int
+        self,
+        draft: Draft,
+        items: Mapping[str, BackupItem],
+        busy: Mapping[str, BackupItem | None],
+        now_ns: int,
     ) -> list[BackupAttempt]:
         running, begun = [each for each in busy.values() if each is not None], list[BackupAttempt]()
-        taken = {feeds[name].source for name in busy if name in feeds}
-        free = (each for each in draft.all(BackupSeries) if each.id in feeds and each.id not in busy)
+        taken = {items[name].source for name in busy if name in items}
+        free = (each for each in draft.all(BackupSeries) if each.id in items and each.id not in busy)
         for series in sorted(filter(self._is_due, free), key=_urgency):
-            feed = feeds[series.id]
-            # A dump goes before the files beside it, which so have all that its rows refer to.
-            if not _has_turn(feed, running) or not taken.isdisjoint((feed.dump, *feed.beside)):
+            item = items[series.id]
+            # A dump and the volumes beside it are never saved at the same time. The dump goes first (`_urgency`), so
+            # that the backups of the volumes have all the files that its rows refer to.
+            if not _has_room(item, running) or not taken.isdisjoint((item.dump, *item.beside)):
                 continue
-            taken.add(feed.source)
-            assert feed.spec.backup is not None, "it has backups"
-            ends_by_ns = now_ns + attempt_limit_ns(feed.spec.backup)
+            taken.add(item.source)
+            assert item.spec.backup is not None, "it has backups"
+            ends_by_ns = now_ns + attempt_limit_ns(item.spec.backup)
             draft.put(
                 series := replace(series, attempts=series.attempts + 1, ends_by_ns=min(ends_by_ns, 2**63 - 1))
             )
-            if not (obstacle := _obstacle(draft, feed)):
-                _unmark_other_copies(draft, feed)
-            begun.append(BackupAttempt(series, feed, feed.spec.backup, obstacle, generation_of(draft, feed)))
-            running.append(feed)
+            if not (obstacle := _obstacle(draft, item)):
+                _clear_lineage_of_unused(draft, item)
+            begun.append(BackupAttempt(series, item, item.spec.backup, obstacle, generation_of(draft, item)))
+            running.append(item)
         return begun
 
     def _is_due(self, series: BackupSeries) -> bool:
         return _is_wanted(series) or (bool(series.owed_ns) and series.id not in self._retry_at_ms)
 
     def note_failure(self, attempt: BackupAttempt, now_ms: int) -> None:
-        """Pause before a series is tried again."""
+        """Delay the next scheduled attempt of a series. The delay doubles with each failure in a row, up to a limit."""
         pause_ms = doubled(limits.backup_retry_first_ms, limits.backup_retry_most_ms, attempt.series.failures)
         self._retry_at_ms[attempt.series.id] = now_ms + pause_ms
 
     def begin_check(
         self, view: View, busy: Collection[str], now_ms: int, now_ns: int
     ) -> tuple[BackupSeries, BackupPolicy] | None:
-        """Choose the series whose check is due the longest. One that has failed is tried again after an hour."""
+        """Choose the series to check now: of those that are due and not in use, the one that was checked longest ago.
+
+        A check that has failed is tried again after an hour.
+        """
         if not any(each.backups.secret_id and may_check(each) for each in view.all(Cluster)):
             return None
         self._checked_at_ms = {
             key: at for key, at in self._checked_at_ms.items() if now_ms - at < _CHECK_RETRY_MS
         }
         for series in sorted(view.all(BackupSeries), key=lambda each: each.checked_ns):
-            feed, key = self._feeds.get(series.id), (series.id, series.restore_error)
+            item, key = self._items.get(series.id), (series.id, series.restore_error)
             is_due = series.good_id and _has_passed(
                 series.checked_ns, limits.backup_structure_period_s, now_ns
             )
             is_free = series.id not in busy and key not in self._checked_at_ms and not _is_wanted(series)
-            if is_due and is_free and feed is not None and feed.spec.backup is not None:
+            if is_due and is_free and item is not None and item.spec.backup is not None:
                 self._checked_at_ms[key] = now_ms
-                return series, feed.spec.backup
+                return series, item.spec.backup
         return None
 
 
 def _is_wanted(series: BackupSeries) -> bool:
+    """Tell whether somebody has asked for an attempt that has not finished yet."""
     return series.wanted > series.finished
 
 
 def _urgency(series: BackupSeries) -> tuple[bool, int, int, str]:
+    """Return the sort key of a due series.
+
+    Requests by hand come first, then the fewest failures, then the earliest due time. If all that is equal, a dump
+    comes before volumes, as its `volume` is empty.
+    """
     by_hand = _is_wanted(series)
     failures, owed_ns = (0, 0) if by_hand else (series.failures, series.owed_ns)
     return not by_hand, failures, owed_ns, series.source.volume
 
 
 def _is_being_loaded(view: View, series: BackupSeries) -> bool:
-    """Tell whether the slot of a series waits for a dump. What is known of the series stays, as it is likely to go on."""
+    """Tell whether a series is kept without an item, because its slot waits for a dump to be loaded.
+
+    The series is likely to go on after the load, so what is known of it stays. It is not kept if somebody has asked for
+    an attempt, which could not begin.
+    """
     services = view.find(Service, BY_NAME, series.source.service)
     waits = any(series.source.place in each.unloaded and not each.pending_delete for each in services)
     return waits and not _is_wanted(series)
 
 
 def may_check(cluster: Cluster) -> bool:
-    """Tell whether series are checked. A leader of release 0.4.0 would not follow one into a new repository."""
+    """Tell whether series may be checked for damage.
+
+    A damaged series goes on in a new repository, which a leader of release 0.4.0 would not find. So checks wait for
+    their feature level. They also wait while the cluster is paused.
+    """
     return cluster.feature_level >= BACKUP_CHECKS.level and not cluster.is_paused
 
 
@@ -178,54 +212,54 @@ def reads_data(series: BackupSeries, policy: BackupPolicy, now_ns: int) -> bool:
 
 
 def _has_passed(since_ns: int, period_s: int, now_ns: int) -> bool:
-    return (
-        not since_ns or abs(now_ns - since_ns) >= period_s * 10**9
-    )  # the last leader's clock may have been far ahead
+    # `since_ns` may be in the future, if the last leader's clock was far ahead.
+    return not since_ns or abs(now_ns - since_ns) >= period_s * 10**9
 
 
-def _unmark_other_copies(draft: Draft, feed: Feed) -> None:
-    """Take the lineage from the copies that a restore has left unused. From now on, the series is newer than they are.
+def _clear_lineage_of_unused(draft: Draft, item: BackupItem) -> None:
+    """Clear the lineage of the copies that share it with an item, but that no slot claims. Restores leave such copies.
 
-    Should the slot fall back to one, it begins another series, and its old data pushes out nothing.
+    The backup that begins now is newer than their data. If the slot ever falls back to one of them, that copy begins
+    another series, so its old data cannot make newer backups expire.
     """
-    lineages = {each.lineage for each in feed.copies if each.claims}
-    for copy in list(draft.all(VolumeLocation)) if lineages else ():
-        if copy.lineage in lineages and not (copy.claims or copy.move):
-            draft.put(replace(copy, lineage=""))
+    if lineages := {each.lineage for each in item.copies if each.claims}:
+        for copy in list(draft.all(VolumeLocation)):
+            if copy.lineage in lineages and not (copy.claims or copy.move):
+                draft.put(replace(copy, lineage=""))
 
 
-def _keep_series(
+def _update_service_series(
     draft: Draft, cluster: Cluster, service: Service, spec: ServiceSpec, rng: Random, now_ns: int
-) -> dict[str, Feed]:
-    """Create and update the series of a service, and return their feeds by name."""
+) -> dict[str, BackupItem]:
+    """Give a service's new copies a lineage, create and update its series, and return the items by series name."""
     slots = (each for each in slots_of(draft, service, spec) if each.place not in service.unloaded)
     for copy in {copy.id: copy for slot in slots for copy in slot.copies}.values():
         if has_data(copy) and not copy.lineage:
             draft.put(replace(copy, lineage=new_id(rng)[:_LINEAGE_CHARS]))
-    return _keep_fed(draft, cluster, feeds_of(draft, service, spec), now_ns, stopped=service.stopped)
+    return _update_series(draft, cluster, items_of(draft, service, spec), now_ns, stopped=service.stopped)
 
 
-def _keep_fed(
-    draft: Draft, cluster: Cluster, fed_by: Iterable[Feed], now_ns: int, *, stopped: bool = False
-) -> dict[str, Feed]:
-    feeds = {series_name(cluster.id, each.source): each for each in fed_by}
-    for name, feed in feeds.items():
-        spec = feed.spec
+def _update_series(
+    draft: Draft, cluster: Cluster, items: Iterable[BackupItem], now_ns: int, *, stopped: bool = False
+) -> dict[str, BackupItem]:
+    """Create or update the series of each item, note what has become due, and return the items by series."""
+    by_series = {series_name(cluster.id, each.source): each for each in items}
+    for name, item in by_series.items():
+        spec = item.spec
         assert spec.backup is not None, "it has backups"
         before = draft.get(BackupSeries, name)
-        series = replace(before or _new_series(draft, name, feed.source), node_id=feed.node_id)
-        series = replace(
-            series, attempts=max(series.attempts, series.finished)
-        )  # release 0.4.0 could store less
+        series = replace(before or _new_series(draft, name, item.source), node_id=item.node_id)
+        # Release 0.4.0 could store fewer attempts than have finished.
+        series = replace(series, attempts=max(series.attempts, series.finished))
         if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
             series = _without_backups(series)
         times = following(series.schedule, spec.backup.schedule, now_ns, stopped=stopped)
-        owed_ns = 0 if stopped and has_dump(spec) else series.owed_ns  # no task could make it
+        owed_ns = 0 if stopped and has_dump(spec) else series.owed_ns  # no task runs that could make the dump
         if due := due_ns(times, now_ns):
             times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
         if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
             draft.put(series)
-    return feeds
+    return by_series
 
 
 def _without_backups(series: BackupSeries) -> BackupSeries:
@@ -235,7 +269,11 @@ def _without_backups(series: BackupSeries) -> BackupSeries:
 
 
 def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
-    """Begin a series. If the slot's last task was late with a dump, so is this, or tasks that keep failing never were."""
+    """Return a new series. A series of dumps inherits the schedule, due time and failures of the slot's previous one.
+
+    Each new task may begin a new series of dumps. If that started afresh, a slot whose tasks keep failing would never
+    be reported as overdue.
+    """
     if source.service and not source.volume:
         for old in view.all(BackupSeries):
             if replace(old.source, lineage=source.lineage) == source:
@@ -245,58 +283,70 @@ def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
 
 
 def _interrupted(series: BackupSeries) -> BackupSeries:
-    if not series.owed_ns and not _is_wanted(series):  # the backup is good; the next one prunes
+    """Return a series after its attempt was interrupted. That counts as a failure if a backup is still due."""
+    if not series.owed_ns and not _is_wanted(series):
+        # The backup was made, and only the removal of old ones was interrupted. The next attempt removes them.
         return replace(series, ends_by_ns=0, error="")
     error = "it was interrupted by another command or an election, and is tried again"
     return replace(series, ends_by_ns=0, failures=series.failures + 1, error=error)
 
 
-def _has_turn(feed: Feed, running: Collection[Feed]) -> bool:
-    """Tell whether there is room for another attempt. Services may share a volume, which is read by one at a time."""
-    on_node = Counter(each.source.volume for each in running if each.node_id == feed.node_id)
-    is_read = bool(feed.source.volume and on_node[feed.source.volume])
+def _has_room(item: BackupItem, running: Collection[BackupItem]) -> bool:
+    """Tell whether another attempt fits the limits of the cluster and of the item's node.
+
+    Services may share a volume, but only one attempt at a time reads it.
+    """
+    on_node = Counter(each.source.volume for each in running if each.node_id == item.node_id)
+    is_read = bool(item.source.volume and on_node[item.source.volume])
     return len(running) < limits.backups_at_once and on_node.total() < limits.backups_per_node and not is_read
 
 
-def _obstacle(view: View, feed: Feed) -> str:
-    node, task, service = view.get(Node, feed.node_id), feed.slot.task, feed.source.service
+def _obstacle(view: View, item: BackupItem) -> str:
+    """Return a message that says why an item cannot be saved now; empty if it can."""
+    node, task, service = view.get(Node, item.node_id), item.slot.task, item.source.service
     if not service:
         return ""
     if any(
-        (each.service, each.place) == (service, feed.slot.place) and not each.now_on
+        (each.service, each.place) == (service, item.slot.place) and not each.now_on
         for each in awaited_backups(view)
     ):
-        return f"{slot_name(feed.source)} waits for its restore; see `covey service why {service}`"
-    no_task = f"{slot_name(feed.source)} has no running task to dump; `covey service why {service}` says why"
-    if not feed.node_id:
+        return f"{slot_name(item.source)} waits for its restore; see `covey service why {service}`"
+    no_task = f"{slot_name(item.source)} has no running task to dump; `covey service why {service}` says why"
+    if not item.node_id:
         return no_task
     if node is None or node.status.state is NodeState.DOWN:
-        name = feed.node_id if node is None else node_name(node)
+        name = item.node_id if node is None else node_name(node)
         return f"node {name} is down; start it, or go on from the last backup: covey backup restore {service}"
     if node.description.feature_level < BACKUPS.level:
         return f"node {node_name(node)} runs an older release, which makes no backups; upgrade it"
-    needs_newer = feed.without or (feed.spec.backup_database and not feed.source.volume)
+    needs_newer = item.without or (item.spec.backup_database and not item.source.volume)
     if needs_newer and node.description.feature_level < DATABASES.level:
         return f"node {node_name(node)} runs an older release, which lacks this kind of backup; upgrade it"
-    if moving := next((each for each in feed.slot.copies if each.move), None):
+    if moving := next((each for each in item.slot.copies if each.move), None):
         return f"volume {moving.name} is being moved; a backup has to wait for that"
-    if doubted := next((each for each in feed.slot.copies if _is_in_doubt(view, each)), None):
+    if doubted := next((each for each in item.slot.copies if _is_in_doubt(view, each)), None):
         return f"volume {doubted.name} may be an old copy since the cluster was restored; see `covey cluster status`"
-    if not feed.source.volume and (task is None or not is_ready(task) or task.node_id != node.id):
+    if not item.source.volume and (task is None or not is_healthy(task) or task.node_id != node.id):
         return no_task
     return ""
 
 
 def _is_in_doubt(view: View, copy: VolumeLocation) -> bool:
-    """Tell whether the slot may have gone on elsewhere after the state was saved. Old data must not push out newer."""
+    """Tell whether a copy may be outdated: its slot may have moved on after the cluster's restored state was saved.
+
+    Such a copy is not saved, since backups of its old data could make newer backups expire.
+    """
     is_unconfirmed = copy.from_backup and any(cluster.unheard_nodes for cluster in view.all(Cluster))
     return bool(copy.claims) and (
-        is_unconfirmed or bool(rivals([copy], view.find(VolumeLocation, BY_VOLUME, copy.name)))
+        is_unconfirmed or bool(copies_in_doubt([copy], view.find(VolumeLocation, BY_VOLUME, copy.name)))
     )
 
 
-def _series_of(view: View, attempt: BackupAttempt) -> BackupSeries | None:
-    """Return the series of an attempt, unless it has ended meanwhile. One that was begun anew counts attempts anew."""
+def _current_series(view: View, attempt: BackupAttempt) -> BackupSeries | None:
+    """Return the series of an attempt as it is stored now; None if the attempt is no longer its running one.
+
+    A series that was deleted and created again numbers its attempts from the start, so the deadline is compared too.
+    """
     series, begun = view.get(BackupSeries, attempt.series.id), attempt.series
     return (
         series
@@ -308,8 +358,8 @@ def _series_of(view: View, attempt: BackupAttempt) -> BackupSeries | None:
 def record_success(
     draft: Draft, attempt: BackupAttempt, address: str, made: Backup, shrinking: BackupFinding | None = None
 ) -> None:
-    """Record a whole backup. Due times that have passed meanwhile are skipped, as those of jobs are."""
-    if (series := _series_of(draft, attempt)) is not None:
+    """Record a whole backup. Due times that have passed during the attempt are skipped, as those of jobs are."""
+    if (series := _current_series(draft, attempt)) is not None:
         good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
         draft.put(replace(good, owed_ns=0, failures=0, shrinking=shrinking or series.shrinking))
 
@@ -317,8 +367,12 @@ def record_success(
 def record_end(
     draft: Draft, attempt: BackupAttempt, error: str, *, failed: bool, is_unready: bool = False
 ) -> None:
-    """Record the end of an attempt. If the repository `is_unready`, the next one makes it anew."""
-    if (series := _series_of(draft, attempt)) is not None:
+    """Record the end of an attempt. There can be an `error` although it has not `failed`: old backups were not removed.
+
+    `is_unready` says that the repository is missing, or that its key does not open it. The series then loses its
+    `address`, so that the next attempt sets the repository up again.
+    """
+    if (series := _current_series(draft, attempt)) is not None:
         ended = replace(series, finished=attempt.series.attempts, ends_by_ns=0, error=error)
         draft.put(
             replace(ended, failures=series.failures + failed, address="" if is_unready else series.address)
@@ -326,27 +380,31 @@ def record_end(
 
 
 def record_check(draft: Draft, name: str, now_ns: int, *, has_read: bool = False, error: str = "") -> None:
-    """Record that a series was checked, or with an `error` that it could not be."""
+    """Record that a series was checked or, with an `error`, why it could not be. `has_read`: data was read too."""
     if (series := draft.get(BackupSeries, name)) is not None:
         checked = replace(series, checked_ns=now_ns, read_ns=now_ns if has_read else series.read_ns)
         draft.put(replace(series if error else checked, check_error=error))
 
 
 def record_damage(draft: Draft, name: str, text: str, now_ns: int) -> None:
-    """Record that a series has left a damaged repository. A backup is due at once."""
+    """Record that the repository of a series was damaged, and that it has a new one. A backup is due at once."""
     if (series := draft.get(BackupSeries, name)) is not None:
         found = BackupFinding(now_ns, text, series.good_id)
         draft.put(replace(series, damage=found, restore_error="", owed_ns=series.owed_ns or now_ns))
 
 
 def record_restore_error(draft: Draft, name: str, text: str) -> None:
-    """Record damage that a restore has met. A check is due at once, which has the series leave its repository."""
+    """Record damage that a restore has met. A check is due at once, and moves the series to a new repository."""
     if (series := draft.get(BackupSeries, name)) is not None:
         draft.put(replace(series, restore_error=text, checked_ns=0))
 
 
 def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
-    """Record which backups are `left` of a series, the oldest first. With none, it may have left the catalog."""
+    """Record which backups of a series are `left` after a removal, the oldest first.
+
+    If none is left, the series may have been removed from the catalog. It then loses its `address`, so that the next
+    attempt enters it again.
+    """
     if (series := draft.get(BackupSeries, name)) is not None:
         newest = left[-1] if left else Backup()
         if series.damage is not None and series.damage.backup_id == series.good_id:
@@ -356,16 +414,16 @@ def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
 
 
 def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) -> list[BackupSeries]:
-    """Ask for an attempt of each series of a service, which begins after now. It also works while that is stopped."""
+    """Ask for a new attempt of each series of a service, and return the series. The service may be stopped."""
     destination_secret(draft)
     check_not_paused(draft, "making backups")
-    spec, cluster = stable_revision(draft, service).spec, next(iter(draft.all(Cluster)))
+    spec, cluster = stable_revision(draft, service).spec, get_cluster(draft)
     if spec.backup is None:
         raise FailedPrecondition(
             f"service {service.name} has no backups; add them: covey service update --backup '@daily keep-daily=7' "
             f"{service.name}"
         )
-    if not (asked := _ask(draft, _keep_series(draft, cluster, service, spec, rng, now_ns))):
+    if not (asked := _ask(draft, _update_service_series(draft, cluster, service, spec, rng, now_ns))):
         if service.unloaded:
             raise FailedPrecondition(unloaded_text(service.name))
         raise FailedPrecondition(
@@ -375,18 +433,19 @@ def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) ->
 
 
 def request_cluster_backups(draft: Draft, now_ns: int) -> list[BackupSeries]:
-    """Ask for an attempt of each of the cluster's own series, which begins after now."""
+    """Ask for a new attempt of each of the cluster's own series, and return the series."""
     destination_secret(draft)
     check_not_paused(draft, "making backups")
-    cluster = next(iter(draft.all(Cluster)))
+    cluster = get_cluster(draft)
     if cluster.spec.backup is None:
         raise FailedPrecondition(
             "the cluster has no backups of its own; add them: covey cluster update --backup '@hourly keep-daily=7'"
         )
-    return _ask(draft, _keep_fed(draft, cluster, cluster_feeds(draft, cluster), now_ns))
+    return _ask(draft, _update_series(draft, cluster, cluster_items(draft, cluster), now_ns))
 
 
 def _ask(draft: Draft, names: Iterable[str]) -> list[BackupSeries]:
+    """Ask for the next attempt of each series. A running attempt does not count, as it began before the request."""
     found = filter(None, [draft.get(BackupSeries, name) for name in names])
     asked = [replace(each, wanted=each.attempts + 1) for each in found]
     for series in asked:

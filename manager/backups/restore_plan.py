@@ -1,8 +1,8 @@
 """Decides where backups are restored, and notes in the store what follows from it.
 
-Volumes are written as by `covey volume restore`, so a task that waits for its data follows them (`manager.volumes`).
-For a dump, the volumes that it stands for are emptied so. Its slot is `unloaded` from before that until the load has
-succeeded.
+Volumes are written in the same way as by `covey volume restore`, so a task that waits for its data goes to their node
+(`manager.volumes`). Before a dump is loaded, the volumes that it stands for are emptied, also in that way. The slot is
+marked as `unloaded` before they are emptied, and stays so until the load has succeeded.
 """
 
 import posixpath
@@ -15,6 +15,8 @@ from covey import limits
 from covey.backups.databases import database_setting
 from covey.backups.dumped_files import ALL_FILES, dumped_files, saved_mounts
 from covey.backups.selection import ChosenBackup
+from covey.derived.slot_key import is_global_place, slot_number
+from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE
 from covey.model.backups import has_dump, time_text
@@ -24,25 +26,27 @@ from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
 from manager.store.lookup import find_node
-from manager.store.revisions import stable_revision
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.awaited_backups import end_waits
 from manager.volumes.claims import claim_restored
 from manager.volumes.inventory import mounted_volumes
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
-from .sources import has_data, mounts_on, newest_tasks
+from .sources import best_tasks, has_data, mounts_on
 
 
 class RestoredVolume(NamedTuple):
-    """A volume that is written: with a backup or, for a dump, with nothing. `mount` is the service's, if it has one."""
+    """A volume that a restore writes: it gets the `chosen` backup or, if that is None, is emptied for a dump.
+
+    `lineage` is what its copy gets once it has all its data. `mount` is the service's mount of it, if there is one.
+    """
 
     name: str
     chosen: ChosenBackup | None
     lineage: str
     mount: Mount | None
     is_dumped: bool = False
-    """It has files that the service's dump stands for."""
+    """Whether the service's dump stands for any of its files."""
 
     @property
     def is_whole(self) -> bool:
@@ -61,19 +65,23 @@ class RestorePlan(NamedTuple):
     awaited: Sequence[AwaitedBackup] = ()
     """What the slot has waited for since the cluster was restored."""
     load_limit_ns: int = limits.backup_time_limit_ns
-    """For the command that loads the dump. A short limit of backups does not shorten it: loading takes longer."""
+    """The time limit for loading the dump. A service's `time-limit` can only raise it, as loading takes longer."""
     service: str = ""
     database: str = ""
     """The kind of database that the dump is loaded as, unless a command loads it."""
     warnings: Sequence[str] = ()
     """What people are told before anything is written."""
     ends_load: bool = False
-    """Whether files take the place of a dump whose load may have failed."""
+    """Whether a restore of files alone ends the slot's `unloaded` state, which a failed load may have left.
+
+    It does if it writes a volume that the dump stands for, or if there is no such volume.
+    """
     original: str = ""
+    """For a restore into another service: the name of the service that the backups are of."""
     of_original: Collection[str] = ()
-    """For a restore into another service: the volumes and paths of the `original`."""
+    """For such a restore: the volumes and host paths that the `original` uses."""
     touched: Collection[str] = ()
-    """The volumes and paths that such a restore may write to."""
+    """For such a restore: the volumes and host paths that it may write to."""
 
 
 def plan_restore(
@@ -88,7 +96,7 @@ def plan_restore(
     target = other_target(view, source, into) if into else original
     names = [e.source for e in saved_mounts(target.spec)] if into else [e.series.source.volume for e in files]
     node = find_node(view, node_text) if node_text else choose_node(view, target, names)
-    place = target.slot.place if target.slot.place.isdecimal() else node.id
+    place = node.id if is_global_place(target.slot.place) else target.slot.place
     mounts = mounts_on(target.spec, place, node) if target.service else {}
     found = _by_path(view, original, target, files, mounts) if into else _by_name(view, target, files, mounts)
     there, spec = (
@@ -104,6 +112,7 @@ def plan_restore(
     absent = [name for name in mounts if name not in found and not _has_data(view, node, name)]
     if dump is not None:
         _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
+        # The volumes get the lineages that the dump was made with, so that its series goes on.
         lineages = source.lineage.split("+")
         marks = dict(zip(dumped, lineages, strict=True)) if len(lineages) == len(dumped) and not into else {}
         emptied = sorted({*dumped, *absent} - set(found))
@@ -121,18 +130,23 @@ def plan_restore(
         ends_load=not dumped or any(each.is_dumped for each in volumes),
     )
     if into:
-        plan = _with_places(plan, original, target, loads_outside=dump is not None and not dumped)
-        check_apart(plan, {})
+        plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
+        check_no_shared_storage(plan, {})
     _check_node(view, plan, force=force)
     return plan._replace(warnings=_warnings(plan, spec, absent))
 
 
 def _lineage(chosen: ChosenBackup, is_spare: bool) -> str:
-    """A spare copy of an earlier backup must not go on with the series: nobody has chosen its rows for the slot."""
+    """Return the lineage for the copy that gets a backup. `is_spare` says that the slot stays on another node.
+
+    A spare copy gets the lineage only with the newest backup. With an earlier one it must not continue the series,
+    since nobody has chosen that older data for the slot.
+    """
     return "" if is_spare and chosen.series.backups[-1:] != (chosen.backup,) else chosen.series.source.lineage
 
 
 def _check_command(first: ChosenBackup, command: str) -> None:
+    """Require `--command` for a dump that a command has made, and refuse it for the files of a volume."""
     name = first.series.name
     if command and first.series.source.volume:
         raise InvalidArgument(
@@ -145,13 +159,17 @@ def _check_command(first: ChosenBackup, command: str) -> None:
 
 
 def _as_dumped(spec: ServiceSpec, dump: ChosenBackup | None, *, is_own: bool) -> ServiceSpec:
-    """Return a spec that would make a dump of this kind. The service may have other settings by now, or none."""
+    """Return the spec with settings that would make this kind of dump, to find the volumes that the dump stands for.
+
+    The service may have other backup settings by now, or none. `is_own` says that the dump is of this service. Another
+    service with the same kind of database keeps its own setting, which may name another file.
+    """
     if dump is None:
         return spec
     policy = spec.backup or BackupPolicy()
     spec = replace(spec, backup=replace(policy, dump_covers=policy.dump_covers or dump.backup.covers))
     if not dump.backup.database:
-        return spec if has_dump(spec) else replace(spec, backup_command="any")
+        return spec if has_dump(spec) else replace(spec, backup_command="any")  # the command is never run
     saved = database_setting(dump.backup.database)
     is_same_kind = spec.backup_database.partition(":")[0] == saved.partition(":")[0]
     if spec.backup_database and not is_same_kind:
@@ -172,7 +190,10 @@ def _has_data(view: View, node: Node, name: str) -> bool:
 
 
 def _paths_before(view: View, target: RestoreTarget) -> dict[str, str]:
-    """Map the names that the volumes of a slot have had to their paths. A template may have the node in it."""
+    """Map the names that the volumes of a slot have had to their mount paths.
+
+    A name may be a template that includes the node, so it may differ on the node of the restore.
+    """
     if target.service is None:
         return {}
     ids = {target.slot.place, *(copy.node_id for copy in target.slot.copies)}
@@ -188,7 +209,7 @@ def _paths_before(view: View, target: RestoreTarget) -> dict[str, str]:
 def _by_name(
     view: View, target: RestoreTarget, files: Sequence[ChosenBackup], mounts: Mapping[str, Mount]
 ) -> dict[str, ChosenBackup]:
-    """Give each backup to the volume that it is of, by the name that this has on the new node."""
+    """Map the name of each volume on the node of the restore to its backup, for the service that the backups are of."""
     paths, names = _paths_before(view, target), {mount.target: name for name, mount in mounts.items()}
     volumes = (each.series.source.volume for each in files)
     return {names.get(paths.get(old, ""), old): each for old, each in zip(volumes, files, strict=True)}
@@ -201,7 +222,7 @@ def _by_path(
     files: Sequence[ChosenBackup],
     mounts: Mapping[str, Mount],
 ) -> dict[str, ChosenBackup]:
-    """Give each backup to the volume that another service has at the same path."""
+    """Map the volumes of another service to the backups of the volumes that the original has at the same paths."""
     paths, found = _paths_before(view, original), dict[str, ChosenBackup]()
     names = {mount.target.rstrip("/"): name for name, mount in mounts.items()}
     for each in files:
@@ -218,28 +239,35 @@ def _by_path(
     return found
 
 
-def _with_places(
+def _with_storage(
     plan: RestorePlan, original: RestoreTarget, target: RestoreTarget, *, loads_outside: bool
 ) -> RestorePlan:
-    """Note where two services have their data. A dump that is loaded outside the volumes may go to any mount."""
+    """Add to a plan the volumes and host paths that the original uses, and those that the restore may write to.
 
-    def places(mounts: Iterable[Mount]) -> set[str]:
+    `check_no_shared_storage` compares them. `loads_outside` says that the dump stands for no volume of the target, so
+    loading it may write to any writable mount.
+    """
+
+    def storage(mounts: Iterable[Mount]) -> set[str]:
         found = (each for mount in mounts for each in (mount.source, mount.volume_options.get("device", "")))
         return {each for each in found if "{{" not in each}
 
-    place = original.slot.place if original.slot.place.isdecimal() else "1"
-    theirs = {*places(original.spec.task.container.mounts), *mounts_on(original.spec, place, plan.node)}
-    touched = {each.name for each in plan.volumes} | places(e.mount for e in plan.volumes if e.mount)
+    place = "1" if is_global_place(original.slot.place) else original.slot.place
+    theirs = {*storage(original.spec.task.container.mounts), *mounts_on(original.spec, place, plan.node)}
+    touched = {each.name for each in plan.volumes} | storage(e.mount for e in plan.volumes if e.mount)
     if loads_outside:
-        touched |= places(each for each in target.spec.task.container.mounts if not each.read_only)
+        touched |= storage(each for each in target.spec.task.container.mounts if not each.read_only)
     return plan._replace(original=original.name, of_original=theirs, touched=touched)
 
 
-def check_apart(plan: RestorePlan, devices: Mapping[str, str]) -> None:
-    """Refuse to write what another service shares with the original. `devices` are those of volumes, by their names."""
+def check_no_shared_storage(plan: RestorePlan, devices: Mapping[str, str]) -> None:
+    """Refuse a restore into another service if it would write to a volume or host path that the original uses.
 
-    def paths(places: Collection[str]) -> set[str]:
-        found = {*places, *(devices.get(each, "") for each in places)} - {"", "tmpfs"}
+    `devices` maps the names of volumes to their `device` option, by which two volumes can have the same files.
+    """
+
+    def paths(storage: Collection[str]) -> set[str]:
+        found = {*storage, *(devices.get(each, "") for each in storage)} - {"", "tmpfs"}
         return {f"{posixpath.normpath(each).rstrip('/')}/" for each in found}
 
     theirs = paths(plan.of_original)
@@ -254,12 +282,14 @@ def check_apart(plan: RestorePlan, devices: Mapping[str, str]) -> None:
 
 
 def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: bool, force: bool) -> None:
-    """Check that a task of the slot will run on the node, with nothing but what is emptied for it."""
+    """Check that a task of the slot will run on the node, so that it can load a dump.
+
+    `has_volumes` says that the dump stands for volumes, which are emptied first. Without any, the dump is loaded over
+    the present data, and that needs `force`.
+    """
     service, slot, there = target.service, target.slot, f"node {node_name(node)}"
     is_to_start = (
-        service is not None
-        and service.stopped
-        and (not slot.place.isdecimal() or int(slot.place) <= target.spec.mode.replicas)
+        service is not None and service.stopped and slot_number(slot.place) <= target.spec.mode.replicas
     )
     if service is None or not (slot.task or slot.copies or is_to_start):
         what = f"service {target.name}" if service is None else f"task {target.shown} for {there}"
@@ -286,6 +316,7 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
 
 
 def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
+    """Check that the node can write the volumes now: none is moved or in use, and only `force` replaces data."""
     node, names = plan.node, [each.name for each in plan.volumes]
     there, level = f"node {node_name(node)}", node.description.feature_level
     if node.status.state is not NodeState.READY:
@@ -307,7 +338,8 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
         )
     copies = filter(None, (view.get(VolumeLocation, location_id(node.id, name)) for name in names))
     if not force and (filled := [each.name for each in copies if has_data(each)]):
-        # Not `backup run`: that would become the newest backup, and could push out the one that is to be restored.
+        # The message must not advise `backup run`. That would make a new newest backup, and could make the one that
+        # is to be restored expire.
         save = f"`covey volume backup --node {node_name(node)} -o FILE {filled[0]}` saves them before"
         fate = f"sets the present files aside, unless the volume has options; {save}"
         if level < SET_ASIDE.level:
@@ -319,17 +351,21 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
 
 
 def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> list[str]:
-    """Name the volumes of the slot whose files do not come back."""
+    """Return warnings about the slot's volumes whose files do not come back, or do not match the dump.
+
+    `absent` names the volumes that get no backup, and have no data on the node.
+    """
     if plan.dump is None:
         return [
             f"{plan.service} also has volume {name}, which is not restored, and has no data on that node; restore it "
             f"too, or go on without it: covey service start --empty {plan.service}"
             for name in absent
         ]
-    return [*_of_other_runs(plan, plan.dump), *_of_emptied(plan, spec)]
+    return [*_mismatch_warnings(plan, plan.dump), *_emptied_warnings(plan, spec)]
 
 
-def _of_other_runs(plan: RestorePlan, dump: ChosenBackup) -> Iterator[str]:
+def _mismatch_warnings(plan: RestorePlan, dump: ChosenBackup) -> Iterator[str]:
+    """Warn of volumes that get a backup of another time than the dump, or none although they were saved with it."""
     files = {each.chosen.series.name: each.chosen for each in plan.volumes if each.chosen}
     for name, (series, backup) in files.items():
         first = next((each for each in series.backups if each.at_ns >= dump.backup.at_ns), None)
@@ -343,7 +379,8 @@ def _of_other_runs(plan: RestorePlan, dump: ChosenBackup) -> Iterator[str]:
         yield f"{listed(lacking)} was saved with the dump, but is not restored"
 
 
-def _of_emptied(plan: RestorePlan, spec: ServiceSpec) -> list[str]:
+def _emptied_warnings(plan: RestorePlan, spec: ServiceSpec) -> list[str]:
+    """Warn of volumes that are emptied, although the dump may not bring back all of their files."""
     emptied = [each for each in plan.volumes if each.chosen is None and each.mount is not None]
     lost = [e.name for e in emptied if e.mount and ALL_FILES not in dumped_files(spec, e.mount.source)]
     if lost:
@@ -356,7 +393,11 @@ def _of_emptied(plan: RestorePlan, spec: ServiceSpec) -> list[str]:
 
 
 def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_whole: bool) -> None:
-    """Note that a volume has other data now. If that is the whole of a backup, its series goes on."""
+    """Note that a restore has replaced the data of a volume, and end a restored cluster's wait for that volume.
+
+    `is_whole` says that the volume has all its data now. Only then does its copy get the lineage, so that the series
+    goes on.
+    """
     if draft.get(Node, plan.node.id) is not None:
         id = location_id(plan.node.id, volume.name)
         location = draft.get(VolumeLocation, id) or VolumeLocation(id, name=volume.name, node_id=plan.node.id)
@@ -370,40 +411,46 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
         draft.put(location)
         met = [each for each in plan.awaited if volume.mount and each.source == volume.mount.source]
         for each in end_waits(draft, met.__contains__, plan.node.id):
-            if each.place.isdecimal():
-                claim_restored(draft, each, location)
-            else:
+            if is_global_place(each.place):
                 draft.put(replace(location, unconfirmed=False))
+            else:
+                claim_restored(draft, each, location)
 
 
-def set_unloaded(draft: Draft, plan: RestorePlan, unloaded: bool) -> bool:
-    """Keep clients from the slot of a dump, or let them come.
+def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:
+    """Mark the slot of a restore as unloaded, which keeps clients from it, or remove the mark.
 
-    Tells whether they were kept away before. That includes a slot without volumes that has waited for the dump.
+    Returns whether clients were kept away before: the slot had the mark already, or it has no volumes and has waited
+    for this dump since the cluster was restored. Setting the mark ends that wait.
     """
-    met = [each for each in plan.awaited if unloaded and not each.source]
+    met = [each for each in plan.awaited if awaits and not each.source]
     has_waited = bool(end_waits(draft, met.__contains__, plan.node.id))
     service = _service(draft, plan)
     others = tuple(each for each in service.unloaded if each != plan.place)
-    if unloaded and others == service.unloaded:  # whatever an earlier load has left has been in use since
+    if awaits and others == service.unloaded:
+        # The slot was not unloaded, so it has been using whatever an earlier load has left. That is real data now,
+        # and `failed_loads` must not name it.
         written = (draft.get(VolumeLocation, location_id(plan.node.id, each.name)) for each in plan.volumes)
         claimed = target_at(draft, service.name, service, plan.place).slot.copies
         for copy in (*filter(None, written), *claimed):
             draft.put(replace(copy, awaits_dump=False))
-    now = (*others, plan.place) if unloaded else others
-    draft.put(replace(service, unloaded=now, dumps_loaded=service.dumps_loaded + unloaded))
+    now = (*others, plan.place) if awaits else others
+    draft.put(replace(service, unloaded=now, dumps_loaded=service.dumps_loaded + awaits))
     return has_waited or others != service.unloaded
 
 
 def note_loaded(draft: Draft, plan: RestorePlan) -> None:
     """Note that the dump has been loaded."""
-    set_unloaded(draft, plan, False)
+    set_awaits_dump(draft, plan, False)
     for volume in plan.volumes:
         note_written(draft, plan, volume, is_whole=True)
 
 
 def failed_loads(view: View, plan: RestorePlan) -> set[str]:
-    """Name the volumes that have only what a failed load has left. Set aside, they would displace the real files."""
+    """Name the volumes that contain only what the failed load of a dump has left.
+
+    Their files are not set aside, since they would displace the real files that were set aside before that load.
+    """
     service = view.get(Service, plan.service_id)
     if service is None or plan.place not in service.unloaded:
         return set()
@@ -414,15 +461,15 @@ def failed_loads(view: View, plan: RestorePlan) -> set[str]:
 
 
 def replace_task(draft: Draft, task_id: str) -> None:
-    """Have the slot of a task start another one."""
+    """Shut a task down, so that its slot starts a replacement."""
     if (task := draft.get(Task, task_id)) is not None and task.desired_state.wants_up:
         draft.put(replace(task, desired_state=TaskState.SHUTDOWN))
 
 
 def task_of(view: View, plan: RestorePlan) -> Task | None:
-    """Return the task that counts in the slot of a restore."""
+    """Return the task that `best_tasks` chooses in the slot of a restore; None if there is none."""
     service = _service(view, plan)
-    return newest_tasks(view, service, stable_revision(view, service).spec).get(plan.place)
+    return best_tasks(view, service, stable_revision(view, service).spec).get(plan.place)
 
 
 def _service(view: View, plan: RestorePlan) -> Service:

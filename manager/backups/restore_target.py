@@ -3,6 +3,9 @@
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
+from covey.derived.copy_state import OLD, copy_state
+from covey.derived.slot_key import is_global_place, slot_number
+from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS
 from covey.model.backups import slot_name
@@ -14,7 +17,6 @@ from covey.model.states import NodeState
 from manager.scheduler.feasibility import fits_once_stopped
 from manager.scheduler.task_group import read_group
 from manager.store.lookup import find_service
-from manager.store.revisions import stable_revision
 from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 
@@ -22,7 +24,7 @@ from .sources import SlotCopies, slots_of
 
 
 class RestoreTarget(NamedTuple):
-    """The slot that is to get the data. `service` is None, and `spec` empty, if it is gone."""
+    """The slot that is to get the data. `name` is the service's. If that is gone, `service` is None and `spec` empty."""
 
     name: str
     service: Service | None
@@ -42,7 +44,7 @@ class RestoreTarget(NamedTuple):
         return self.slot.task is not None and awaited_data(self.slot.task) is not None
 
     def nodes_in_use(self, view: View) -> list[Node]:
-        """List the nodes that are up, and that the slot stays on."""
+        """List the ready nodes that have the slot's task or its copies; none while the task waits for its data."""
         task = self.slot.task
         runs_on = [task.node_id] if task and task.desired_state.wants_up else []
         nodes = (view.get(Node, id) for id in (*runs_on, *(copy.node_id for copy in self.slot.copies)))
@@ -52,7 +54,7 @@ class RestoreTarget(NamedTuple):
         """Tell whether a node could take the slot's task."""
         if self.service is None:
             return False
-        number = int(self.slot.place) if self.slot.place.isdecimal() else 0
+        number = slot_number(self.slot.place)
         task = self.slot.task or Task(service_id=self.service.id, slot=number)
         revision_id = (
             self.service.revision_id if self.service.stopped or not self.slot.task else task.revision_id
@@ -64,13 +66,17 @@ class RestoreTarget(NamedTuple):
 def own_target(view: View, source: BackupSource) -> RestoreTarget:
     """Return the slot that a series is of."""
     service = next(iter(view.find(Service, BY_NAME, source.service)), None)
-    if service and stable_revision(view, service).spec.mode.kind.everywhere == source.place.isdecimal():
-        service = None  # another service has its name
+    if service and stable_revision(view, service).spec.mode.kind.everywhere != is_global_place(source.place):
+        service = None  # one is global and the other is not, so this is another service with the same name
     return target_at(view, source.service, service, source.place)
 
 
 def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
-    """Return the slot that `--into` names: `SERVICE.SLOT` or, without that, the one with the number of the original."""
+    """Return the slot that `--into` names, as `SERVICE.SLOT` or `SERVICE`. The service must be stopped.
+
+    With `SERVICE` alone, it is the slot with the number of the original, or else the first. For a global service, the
+    place is empty until the node is chosen.
+    """
     name, _, number = into.rpartition(".")
     if view.find(Service, BY_NAME, into) or not (name and number.isascii() and number.isdecimal()):
         name, number = into, ""
@@ -91,7 +97,7 @@ def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
 
 
 def target_at(view: View, name: str, service: Service | None, place: str) -> RestoreTarget:
-    """Return a slot of a service, or its place on a node."""
+    """Return the slot of a service at a place. If it has no such slot now, the result has no task and no copies."""
     spec = stable_revision(view, service).spec if service else ServiceSpec()
     slots = slots_of(view, service, spec) if service else []
     slot = next((each for each in slots if each.place == place), SlotCopies(place, None, ()))
@@ -100,17 +106,24 @@ def target_at(view: View, name: str, service: Service | None, place: str) -> Res
 
 
 def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> Node:
-    """Choose the node that the slot has, unless it waits for that; then one that fits its task and lacks such data."""
+    """Choose the node for a restore without `--node`, or raise `FailedPrecondition` if there is no clear choice.
+
+    The first choice is a ready node that the slot is on. For a numbered slot, the next is the least loaded node that
+    fits its task, and has no data in `volumes` or the slot's other volumes. For a global service, or one that is gone,
+    it is the only ready node.
+    """
     ready = {node.id: node for node in view.all(Node) if node.status.state is NodeState.READY}
     slot = target.slot
     had = (*(each.now_on for each in target.awaited), *(copy.node_id for copy in slot.copies))
     for id in (*had, slot.task.node_id if slot.task else "", slot.place):
-        if id in ready and (target.awaited or not target.waits):  # it may have got its other volumes there
+        # A slot whose task waits for its data needs a new node. But if it has waited since the cluster was restored,
+        # an earlier restore may have written its other volumes to this node.
+        if id in ready and (target.awaited or not target.waits):
             return ready[id]
-    if target.service is not None and slot.place.isdecimal():
+    if target.service is not None and not is_global_place(slot.place):
         names = {*(copy.name for copy in slot.copies), *volumes}
         filled = {e.node_id for name in names for e in view.find(VolumeLocation, BY_VOLUME, name) if e.used}
-        for node in sorted(ready.values(), key=lambda each: _load(view, target, each)):
+        for node in sorted(ready.values(), key=lambda each: _node_rank(view, target, each)):
             is_able = node.description.feature_level >= BACKUPS.level and node.id not in filled
             if is_able and target.fits(view, node):
                 return node
@@ -119,11 +132,9 @@ def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> 
     raise FailedPrecondition(f"it is not clear which node is to get {target.shown}; name one with --node")
 
 
-def _load(view: View, target: RestoreTarget, node: Node) -> tuple[int, int, int, str]:
-    """Rank nodes as the scheduler spreads: by the service's slots, then by the data and the tasks of all services."""
+def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[int, int, int, str]:
+    """Return a node's sort key, to spread as the scheduler does: fewest slots of the service, then copies, then tasks."""
     tasks = [each for each in view.find(Task, BY_NODE, node.id) if each.desired_state.wants_up]
-    copies = [
-        each for each in view.find(VolumeLocation, BY_NODE, node.id) if each.used and not each.superseded
-    ]
+    copies = [e for e in view.find(VolumeLocation, BY_NODE, node.id) if e.used and copy_state(e) not in OLD]
     own = sum(claim.service == target.name for copy in copies for claim in copy.claims)
     return own, sum(not each.shared for each in copies), len(tasks), node_name(node)

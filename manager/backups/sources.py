@@ -1,10 +1,13 @@
-"""Finds what the backups of a service are of: the copies of its volumes that its slots use now, or its tasks."""
+"""Finds what is to be saved: the copies that slots use now, the dumps of tasks, and the cluster's state and images."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
+from covey.derived.serving import is_healthy, serves
+from covey.derived.slot_key import slot_number
+from covey.derived.stable_revision import stable_revision
 from covey.model.backups import IMAGES, STATE, has_dump, series_name
 from covey.model.names import place_name
 from covey.model.objects import (
@@ -19,27 +22,30 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.specs import Mount, ServiceSpec
-from covey.model.states import HealthState, MountKind, TaskState
+from covey.model.states import MountKind, TaskState
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import volume_name
 from manager.images.catalog import images_in_use
-from manager.store.revisions import stable_revision
+from manager.store.lookup import get_cluster
 from manager.store.view import BY_BACKUP, BY_NAME, BY_SERVICE, View
 
 
 class SlotCopies(NamedTuple):
-    """A slot, or a node of a global service, with its newest task and the copies that it writes to, by name."""
+    """A slot, with the task that `best_tasks` chooses for it, and the copies that it writes to, sorted by name."""
 
     place: str
     task: Task | None
     copies: Sequence[VolumeLocation]
 
 
-class Feed(NamedTuple):
-    """What feeds a series: a volume of a node or, for a dump, the slot's task, which may have no node yet.
+class BackupItem(NamedTuple):
+    """What one series saves: a copy of a volume, the dump of a slot's task, or the cluster's state or images.
 
-    `copies` have its data. A volume is mounted at `path`, and saved `without` the files that the slot's dump stands for.
-    A dump has the sources of the volumes that are saved `beside` it, and these have that of their `dump`.
+    `copies` are the copies that have the data. `node_id` is empty for the cluster's items, and for the dump of a task
+    that has no node yet.
+
+    For a volume: it is mounted at `path`, and saved `without` the files that the slot's dump stands for. `dump` is the
+    source of that dump, if there is one. For a dump: `beside` has the sources of the volumes that are saved with it.
     """
 
     source: BackupSource
@@ -63,33 +69,35 @@ def services_with_backups(view: View) -> Iterator[tuple[Service, ServiceSpec]]:
                 yield service, spec
 
 
-def newest_tasks(view: View, service: Service, spec: ServiceSpec) -> dict[str, Task]:
-    """Find the task that counts in each slot: one that serves, or else the last."""
+def best_tasks(view: View, service: Service, spec: ServiceSpec) -> dict[str, Task]:
+    """Choose one task of each slot, by place: one that serves, else a healthy one, else the newest."""
     tasks = (
         each for each in view.find(Task, BY_SERVICE, service.id) if each.desired_state < TaskState.REMOVE
     )
     ordered = sorted(
         (each for each in tasks if not each.canary),
-        key=lambda each: (is_ready(each), each.desired_state.wants_up, each.meta.created_at_ns),
+        key=lambda each: (
+            each.desired_state.wants_up,
+            serves(view, each),
+            is_healthy(each),
+            each.meta.created_at_ns,
+        ),
     )
     return {place_name(spec.mode.kind, each): each for each in ordered}
 
 
-def is_ready(task: Task) -> bool:
-    """Tell whether a task runs, is healthy as far as is known, and is meant to go on."""
-    is_healthy = task.status.health in (HealthState.NONE, HealthState.HEALTHY)
-    return task.status.state is TaskState.RUNNING and task.desired_state.wants_up and is_healthy
-
-
 def mounts_on(spec: ServiceSpec, place: str, node: Node) -> dict[str, Mount]:
     """Return the mounts that backups are of, by the names that their volumes have for a slot on a node."""
-    task = Task(slot=0 if spec.mode.kind.everywhere else int(place), node_id=node.id)
+    task = Task(slot=slot_number(place), node_id=node.id)
     return {volume_name(mount, spec, task, node): mount for mount in saved_mounts(spec)}
 
 
 def slots_of(view: View, service: Service, spec: ServiceSpec) -> list[SlotCopies]:
-    """List the slots of a service. Those that scaling has removed are not among them, though they keep their claims."""
-    tasks, copies = newest_tasks(view, service, spec), defaultdict[str, list[VolumeLocation]](list)
+    """List the slots of a service, each with its task and its copies.
+
+    Slots that scaling has removed are left out, although they keep their claims.
+    """
+    tasks, copies = best_tasks(view, service, spec), defaultdict[str, list[VolumeLocation]](list)
     if spec.mode.kind.everywhere:
         for node in filter(None, (view.get(Node, id) for id in tasks)):
             found = (
@@ -101,10 +109,11 @@ def slots_of(view: View, service: Service, spec: ServiceSpec) -> list[SlotCopies
         for copy in view.find(VolumeLocation, BY_SERVICE, service.name):
             on = view.get(Node, copy.node_id) or Node(id=copy.node_id)
             for place in (str(claim.slot) for claim in copy.claims if claim.service == service.name):
+                # A slot without a task still exists if it belongs to a job, or to a stopped service.
                 counts = (
                     place in tasks
                     or spec.mode.kind.job
-                    or (service.stopped and int(place) <= spec.mode.replicas)
+                    or (service.stopped and slot_number(place) <= spec.mode.replicas)
                 )
                 if counts and copy.name in mounts_on(spec, place, on):
                     copies[place].append(copy)
@@ -119,84 +128,101 @@ def has_data(copy: VolumeLocation) -> bool:
     return copy.used and not is_gone(copy)
 
 
-def feeds_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[Feed]:
-    """Yield what feeds the series of a service. A copy needs its lineage first."""
+def items_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[BackupItem]:
+    """Yield the items of a service, one for each series.
+
+    A copy has no item until the planner has given it a lineage. An unloaded slot has no items.
+    """
     for slot in slots_of(view, service, spec):
         if slot.place not in service.unloaded:
-            yield from _feeds_of_slot(view, service, spec, slot)
+            yield from _items_of_slot(view, service, spec, slot)
 
 
-def _feeds_of_slot(view: View, service: Service, spec: ServiceSpec, slot: SlotCopies) -> list[Feed]:
-    feeds, dumped = list[Feed](), list[VolumeLocation]()
+def _items_of_slot(view: View, service: Service, spec: ServiceSpec, slot: SlotCopies) -> list[BackupItem]:
+    """List the items of a slot: each volume that the dump does not stand for entirely, and then the dump.
+
+    The dump's lineage is made of those of the copies that it stands for, so it has no item until they all have one.
+    """
+    items, dumped = list[BackupItem](), list[VolumeLocation]()
     for copy in slot.copies:
         node = view.get(Node, copy.node_id) or Node(id=copy.node_id)
         mount = mounts_on(spec, slot.place, node)[copy.name]
         if without := dumped_files(spec, mount.source):
             dumped.append(copy)
-        if ALL_FILES not in without and _is_marked(copy):
+        if ALL_FILES not in without and _has_lineage(copy):
             source = BackupSource(service.name, slot.place, copy.name, copy.lineage)
-            feeds.append(Feed(source, spec, copy.node_id, slot, (copy,), mount.target, without))
-    if dumped and all(map(_is_marked, dumped)):
+            items.append(BackupItem(source, spec, copy.node_id, slot, (copy,), mount.target, without))
+    if dumped and all(map(_has_lineage, dumped)):
         lineage, node_id = "+".join(each.lineage for each in dumped), dumped[0].node_id
     elif has_dump(spec) and slot.task is not None and not dumped and not _needs_copies(view, spec, slot):
         lineage, node_id = _lineage_without_volumes(spec, slot.task), slot.task.node_id
     else:
-        return feeds
-    source, beside = BackupSource(service.name, slot.place, "", lineage), [each.source for each in feeds]
+        return items
+    source, beside = BackupSource(service.name, slot.place, "", lineage), [each.source for each in items]
     return [
-        *(each._replace(dump=source) for each in feeds),
-        Feed(source, spec, node_id, slot, dumped, beside=beside),
+        *(each._replace(dump=source) for each in items),
+        BackupItem(source, spec, node_id, slot, dumped, beside=beside),
     ]
 
 
-def dump_series(view: View, feed: Feed) -> BackupSeries | None:
+def dump_series(view: View, item: BackupItem) -> BackupSeries | None:
     """Return the series of the dump that a volume is saved with."""
-    cluster_id = next(iter(view.all(Cluster))).id
-    return view.get(BackupSeries, series_name(cluster_id, feed.dump)) if feed.dump else None
+    cluster_id = get_cluster(view).id
+    return view.get(BackupSeries, series_name(cluster_id, item.dump)) if item.dump else None
 
 
-def lacks_its_dump(view: View, feed: Feed) -> bool:
-    """Tell whether a volume's dump is failing. Its old backups must stay then: they may be the last with the database."""
-    dump = dump_series(view, feed)
-    return bool(feed.without) if dump is None else bool(dump.failures) or not dump.good_id
+def lacks_its_dump(view: View, item: BackupItem) -> bool:
+    """Tell whether the dump that a volume is saved with is failing, or has no good backup yet.
+
+    The volume's old backups must stay then, since they may be the last ones that contain the database.
+    """
+    dump = dump_series(view, item)
+    return bool(item.without) if dump is None else bool(dump.failures) or not dump.good_id
 
 
-def _is_marked(copy: VolumeLocation) -> bool:
+def _has_lineage(copy: VolumeLocation) -> bool:
     return has_data(copy) and bool(copy.lineage)
 
 
-def generation_of(view: View, feed: Feed) -> str:
-    """Return a text that changes whenever a restore has replaced the data of a feed. It is empty before the first."""
-    if not feed.source.service:
-        epoch = next(iter(view.all(Cluster))).epoch
-        return str(epoch) if epoch > 1 and feed.source == STATE else ""
-    if not feed.copies:
-        services = view.find(Service, BY_NAME, feed.source.service)
+def generation_of(view: View, item: BackupItem) -> str:
+    """Return a text that changes whenever a restore has replaced an item's data. It is empty before the first restore.
+
+    The last backup before such a change is protected (`covey.backups.retention`).
+    """
+    if not item.source.service:
+        epoch = get_cluster(view).epoch
+        return str(epoch) if epoch > 1 and item.source == STATE else ""
+    if not item.copies:
+        services = view.find(Service, BY_NAME, item.source.service)
         return next((str(each.dumps_loaded) for each in services if each.dumps_loaded), "")
-    now = (view.get(VolumeLocation, each.id) or each for each in feed.copies)
+    now = (view.get(VolumeLocation, each.id) or each for each in item.copies)
     return "-".join(str(at_ns) for each in now if (at_ns := max(each.restored_ns, each.generation)))
 
 
-def was_replaced(view: View, feed: Feed, generation: str) -> bool:
-    """Tell whether the data of a feed has turned out to be other data since its attempt began with this `generation`."""
-    now = filter(None, (view.get(VolumeLocation, each.id) for each in feed.copies))
-    was_emptied = {each.emptied_ns for each in now} - {each.emptied_ns for each in feed.copies}
-    return bool(was_emptied) or generation_of(view, feed) != generation
+def was_replaced(view: View, item: BackupItem, generation: str) -> bool:
+    """Tell whether an item's data was restored or has vanished since an attempt began with this `generation`."""
+    now = filter(None, (view.get(VolumeLocation, each.id) for each in item.copies))
+    was_emptied = {each.emptied_ns for each in now} - {each.emptied_ns for each in item.copies}
+    return bool(was_emptied) or generation_of(view, item) != generation
 
 
-def cluster_feeds(view: View, cluster: Cluster) -> list[Feed]:
-    """List what feeds the cluster's own series. They have no node: the leader saves them."""
+def cluster_items(view: View, cluster: Cluster) -> list[BackupItem]:
+    """List the items of the cluster's own series: its state and its images. They have no node: the leader saves them."""
     if cluster.spec.backup is None:
         return []
     sources, spec = (
         (STATE, IMAGES) if images_in_use(view) else (STATE,),
         ServiceSpec(backup=cluster.spec.backup),
     )
-    return [Feed(each, spec, "", SlotCopies(each.place, None, ())) for each in sources]
+    return [BackupItem(each, spec, "", SlotCopies(each.place, None, ())) for each in sources]
 
 
 def _needs_copies(view: View, spec: ServiceSpec, slot: SlotCopies) -> bool:
-    """Tell whether a dump is of local volumes, or will be. Only its node knows of one for a file server."""
+    """Tell whether the dump of a slot stands for local volumes, even if their copies do not exist yet.
+
+    A volume on a file server is not local, but only its node can tell. Until the node has reported it as `shared`, it
+    counts as local.
+    """
     node, dumped = view.get(Node, slot.task.node_id) if slot.task else None, dumped_mounts(spec)
     if node is None:
         return bool(dumped)
@@ -206,11 +232,13 @@ def _needs_copies(view: View, spec: ServiceSpec, slot: SlotCopies) -> bool:
 
 
 def _lineage_without_volumes(spec: ServiceSpec, task: Task) -> str:
-    """Name what the data of a dump lasts as long as: the task, unless people say otherwise.
+    """Return the lineage of a dump that stands for no local volume. When it changes, a new series begins.
 
-    Mounts prove nothing: a bind may hold only the settings of a database whose data is in its container.
+    It is the task's id, because the data may end with the task. Mounts do not prove otherwise: a bind may have only the
+    settings of a database whose data is in its container. With `data=external`, the user says that the data outlives
+    the task. The lineage is then empty or, if the task has a writable bind, the node's id.
     """
     if spec.backup is None or not spec.backup.external_data:
         return task.id
     has_bind = any(each.kind is MountKind.BIND and not each.read_only for each in spec.task.container.mounts)
-    return task.node_id if has_bind else ""  # another node has other files there
+    return task.node_id if has_bind else ""  # on another node, the bind has other files

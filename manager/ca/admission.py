@@ -16,14 +16,8 @@ from covey.model.objects import Cluster, Node, NodeDescription
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import View
-
-
-def get_cluster(view: View) -> Cluster:
-    """Return the cluster object. Raises `FailedPrecondition` before there is one."""
-    for cluster in view.all(Cluster):
-        return cluster
-    raise FailedPrecondition("this manager has not received the cluster's state yet; try again in a moment")
 
 
 def join_token(cluster: Cluster, role: NodeRole) -> JoinToken:

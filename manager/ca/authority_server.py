@@ -19,13 +19,13 @@ from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import TOO_MANY_JOINS, BootstrapService, NodeCaService, StoreKeepingService
 from covey.wire.status import RateLimited
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import View
 
 from .admission import (
     admit,
     cancel_admission,
     check_clock,
-    get_cluster,
     next_identity,
     readmit,
     record_expiry,
@@ -122,9 +122,8 @@ class AuthorityServer:
         except CoveyError as error:
             log.warning("%s was refused a certificate: %s", caller.host, error)
             raise
-        await self._record(
-            certificate
-        )  # of a host that asks again; for a new one there is nothing left to write
+        # For a host that asks again. For a new one there is nothing left to write.
+        await self._record(certificate)
         log.info("node %s (%s, %s) joined", identity.node_id, request.hostname, caller.host)
         return bootstrap_pb2.IssueNodeCertificateResponse(
             certificate_pem=certificate,
@@ -173,9 +172,8 @@ class AuthorityServer:
     ) -> ca_pb2.RenewCertificateResponse:
         """Sign a node's next certificate. It is for the calling node, whatever the request says."""
         signing_request = request.signing_request_pem.encode()
-        await (
-            self._store.barrier()
-        )  # a deposed leader would hand out the roots of an earlier step of a rotation
+        # A deposed leader would hand out the roots of an earlier step of a rotation.
+        await self._store.barrier()
         cluster, identity = next_identity(self._store, caller.node_id)
         certificate = _sign(cluster, signing_request, identity)
         await self._record(certificate)

@@ -20,9 +20,8 @@ from covey.io.waiting import aligned_s
 from covey.model.objects import Node
 from covey.model.states import NodeRole
 from covey.wire.tls import LoadIdentity
+from manager.store.lookup import get_cluster
 from manager.store.view import View
-
-from .admission import get_cluster
 
 OWN_CERTIFICATE_CHECK_S = 2.0
 

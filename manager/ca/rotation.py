@@ -17,9 +17,8 @@ from covey.ids import new_id
 from covey.model.objects import Cluster, JoinSecrets, Node, RootCa
 from covey.model.root_rotation import is_awaited, node_names, target_root, trusted_roots
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import View
-
-from .admission import get_cluster
 
 
 def choose_root(cluster: Cluster, certificate_text: str, key_text: str, now_ns: int) -> RootCa:

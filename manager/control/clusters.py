@@ -16,10 +16,10 @@ from covey.validation.errors import check_bounds, check_labels, invalid
 from covey.validation.routes import check_route_settings
 from manager.allocator.routes import check_proxy_ports
 from manager.backups.destination import with_backup_setting
-from manager.ca.admission import get_cluster
 from manager.group.bootstrap.epoch import next_epoch
 from manager.notifications.receivers import with_notify_settings
 from manager.store.draft import Draft
+from manager.store.lookup import find_cluster, get_cluster
 
 _FIXED = {
     "default-addr-pool": "address_pools",
@@ -31,7 +31,7 @@ _FIXED = {
 
 def accept_loss(draft: Draft, now_ns: int) -> list[str]:
     """Begin a new epoch, which the nodes that are ahead of the log follow. Returns their names."""
-    cluster = next(iter(draft.all(Cluster)), None)
+    cluster = find_cluster(draft)
     ahead = nodes_ahead(draft.all(Node), cluster.epoch) if cluster is not None else []
     if cluster is None or not ahead:
         raise FailedPrecondition(
@@ -50,7 +50,7 @@ def resume(draft: Draft) -> list[str]:
 
 def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     """Change the settings of the cluster. Some are fixed when it is created."""
-    present = next(iter(draft.all(Cluster)), None)
+    present = find_cluster(draft)
     if present is None:
         raise Unavailable("the cluster is still being created; try again in a moment")
     if present.meta.version != version:

@@ -11,7 +11,7 @@ from random import Random
 from covey.errors import InvalidArgument, Unavailable
 from covey.feature_level import REBALANCING, needed_by_managers
 from covey.model.names import listed
-from covey.model.objects import Cluster, Node, Task
+from covey.model.objects import Node, Task
 from covey.model.specs import ClusterSpec, NodeSpec
 from covey.model.states import NodeRole
 from covey.v1 import control_pb2 as pb
@@ -32,7 +32,7 @@ from manager.control.volumes.volume_server import VolumeServer
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
-from manager.store.lookup import find_node, name_of_node
+from manager.store.lookup import find_cluster, find_node, name_of_node
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_SERVICE
 
@@ -98,7 +98,7 @@ class ControlServer:
         ]
 
     async def _get_cluster(self, request: pb.GetClusterRequest, caller: Caller) -> pb.GetClusterResponse:
-        cluster = next(iter(self._store.all(Cluster)), None)
+        cluster = find_cluster(self._store)
         if cluster is None:
             raise Unavailable("the cluster is still being created; try again in a moment")
         return pb.GetClusterResponse(cluster=visible(cluster).cluster)

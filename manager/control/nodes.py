@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from covey.derived.copy_state import has_local_data
 from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, VolumeLocation
@@ -33,9 +34,8 @@ def update_node(
         else:
             _check_demotion(draft, node, group)
     is_denied = node.spec.routes_denied if spec.routes_denied is None else spec.routes_denied
-    spec = replace(
-        spec, routes_denied=is_denied or None
-    )  # None is from a client that does not know the setting
+    # None is from a client that does not know the setting.
+    spec = replace(spec, routes_denied=is_denied or None)
     draft.touch(replace(node, spec=spec))  # also an update without changes raises the version, as with Docker
     return replace(node, spec=spec)
 
@@ -68,7 +68,7 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
     return [
         replace(each, claims=tuple(of_present_services(draft, each.claims)))
         for each in sorted(forgotten, key=lambda each: each.name)
-        if (each.used or each.claims) and not each.shared and each.name not in awaited
+        if has_local_data(each) and each.name not in awaited
     ]
 
 

@@ -8,9 +8,8 @@ from msgspec.structs import replace
 from covey import limits
 from covey.model.objects import Cluster, RebalanceRun, Task
 from covey.model.rebalancing import ended_move, move_text
-from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
-from manager.store.lookup import name_of_service
+from manager.store.lookup import get_cluster, name_of_service
 from manager.store.tables import Tables
 from manager.store.transaction import Change
 from manager.store.view import View

@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import current_revision
 from covey.model.access import access_of, merged, without_loosening
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.canaries import settings_revision_id
@@ -33,7 +34,7 @@ from covey.model.specs import NodeSpec
 from covey.model.states import EndpointState, PublishMode, SilenceState, TaskState, UpdateOrder
 from covey.older_nodes import withheld
 from manager.allocator.ports import with_numbers
-from manager.store.revisions import access_in_force, current_revision
+from manager.store.revisions import access_in_force
 from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View
 
 T = TypeVar("T", Revision, Network)

@@ -8,6 +8,7 @@ volume go.
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.assignments import KeptVolumes, NamedVolumes, VolumeSources
 from covey.model.canaries import revision_ids_in_force
@@ -97,18 +98,20 @@ def _sources(view: View, service_id: str) -> VolumeSources:
 def _reason(view: View, location: VolumeLocation) -> str:
     if location.move:
         return "it is being moved"
-    if location.unconfirmed:
+    if copy_state(location) in IN_DOUBT:
         return "it may have newer data than the backup from which the cluster was restored"
-    if location.superseded:
+    if copy_state(location) in OLD:
         return "it has older data, and its service went on with another copy"
     owners = (each.service for each in location.claims if view.find(Service, BY_NAME, each.service))
     return next((f"it has data of service {name}" for name in owners), "")
 
 
 def _bonds(item: object) -> object:
-    """Return the fields of a location that `_reason` reads; None if none is set."""
-    if isinstance(item, VolumeLocation) and (item.move or item.superseded or item.claims or item.unconfirmed):
-        return item.move, item.superseded, item.claims, item.unconfirmed
+    """Return what `_reason` reads of a location; None if it has no reason to give."""
+    if isinstance(item, VolumeLocation) and (
+        item.move or item.claims or copy_state(item) in (*OLD, *IN_DOUBT)
+    ):
+        return item.move, item.claims, copy_state(item)
     return None
 
 

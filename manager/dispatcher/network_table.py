@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import stable_revision
 from covey.errors import InvalidArgument
 from covey.model import network_options
 from covey.model.access import merged
@@ -15,7 +16,8 @@ from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import EndpointMode, EndpointState, HealthState, NodeState, PublishMode, TaskState
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
-from manager.store.revisions import access_in_force, stable_revision
+from manager.store.lookup import find_cluster
+from manager.store.revisions import access_in_force
 from manager.store.view import BY_NETWORK, BY_ROUTED, View
 
 
@@ -45,7 +47,7 @@ class RowBuilder:
         self._view = view
         self._network = network
         encrypted = network_options.encrypted(network.spec.options)
-        self._tunnels_of = next(iter(view.all(Cluster)), None) if encrypted else None
+        self._tunnels_of = find_cluster(view) if encrypted else None
 
     def endpoint_row(self, endpoint_id: str) -> EndpointRow | None:
         """Describe an endpoint, with the state that the store has."""

@@ -9,6 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
+from covey.derived.slot_key import SlotKey, slot_key
 from covey.model.addressing import addresses_of, number_of
 from covey.model.canaries import revision_ids_in_force
 from covey.model.cluster_images import cluster_image_of
@@ -40,7 +41,7 @@ from covey.model.states import (
 from manager.allocator.endpoints import network_ids, wanted_state
 from manager.certificates.authority import find_account
 from manager.orchestrator.eviction import over_capacity
-from manager.orchestrator.slots import SlotKey, is_live, slot_key
+from manager.orchestrator.slots import is_live
 from manager.scheduler.demand import demand_of, occupies_node
 from manager.store.routes import current_routes
 from manager.store.view import BY_SERVICE, BY_TASK, View
@@ -213,9 +214,9 @@ def _slots(view: View) -> Iterator[str]:
             revision = view.get(Revision, task.revision_id)
             kind = ServiceModeKind.REPLICATED if revision is None else revision.spec.mode.kind
             by_slot[task.service_id, slot_key(kind, task)].append(task)
-    for (service_id, (slot, node_id)), tasks in by_slot.items():
+    for (service_id, slot), tasks in by_slot.items():
         if len(tasks) > 1 and not _may_overlap(view, tasks):
-            yield f"{len(tasks)} tasks are meant to run in slot {slot or node_id} of service {service_id}"
+            yield f"{len(tasks)} tasks are meant to run in slot {slot.number or slot.node_id} of service {service_id}"
 
 
 def _may_overlap(view: View, tasks: list[Task]) -> bool:

@@ -6,9 +6,11 @@ from types import MappingProxyType
 from typing import Any, cast
 
 from covey import limits
+from covey.derived.objects_by_id import ObjectsById
+from covey.derived.stable_revision import stable_revision
 from covey.metrics.family import MetricFamily, gauge
 from covey.model.backups import overdue_at_ns
-from covey.model.canaries import canary_count, stable_revision
+from covey.model.canaries import canary_count
 from covey.model.conditions import DISK_SLOW, in_effect
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name
@@ -155,11 +157,10 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
     running, desired = dict[str, int](), dict[str, int]()
     states, rollouts = dict[tuple[str, str], int](), dict[tuple[str, str], int]()
     revisions = cast("Mapping[str, Revision]", objects[Revision])
+    stable = {service.id: stable_revision(ObjectsById(objects), service) for service in shown}
     for service in shown:
         own = by_service[service.id]
-        running[service.name], desired[service.name], _ = count_tasks(
-            stable_revision(service, revisions.__getitem__), own, revisions
-        )
+        running[service.name], desired[service.name], _ = count_tasks(stable[service.id], own, revisions)
         if service.stopped or service.pending_delete:
             desired[service.name] = 0
         for state, number in Counter(map(counted_state, own)).items():
@@ -181,7 +182,7 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
         rollouts,
         ("service", "state"),
     )
-    yield from _automatic_families(shown, revisions)
+    yield from _automatic_families([(each, stable[each.id]) for each in shown], revisions)
     yield from _data_families(objects, {service.name: by_service[service.id] for service in shown})
     yield gauge(
         "covey_services_without_metrics",
@@ -191,10 +192,9 @@ def _service_families(objects: ObjectsByKind, tasks: Iterable[Task]) -> Iterator
 
 
 def _automatic_families(
-    shown: Sequence[Service], revisions: Mapping[str, Revision]
+    services: Sequence[tuple[Service, Revision]], revisions: Mapping[str, Revision]
 ) -> Iterator[MetricFamily]:
-    """Return the metrics of what services do by themselves."""
-    services = [(each, stable_revision(each, revisions.__getitem__)) for each in shown]
+    """Return the metrics of what services do by themselves. Each comes with its stable revision."""
     yield gauge(
         "covey_service_autoscale_replicas",
         "The bounds (min, max) between which a service scales itself.",
@@ -208,12 +208,12 @@ def _automatic_families(
     )
     yield gauge(
         "covey_service_canaries",
-        "The canaries at which the update of a service holds, while they are starting and once all are ready.",
+        "The canaries of a service's trial, while they are starting and once all are ready.",
         {
             (service.name, "ready" if service.trial.ready else "starting"): canary_count(
                 revisions[service.revision_id].spec
             )
-            for service in shown
+            for service, _ in services
             if service.trial is not None
         },
         ("service", "state"),

@@ -15,6 +15,7 @@ from covey.model.problem import ClusterProblem
 from covey.problems.notifications import failure_key
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import View
 
 from .messages import Message, news_message, recovery_message
@@ -75,7 +76,7 @@ class Notifier:
         self, view: View, problems: Sequence[ClusterProblem], now_ms: int, now_ns: int
     ) -> list[Delivery]:
         """Return the deliveries to begin. Call it every few seconds; `problems` only count while `is_notifying`."""
-        cluster, receivers = next(iter(view.all(Cluster))), self.follow_receivers(view)
+        cluster, receivers = get_cluster(view), self.follow_receivers(view)
         is_on = is_notifying(cluster)
         self._attempts = {
             id: each
@@ -88,7 +89,7 @@ class Notifier:
 
     def follow_receivers(self, view: View) -> list[Receiver]:
         """Return the receivers that the secret has now. Results for others are dropped from now on."""
-        secret = next(iter(view.all(Cluster))).spec.notify_secret
+        secret = get_cluster(view).spec.notify_secret
         receivers = receivers_in(view, secret)[1] if secret else []
         self._states = {
             each.id: replace(self._states.get(each.id) or NotificationReceiver(each.id), name=each.name)

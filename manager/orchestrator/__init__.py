@@ -7,12 +7,29 @@ What to know first:
   new task in the same slot.
 * The orchestrator *reconciles* each service that a change affects: it compares its slots with its tasks, and writes the
   difference into a draft of the store, as new tasks and higher desired states. Agents carry it out.
+* A task *serves* if clients can count on it (`covey.derived.serving`). `hand_over` decides by that when an old task may
+  stop for a new one.
 * It never waits, reads a clock or draws its own random numbers. The leader (`manager.leader`) is the only caller:
 
       orchestrator = Orchestrator(store, rng)
       orchestrator.observe(changes)                             # of every commit: marks services as dirty
       orchestrator.plan(draft, now_ms, now_ns, objects_max)     # reconciles them, into the draft
       orchestrator.wake_at_ms                                   # when to plan again if nothing happens before
+
+The words that its files use:
+
+| word | meaning | file |
+|---|---|---|
+| live | of a task: it runs, or is meant to | `slots` |
+| stale | of a task: it has another *restart generation* than the service, so a rollout replaces it | `service_context` |
+| current, stable revision | what was last asked for; how the service works | `covey.derived.stable_revision` |
+| trial | canaries of the current revision run beside the stable tasks, until a promotion or a rollback | `trials` |
+| hold | a deploy keeps a service's new revision back, until the services that it depends on have theirs | `holds` |
+| awaited | the services that must be up before its tasks start, after its creation or an outage | `start_order` |
+| leaving | of a task: it runs only until another takes over, as its node is drained or unreachable | `drain` |
+| silent | of a task: its node is down, so nobody knows whether it runs | `silent_nodes` |
+| lingering | of a task: it is to stop, but serves until proxies have noticed | `lingering` |
+| claim | the record that a slot has its data on some node | `manager.volumes` |
 
 | this happens | these services are reconciled |
 |---|---|
@@ -52,8 +69,7 @@ stopped once the new one is ready; then the next slots follow. `rollout` has the
 
 What they all share: `slots` (the tasks of a slot), `service_context` (one service during a pass), `plan_context` (the
 pass: draft, time, how much may still be written), `trackers` (timers and failures, which are not in the store).
-`revisions` has the rules for versions of a service's spec, and `trials` those for updates with canaries. `deletion`
-removes services and networks.
+`revisions` has the rules for versions of a service's spec. `deletion` removes services and networks.
 
 What always holds:
 

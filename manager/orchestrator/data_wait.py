@@ -5,11 +5,13 @@
 * If the node is full, drained or has changed, the slot's next task stays pending (`manager.scheduler.data_placement`).
 
 In both cases the task says so in `missing_data`. Once the slot has waited for as long as its service allows, or when a
-user asks for it, the task is *released*: it, or its replacement, may take another node if that of its data still cannot.
+user asks for it, the task is *released*: it, or its replacement, may go to another node if the node with its data still
+cannot take it.
+
 The timer pauses in a mass silence. It restarts under a new leader, and after a condition of the node has ended.
 In a restored cluster, a slot that has backups waits without a timer (`manager.volumes.awaited_backups`).
 
-While a volume is moved, the tasks that have it are stopped. Their replacements wait for the move to end.
+While a volume is moved, the tasks that mount it are stopped. Their replacements wait for the move to end.
 """
 
 from msgspec.structs import replace
@@ -52,13 +54,14 @@ def data_nodes(ctx: ServiceContext, task: Task) -> frozenset[str] | None:
     return data.nodes if data is not None and data.copies else None
 
 
-def will_give_up(ctx: ServiceContext, task: Task) -> bool:
-    """Tell whether a task waits for its data with a timeout."""
+def waits_with_timeout(ctx: ServiceContext, task: Task) -> bool:
+    """Tell whether a task waits for its data, and that wait has a timeout."""
     missing = awaited_data(task)
     return missing is not None and _wait_ns(ctx, task, missing) < FOREVER_NS
 
 
 def _stop_for_move(ctx: ServiceContext, slot: Slot, task: Task) -> bool:
+    """Stop a task if a volume that it mounts is being moved. Returns whether it was stopped."""
     volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.draft.get(Node, task.node_id)
     if volumes is None or node is None:
         return False
@@ -69,30 +72,34 @@ def _stop_for_move(ctx: ServiceContext, slot: Slot, task: Task) -> bool:
 
 
 def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
-    """Mark a task that has a node as waiting while that is silent, and remove the mark afterwards."""
+    """Mark a task as waiting for its data while its node is silent, and remove the mark afterwards."""
     before = task.missing_data
     if before is not None and before.state is DataState.RELEASED and ctx.plan.is_down(task.node_id):
-        return  # it is replaced now
-    missing = _on_silent_node(ctx, task)
+        return  # the task waits no longer, and is about to be replaced
+    missing = _data_on_silent_node(ctx, task)
     if missing is not None:
         remedy, wait_ns = f"start {missing.node_name} again", _wait_ns(ctx, task, missing)
         text = waiting_text(ctx.service.name, missing, "down", remedy, wait_ns, node_is_up=False)
         volumes = ctx.volumes[task.revision_id]
-        if doubt := volumes.rivals_text(volumes.find(task)):
+        if doubt := volumes.doubt_text(volumes.find(task)):
             text = doubt_text(doubt, wait_ns)
         elif (awaited := _awaited_backup(ctx, task)) is not None:
             text = describe_wait(ctx.plan.draft, awaited, task)[0]
         reason: str = waiting_reason(wait_ns)
     elif before is not None and left_data(task) is None:
-        text = reason = ""
+        text = reason = ""  # the wait is over. A record that the task started without its data would stay
     else:
         return
     if (before, task.status.err) != (missing, text):
         slot.put(ctx.plan.put(with_error(replace(task, missing_data=missing), text, reason)))
 
 
-def _on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
-    """Name a volume that only the node of a task has, if that is silent and worth waiting for."""
+def _data_on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
+    """Return the volume that a task has to wait for because its own node is silent; None if it need not wait.
+
+    A task waits if that node is the only one with its data, and the data wait is not 0. It does not wait for a drained
+    node, nor in a mass silence, in which the node keeps its tasks anyway.
+    """
     node = ctx.plan.draft.get(Node, task.node_id)  # also if it has been down for days
     if node is None or node.status.state is not NodeState.DOWN or node.status.keeps_tasks:
         return None
@@ -109,6 +116,7 @@ def _on_silent_node(ctx: ServiceContext, task: Task) -> MissingData | None:
 
 
 def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
+    """Run the timer of a slot's data wait, and release the waiting tasks when it expires."""
     waiting = [(task, missing) for task in slot.live if (missing := awaited_data(task)) is not None]
     if not waiting or waits_out_condition(ctx.plan.node(waiting[0][1].node_id)):
         ctx.tracker.data_awaited_since_ms.pop(slot.key, None)
@@ -119,14 +127,14 @@ def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
     if wait_ns == FOREVER_NS:
         return
     if (left_ms := since_ms + wait_ns // 1_000_000 - clock.now_ms) > 0:
-        ctx.plan.wake_at(ctx.plan.now_ms + max(left_ms, PAUSED_CHECK_MS * clock.paused))
+        ctx.plan.wake_at(ctx.plan.now_ms + max(left_ms, PAUSED_CHECK_MS if clock.paused else 0))
         return
     for task, _ in waiting:
         slot.put(ctx.plan.put(released(task)))
 
 
 def released(task: Task) -> Task:
-    """Return a task that waits for its data, marked as released."""
+    """Return a waiting task marked as released: it waits for its data no longer, and may go to another node."""
     assert task.missing_data is not None, "it waits for something"
     missing = replace(task.missing_data, state=DataState.RELEASED)
     return with_error(replace(task, missing_data=missing), "")

@@ -1,8 +1,7 @@
 """Draining a node: its tasks run on until others are ready to take over, or until the deadline.
 
-* A running task of a replicated service gets a *replacement* on another node. With stop-first the old task is told to
-  stop once the replacement is prepared, with start-first once it runs. The last task of a service that still serves waits
-  in any case until one of the replacements serves. While the replacement finds no node, or fails, the old task runs on.
+* A running task of a replicated service gets a *replacement* on another node, and stops when `hand_over` allows it.
+  While the replacement finds no node, or fails, the old task runs on.
 * If the replacement waits for its data on the drained node, the old task stops at once: the drain must complete.
 * A task of a job runs to its end if it can.
 * All others stop at once (`eviction`): those of global services, whose slot is the node, and those that do not run yet.
@@ -11,10 +10,11 @@ At the node's drain deadline everything that is left is told to stop; at once if
 down. The deadline counts from when this leader first saw the node drained. So clocks of two hosts are never compared, and
 a new leader restarts the timer.
 
-If the node is set to active before that, it keeps the tasks that still run there, and surplus replacements are stopped.
+If the node is set to active before the deadline, it keeps the tasks that still run there, and surplus replacements
+are stopped.
 
-A condition that makes the tasks of a node unreachable has them replaced in the same way, but without a deadline. Tasks
-with local volumes stay, and so do those of jobs and global services.
+If a condition of a node makes its tasks unreachable, they are replaced in the same way, but without a deadline. On such
+a node, tasks with local volumes stay, and so do the tasks of jobs and global services.
 """
 
 from collections.abc import Mapping
@@ -22,9 +22,9 @@ from collections.abc import Mapping
 from covey import limits
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Task
-from covey.model.states import Availability, HealthState, NodeState, TaskState, UpdateOrder
+from covey.model.states import Availability, NodeState, TaskState, UpdateOrder
 
-from . import backoff
+from . import backoff, hand_over
 from .service_context import ServiceContext
 from .slots import Slot, age_key
 from .trackers import DrainReplacement
@@ -71,7 +71,7 @@ def may_stay(ctx: ServiceContext, task: Task) -> bool:
 
 
 def replace_tasks(ctx: ServiceContext) -> bool:
-    """Replace the tasks that are to leave drained nodes; tells whether there are any."""
+    """Replace the tasks that are leaving drained or unreachable nodes. Returns whether the service has such tasks."""
     known = ctx.tracker.drain_replacements
     if not (ctx.plan.drain_until_ms or ctx.plan.unreachable_nodes) or ctx.is_job or ctx.is_global:
         known.clear()
@@ -84,7 +84,7 @@ def replace_tasks(ctx: ServiceContext) -> bool:
             continue
         draining = True
         if not ctx.plan.exhausted:
-            _hand_over(ctx, slot, leaving)
+            _replace(ctx, slot, leaving)
     return draining
 
 
@@ -96,62 +96,40 @@ def is_leaving(ctx: ServiceContext, task: Task) -> bool:
     return task.node_id in ctx.plan.drain_until_ms and may_stay(ctx, task)
 
 
-def _hand_over(ctx: ServiceContext, slot: Slot, leaving: list[Task]) -> None:
-    """Make a replacement if there is none, and stop the leaving tasks once it is ready."""
-    replacements = [task for task in slot.live if task not in leaving]
-    if not replacements:
+def _replace(ctx: ServiceContext, slot: Slot, leaving: list[Task]) -> None:
+    """Make a replacement if there is none, and stop the leaving tasks once it can take over."""
+    others = [task for task in slot.live if task not in leaving]
+    if not others:
         _create_replacement(ctx, slot, max(leaving, key=age_key))
-        return
-    if not all(is_replacement(ctx, other, task) for task in leaving for other in replacements):
-        return  # a rollout has made them: it decides when the old one stops
-    replacement = max(replacements, key=lambda task: task.status.state)
+    elif _may_leave(ctx, slot, leaving, others):
+        ctx.set_desired(slot, leaving, TaskState.SHUTDOWN)
+
+
+def _may_leave(ctx: ServiceContext, slot: Slot, leaving: list[Task], others: list[Task]) -> bool:
+    """Tell whether the `leaving` tasks of a slot may be told to stop now. `others` are its other live tasks."""
+    if not all(is_replacement(ctx, other, task) for task in leaving for other in others):
+        # The slot has the old and the new task of a rollout, so the rollout decides which one stops. The exception is a
+        # leaving task that does not serve while another task does: the rollout must not wait for it.
+        return any(map(ctx.serves, others)) and not any(map(ctx.serves, leaving))
+    replacement = max(others, key=lambda task: task.status.state)
     awaited = awaited_data(replacement)
     if awaited and any(task.node_id == awaited.node_id for task in leaving):
-        ctx.set_desired(slot, leaving, TaskState.SHUTDOWN)
-        return
-    if not is_ready(ctx, replacement):
-        return
-    if _starts_first(ctx, replacement) or not _is_last_serving(ctx, slot):
-        ctx.set_desired(slot, leaving, TaskState.SHUTDOWN)
-
-
-def _is_last_serving(ctx: ServiceContext, slot: Slot) -> bool:
-    """Tell whether no other slot has a task that serves, but one has a task that soon will.
-
-    Canaries do not count: previews get no requests, and a rollback or an update may stop the others at any moment.
-    """
-    others = False
-    for other in ctx.slots.values():
-        for task in other.live if other is not slot else ():
-            if task.canary:
-                continue
-            if is_serving(task):
-                return False
-            others = True
-    return others
-
-
-def is_serving(task: Task) -> bool:
-    """Tell whether a task may get traffic."""
-    return task.status.state is TaskState.RUNNING and task.status.health is not HealthState.UNHEALTHY
+        return True  # the replacement waits for the data on the drained node, so it cannot take over first
+    in_other_slots = (task for other in ctx.slots.values() if other is not slot for task in other.live)
+    order = ctx.plan.revision(replacement.revision_id).spec.update.order
+    last_waits = any(not task.canary for task in in_other_slots)
+    return hand_over.may_stop(ctx, leaving, replacement, order, last_waits=last_waits)
 
 
 def is_replacement(ctx: ServiceContext, replacement: Task, leaving: Task) -> bool:
-    """Tell whether a task was made because another leaves its node, not because a rollout replaces that one.
+    """Tell whether `replacement` was created because `leaving` must leave its node, and not by a rollout.
 
-    A rollout's tasks are of another generation. Of two tasks of one revision only one may be stale, because the
-    constraints exclude its node.
+    In a rollout, one of the two tasks is stale and the other is not. But two tasks of the same revision never belong to
+    a rollout, although one of them is stale if newer constraints exclude its node.
     """
     if replacement.revision_id == leaving.revision_id:
         return True
     return ctx.is_stale(replacement) == ctx.is_stale(leaving)
-
-
-def is_ready(ctx: ServiceContext, replacement: Task) -> bool:
-    """Tell whether a replacement is ready to take over: serving with start-first, prepared with stop-first."""
-    if _starts_first(ctx, replacement):
-        return is_serving(replacement)
-    return replacement.status.state >= TaskState.READY
 
 
 def _create_replacement(ctx: ServiceContext, slot: Slot, leaving: Task) -> None:
@@ -175,14 +153,11 @@ def _create_replacement(ctx: ServiceContext, slot: Slot, leaving: Task) -> None:
 
 
 def _retry_delay_ms(ctx: ServiceContext, slot: Slot, task_id: str, attempts: int) -> int:
-    """Return the delay before the next replacement: that of a restart if the last one ended by itself.
+    """Return how long to wait before the next replacement is created. `task_id` is the previous replacement.
 
-    One that had to leave its own node is replaced at once, except if that keeps happening.
+    If that task ended by itself, the back-off of restarts applies. If it was stopped, for example because it had to
+    leave its own node, there is no delay until there have been too many `attempts`.
     """
     ended = (TaskState.FAILED, TaskState.REJECTED, TaskState.COMPLETE)
     failed = any(task.id == task_id and task.status.state in ended for task in slot.tasks)
     return backoff.delay_ms(ctx, attempts) if failed or attempts > limits.restart_backoff_failures else 0
-
-
-def _starts_first(ctx: ServiceContext, task: Task) -> bool:
-    return ctx.plan.revision(task.revision_id).spec.update.order is UpdateOrder.START_FIRST

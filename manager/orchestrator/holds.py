@@ -21,6 +21,8 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.stable_revision import current_revision
 from covey.model.dependencies import held_for, waits_for
 from covey.model.jobs import has_timed_out, time_limit_text
 from covey.model.names import listed, place_name
@@ -28,14 +30,13 @@ from covey.model.objects import ChangedDependency, Hold, Revision, Service, Task
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import DependencyCondition, TaskState, UpdateState
 from covey.model.task_changes import needs_new_tasks
-from manager.store.revisions import current_revision
 from manager.store.view import BY_SERVICE, View
 
 from .dependency_graph import find_named, find_nearest
 from .plan_context import PlanContext
 from .revisions import without_hold
 from .service_context import ServiceContext
-from .slots import SlotKey, age_key, is_live, slot_key
+from .slots import age_key, is_live
 from .start_order import EXPECTED_NODE_CHECK_MS, has_slots, is_current, is_up
 
 SLOW_FAILURES_MAX = 3  # in a slot that is retried without end; quick ones have `limits.converge_quick_ends`

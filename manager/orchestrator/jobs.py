@@ -13,6 +13,7 @@ A slot whose task is still stopping counts as working, so that the job never exc
 
 from msgspec.structs import replace
 
+from covey.derived.slot_key import SlotKey
 from covey.model.jobs import extent
 from covey.model.objects import Task
 from covey.model.one_offs import starts_once
@@ -87,7 +88,7 @@ def _stop_unneeded(ctx: ServiceContext) -> None:
 def _run_replicated(ctx: ServiceContext) -> None:
     """Refill the working slots, then start open ones up to the concurrency limit."""
     total, concurrency = extent(ctx.revision.spec.mode)
-    for slot in [slot for slot in ctx.slots.values() if slot.key[0] >= total]:
+    for slot in [slot for slot in ctx.slots.values() if slot.key.number >= total]:
         if ctx.plan.exhausted:
             return
         ctx.remove_slot(slot)
@@ -103,7 +104,7 @@ def _run_replicated(ctx: ServiceContext) -> None:
     for number in range(total):
         if free <= 0 or ctx.plan.exhausted:
             return
-        key = (number, "")
+        key = SlotKey(number)
         if key in done or key in working:
             continue
         slot = ctx.slots.get(key) or Slot(key)

@@ -4,22 +4,24 @@ A new task has failed if one of these is true. Each counts once.
 
 * It ended within the monitor period after it was first seen running, or before it ran.
 * Its health check found it unhealthy within that period.
-* It did not run within the start deadline, whatever it waited for. Where the old task was given more than a minute to
-  stop, the deadline counts from when it has stopped; where the service waited for others, from when it no longer did;
-  where the old task lingered, from the end of that.
+* It did not run within the start deadline, whatever it waited for, or clients reach only the old task by then. Where
+  the old task was given more than a minute to stop, the deadline counts from when it has stopped; where the service
+  waited for others, from when it no longer did; where the old task lingered, from the end of that.
 """
 
 from collections.abc import Mapping
 
 from covey import limits
+from covey.derived.serving import is_open_to_clients
+from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
 from covey.model.quantity import deadline_text
 from covey.model.specs import UpdateConfig
 from covey.model.states import HealthState, RestartCondition, TaskState
 
-from . import backoff, data_wait, lingering
+from . import backoff, data_wait, hand_over, lingering
 from .service_context import ServiceContext
-from .slots import LiveTasks, Slot, SlotKey, is_live
+from .slots import LiveTasks, Slot, is_live
 from .trackers import Retry, RolloutTracker, SlotUpdate
 
 
@@ -103,21 +105,23 @@ def _is_awaited(
     excluded_since = any(old.id == task.id for old in live.old)  # by constraints of a newer revision
     if excluded_since:
         return False
-    if task.status.state is TaskState.RUNNING:
+    is_cut_off = not is_open_to_clients(ctx.plan.draft, task) and any(map(ctx.serves, live.old))
+    if task.status.state is TaskState.RUNNING and not is_cut_off:
         return bool(live.old) or lingering.has_lingering(slot)  # until the old one stops
     if not config.start_deadline_ns:
         return True
     has_to_wait = ctx.service.awaited or _waits_for_slow_stop(ctx, slot, task)
-    lingers = lingering.has_lingering(slot) or lingering.serves_last(ctx, rollout, slot)
+    old_waits = lingering.keeps_last(ctx, rollout) and hand_over.is_last(ctx, live.old)
+    lingers = lingering.has_lingering(slot) or old_waits
     if (
         (task.desired_state < TaskState.RUNNING and has_to_wait)
         or lingers
-        or data_wait.will_give_up(ctx, task)
+        or data_wait.waits_with_timeout(ctx, task)
     ):
-        update.held_back = True
+        update.is_deadline_paused = True
         return True
-    if update.held_back:
-        update.held_back = False
+    if update.is_deadline_paused:
+        update.is_deadline_paused = False
         update.since_ms = ctx.plan.now_ms
     deadline_ms = config.start_deadline_ns // 1_000_000
     if update.since_ms + deadline_ms > ctx.plan.now_ms:
@@ -159,4 +163,4 @@ def _describe_wait(ctx: ServiceContext, slot: Slot, task: Task) -> str:
         return "its health check has not passed"
     if status.state in (TaskState.ACCEPTED, TaskState.PREPARING):
         return "its image or networks are not ready"
-    return f"it is {status.state.name}"
+    return "clients cannot reach it" if status.state is TaskState.RUNNING else f"it is {status.state.name}"

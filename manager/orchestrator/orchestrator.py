@@ -6,6 +6,9 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.copy_state import IN_DOUBT, copy_state
+from covey.derived.slot_key import SlotKey
+from covey.derived.stable_revision import stable_revision
 from covey.feature_level import LINGERING, SILENT_TASKS
 from covey.model.autoscaling import new_scaling
 from covey.model.conditions import for_planners, is_ranked_last, is_unreachable
@@ -13,7 +16,7 @@ from covey.model.objects import Cluster, Network, Node, Object, Revision, Servic
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
 from manager.store.draft import Draft
-from manager.store.revisions import stable_revision
+from manager.store.lookup import find_cluster
 from manager.store.transaction import Change
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 from manager.volumes.moves import MoveLeases
@@ -132,7 +135,8 @@ class Orchestrator:
         location = after or before
         assert isinstance(location, VolumeLocation), "a change has a before or an after"
         self._changed_nodes.add(location.node_id)
-        copies = self._view.find(VolumeLocation, BY_VOLUME, location.name) if location.unconfirmed else ()
+        is_in_doubt = copy_state(location) in IN_DOUBT
+        copies = self._view.find(VolumeLocation, BY_VOLUME, location.name) if is_in_doubt else ()
         for name in sorted({claim.service for each in (location, *copies) for claim in each.claims}):
             self._mark_named(name)
 
@@ -270,7 +274,7 @@ class Orchestrator:
                 self._dirty[service.id] = None
 
     def _plan_context(self, draft: Draft, now_ms: int, now_ns: int, objects_max: int) -> PlanContext:
-        cluster = next(iter(draft.all(Cluster)), None)
+        cluster = find_cluster(draft)
         history = limits.task_history_per_slot if cluster is None else cluster.spec.task_history_per_slot
         self._data_clock.advance(now_ms, pause=bool(self._in_mass_silence))
         return PlanContext(
@@ -401,7 +405,7 @@ class Orchestrator:
         elif ctx.is_job:
             jobs.run_job(ctx)
         else:
-            moving = task_moves.hand_over(ctx)
+            moving = task_moves.advance(ctx)
             _run_service(ctx)
             draining = drain.replace_tasks(ctx) or moving
         silent_nodes.stop_replaced(ctx)
@@ -438,7 +442,7 @@ class Orchestrator:
 
 def _run_service(ctx: ServiceContext) -> None:
     """Fill the slots of a service that is no job, and advance its rollout or its trial of canaries."""
-    canary_slots = canaries.set_aside(ctx)
+    canary_slots = canaries.take_out_slots(ctx)
     slots = adjust_slots(ctx)
     _note_restarted(ctx, slots)
     restart.fill_slots(ctx, slots)
@@ -513,7 +517,7 @@ def _reconcile_node(ctx: ServiceContext, node_id: str) -> bool:
     if ctx.is_global and node is not None and can_run(node, ctx):
         if ctx.plan.exhausted:
             return False
-        ctx.create(Slot((0, node_id)), ctx.revision, TaskState.RUNNING)
+        ctx.create(Slot(SlotKey(node_id=node_id)), ctx.revision, TaskState.RUNNING)
     return True
 
 

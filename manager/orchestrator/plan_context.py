@@ -6,6 +6,7 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.derived.slot_key import SlotKey
 from covey.ids import new_id
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Meta, MissingData, Node, Revision, Task, TaskStatus
@@ -118,8 +119,7 @@ class PlanContext:
     def create(
         self,
         revision: Revision,
-        slot: int,
-        node_id: str,
+        slot: SlotKey,
         desired: TaskState,
         message: str = "created",
         quick_ends: int = 0,
@@ -128,7 +128,7 @@ class PlanContext:
         after_ns: int = 0,
         run: int = 0,
     ) -> Task:
-        """Write a new task of `revision` into the draft. `slot` is that of a `SlotKey`.
+        """Write a new task of `revision` into the draft. It has the node of its slot, if that has one.
 
         `after_ns` is when the last task of its slot was created. Their order holds even if a leader's clock was ahead.
         """
@@ -137,9 +137,9 @@ class PlanContext:
             meta=Meta(created_at_ns=after_ns + 1) if after_ns > self.now_ns else _NEW,
             service_id=revision.service_id,
             revision_id=revision.id,
-            slot=abs(slot),
-            canary=slot < 0,
-            node_id=node_id,
+            slot=slot.number,
+            canary=slot.is_canary,
+            node_id=slot.node_id,
             desired_state=desired,
             status=TaskStatus(state=TaskState.NEW, message=message, at_ns=self.now_ns),
             quick_ends=quick_ends,

@@ -28,6 +28,8 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.serving import serves
+from covey.derived.slot_key import SlotKey
 from covey.model.conditions import is_ranked_last
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node, Revision, Service, Task, TaskMove
@@ -35,10 +37,10 @@ from covey.model.rebalancing import is_rebalanced, move_text, why_never_moved, w
 from covey.model.states import Availability, NodeState, TaskState, UpdateOrder
 from manager.scheduler.scheduler import Scheduler
 from manager.store.draft import Draft
+from manager.store.lookup import find_cluster
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
 
-from .drain import is_serving
 from .plan_context import PlanContext
 from .slots import is_live
 from .task_moves import CALLED_OFF, is_changing
@@ -246,7 +248,7 @@ class Rebalancer:
         if service.stopped or any(move.service_id == service_id for move in self._moves.values()):
             return []
         tasks = view.find(Task, BY_SERVICE, service_id)
-        if why := why_never_moved(revision.spec) or _why_not_converged(service, revision, tasks):
+        if why := why_never_moved(revision.spec) or _why_not_converged(view, service, revision, tasks):
             run.skipped[service_id] = why
             return []
         live = sorted(filter(is_live, tasks), key=lambda task: task.slot)
@@ -278,12 +280,13 @@ class Rebalancer:
         in_slot = (t for t in plan.draft.find(Task, BY_SERVICE, service.id) if t.slot == old.slot)
         task = plan.create(
             revision,
-            old.slot,
-            target.id,
+            SlotKey(old.slot),
             TaskState.RUNNING if starts_first else TaskState.READY,
             after_ns=max(each.meta.created_at_ns for each in in_slot),
         )
-        plan.put(replace(task, move=TaskMove(old.id, node_name(source), node_name(target))))
+        plan.put(
+            replace(task, node_id=target.id, move=TaskMove(old.id, node_name(source), node_name(target)))
+        )
         self._moves[task.id] = _Move(service.id, (source.id, target.id))
 
     def _check_move(self, plan: PlanContext, task_id: str, move: _Move) -> None:
@@ -336,10 +339,10 @@ def _stayed_eligible(before: Node, after: Node) -> bool:
     return same and _is_eligible(before)
 
 
-def _why_not_converged(service: Service, revision: Revision, tasks: Iterable[Task]) -> str:
+def _why_not_converged(view: View, service: Service, revision: Revision, tasks: Iterable[Task]) -> str:
     """Say why no task of a service may move for now; empty if each slot has one task, which serves."""
     wanted = [task for task in tasks if task.desired_state.wants_up]
-    serve = all(is_serving(task) and not task.silence for task in wanted)
+    serve = all(serves(view, task) for task in wanted)
     full = len(wanted) == len({task.slot for task in wanted}) == revision.spec.mode.replicas
     return "" if serve and full and not is_changing(service) else _NOT_CONVERGED
 
@@ -349,12 +352,12 @@ def _has_converged(view: View, service_id: str) -> bool:
     revision = view.get(Revision, service.revision_id) if service is not None else None
     if service is None or revision is None:
         return False
-    return not _why_not_converged(service, revision, view.find(Task, BY_SERVICE, service_id))
+    return not _why_not_converged(view, service, revision, view.find(Task, BY_SERVICE, service_id))
 
 
 def _has_taken_over(plan: PlanContext, task: Task, old: Task | None, move: _Move) -> bool:
     """Tell whether the old task of a move is gone, and the new one has served for the monitor period."""
-    if not is_serving(task) or task.silence:
+    if not serves(plan.draft, task):
         move.serving_since_ms = None
         return False
     if move.serving_since_ms is None:
@@ -376,7 +379,7 @@ def _how_it_ended(task: Task) -> str:
 def _record_end(plan: PlanContext, task: Task, move: TaskMove) -> None:
     """Write the end of a move into its task, and into the request that somebody waits for."""
     plan.put(replace(task, move=move))
-    cluster, service = next(iter(plan.draft.all(Cluster)), None), plan.draft.get(Service, task.service_id)
+    cluster, service = find_cluster(plan.draft), plan.draft.get(Service, task.service_id)
     if cluster is None or service is None or not (run := cluster.rebalance).in_progress:
         return
     latest = (*run.latest, move_text(service.name, task.slot, move))[-limits.rebalance_moves_kept :]

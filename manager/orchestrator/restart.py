@@ -74,7 +74,7 @@ def _is_allowed_now(ctx: ServiceContext, slot: Slot, last: Task) -> bool:
     The policy may have changed. Or it was never asked: the task had been told to stop with its node, and ended by
     itself before a pass could replace it. With a window the answer changes with time alone, so it is not asked again.
 
-    After a task of an older revision, a rollout brings the next one, unless it is paused or holds at its canaries.
+    After a task of an older revision, a rollout brings the next one, unless it is paused or waits at its canaries.
     """
     if ctx.is_stale(last) and not (ctx.service.update_status.state.paused or ctx.service.trial):
         return False
@@ -103,8 +103,7 @@ def _create_replacement(
     task = ctx.create(slot, _replacement_revision(ctx, last), TaskState.READY, message, quick)
     tracker.start_at_ms[task.id] = now_ms + delay_ms
     if ended_by_itself(last) and ctx.revision.spec.task.restart.window_ns:
-        generation = ctx.iteration_of(last)
-        tracker.note_restart(slot.key, generation, last.id, now_ms)
+        tracker.note_restart(slot.key, ctx.iteration_of(last), last.id, now_ms)
     rollout.note_replacement(ctx, slot, last, task)
 
 
@@ -139,11 +138,11 @@ def _may_restart(ctx: ServiceContext, slot: Slot, last: Task) -> bool:
 
 
 def attempts(ctx: ServiceContext, slot: Slot, last: Task) -> list[Task]:
-    """List the attempts that count for the restart policy: tasks of `last`'s generation that ended by themselves."""
-    generation = ctx.iteration_of(last)
+    """List the attempts that count for the restart policy: tasks of `last`'s iteration that ended by themselves."""
+    iteration = ctx.iteration_of(last)
     ended: list[Task] = []
     for task in sorted((t for t in slot.tasks if age_key(t) <= age_key(last)), key=age_key, reverse=True):
-        if ctx.iteration_of(task) != generation:
+        if ctx.iteration_of(task) != iteration:
             break
         if ended_by_itself(task):
             ended.append(task)
@@ -151,10 +150,9 @@ def attempts(ctx: ServiceContext, slot: Slot, last: Task) -> list[Task]:
 
 
 def _recent_restarts(ctx: ServiceContext, slot: Slot, last: Task, policy: RestartPolicy) -> int:
-    """Count the restarts in a slot within the policy's window, in the restart generation of `last`."""
+    """Count the restarts in a slot within the policy's window, in the iteration of `last`."""
     since_ms = ctx.plan.now_ms - policy.window_ns // 1_000_000
-    generation = ctx.iteration_of(last)
-    return ctx.tracker.restarts_since(slot.key, generation, since_ms)
+    return ctx.tracker.restarts_since(slot.key, ctx.iteration_of(last), since_ms)
 
 
 def ended_by_itself(task: Task) -> bool:

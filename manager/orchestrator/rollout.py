@@ -5,8 +5,8 @@ turn, as many at a time as the parallelism allows (0: all). What happens in one 
 
 1. A new task is made beside the old one. With stop-first it is only prepared: it gets a node and its image. With
    start-first it starts. An old task that does not run is stopped right away.
-2. The old task is told to stop once the new one is ready for that (`_may_stop_old`): with stop-first when it is
-   prepared, with start-first when it runs and is healthy.
+2. The old task is told to stop when `hand_over` allows it: with stop-first once the new one is prepared, with
+   start-first once that serves.
 3. With stop-first the new task starts when the old one has ended (`restart.start_ready_task`).
 4. Once the new task runs and the old one stops, the slot is finished; not while that lingers (`lingering`). After the
    update delay, the next slot begins.
@@ -21,15 +21,16 @@ How far a rollout is can be read off the tasks and `Service.update_status`, at a
 
 from collections.abc import Mapping, Sequence
 
+from covey.derived.serving import is_healthy
+from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
 from covey.model.specs import UpdateConfig
 from covey.model.states import TaskState, UpdateOrder
-from manager.scheduler.feasibility import fits_in_place_of
 
-from . import data_wait, drain, lingering, monitor, rollout_outcome, task_moves
+from . import drain, hand_over, lingering, monitor, rollout_outcome, task_moves
 from .rollout_outcome import config_of
 from .service_context import ServiceContext
-from .slots import LiveTasks, Slot, SlotKey, age_key, is_live
+from .slots import LiveTasks, Slot, age_key, is_live
 from .trackers import RolloutTracker
 
 
@@ -47,7 +48,7 @@ def step(ctx: ServiceContext, slots: list[Slot]) -> None:
         slot for slot in slots if not tasks[slot.key].new and _is_outdated(ctx, slot, tasks[slot.key])
     ]
     if state.paused or ctx.service.hold or not (state.in_progress or outdated):
-        hold(ctx)
+        stand_still(ctx)
         return
     rollout = _tracker_of(ctx, slots, outdated, tasks)
     if not state.in_progress:
@@ -60,7 +61,7 @@ def step(ctx: ServiceContext, slots: list[Slot]) -> None:
     _complete_when_done(ctx, rollout, slots)
 
 
-def hold(ctx: ServiceContext) -> None:
+def stand_still(ctx: ServiceContext) -> None:
     """Replace nothing, and leave one task in each slot."""
     ctx.tracker.rollout = None
     for slot in ctx.slots.values():
@@ -173,7 +174,7 @@ def _tracker_of(
         if new and (old or (in_progress and unfinished)):
             rollout.start_slot(key, new[0].id, now_ms)
     if rollout.updating and not rollback:
-        left_down = (task for slot in outdated if not _serves(slot) for task in slot.live)
+        left_down = (task for slot in outdated if not any(map(is_healthy, slot.live)) for task in slot.live)
         rollout.old_starting = [
             task.id for task in left_down if task.status.state >= TaskState.READY and not task.quick_ends
         ]
@@ -189,8 +190,8 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
     more than that many are without a task that serves, counting those that the rollout before it has left so.
     """
     config = config_of(ctx)
-    start_first = config.order is UpdateOrder.START_FIRST
-    down = sum(not _serves(ctx.slots[key]) for key in rollout.updating if key in ctx.slots)
+    start_first, last_waits = config.order is UpdateOrder.START_FIRST, lingering.keeps_last(ctx, rollout)
+    down = sum(not any(map(ctx.serves, ctx.slots[key].live)) for key in rollout.updating if key in ctx.slots)
     down += sum(_is_starting(ctx, id) for id in rollout.old_starting)
     for key, slot in ctx.slots.items():
         if len(slot.live) < 2:
@@ -199,10 +200,9 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
         if key in rollout.updating and new and old:
             if start_first and new[0].desired_state < TaskState.RUNNING:
                 ctx.set_desired(slot, new[:1], TaskState.RUNNING)
-            may_stop = _may_stop_old(ctx, new[0], old, start_first=start_first)
-            goes_down = _serves(slot) and not drain.is_serving(new[0])
+            goes_down = any(map(ctx.serves, slot.live)) and not ctx.serves(new[0])
             is_too_many = goes_down and 0 < config.parallelism <= down
-            if may_stop and not is_too_many and not lingering.serves_last(ctx, rollout, slot):
+            if not is_too_many and hand_over.may_stop(ctx, old, new[0], config.order, last_waits=last_waits):
                 ctx.set_desired(slot, old, TaskState.SHUTDOWN)
                 down += goes_down
         for kind in (new, old):
@@ -211,24 +211,7 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
 
 def _is_starting(ctx: ServiceContext, task_id: str) -> bool:
     task = ctx.plan.draft.get(Task, task_id)
-    return task is not None and is_live(task) and not drain.is_serving(task)
-
-
-def _serves(slot: Slot) -> bool:
-    return any(map(drain.is_serving, slot.live))
-
-
-def _may_stop_old(ctx: ServiceContext, new: Task, old: tuple[Task, ...], *, start_first: bool) -> bool:
-    """Tell whether the old tasks of a slot may be told to stop, for the new one to take over."""
-    if not any(task.status.state is TaskState.RUNNING for task in old):
-        return True
-    finds_no_node = new.status.state is TaskState.PENDING and new.status.err
-    with_data = data_wait.data_nodes(ctx, new) if finds_no_node else None
-    if finds_no_node and not (start_first and with_data is None):
-        # It may find one where the old task is, once that is gone. With its data there, start-first has no other way.
-        places = [task for task in old if with_data is None or task.node_id in with_data]
-        return any(fits_in_place_of(ctx.plan.draft, ctx.revision, task) for task in places)
-    return drain.is_serving(new) if start_first else new.status.state >= TaskState.READY
+    return task is not None and is_live(task) and not is_healthy(task)
 
 
 def _start_next(
@@ -244,16 +227,9 @@ def _start_next(
         free = config.parallelism - len(rollout.updating) - len(rollout.delayed_until_ms)
     if free <= 0:
         return
-    start_first = config.order is UpdateOrder.START_FIRST
     for key, (new, old) in tasks.items():
-        ready_after_all = (
-            free
-            and new
-            and old
-            and not rollout.has_turn(key)
-            and _may_stop_old(ctx, new[0], old, start_first=start_first)
-        )
-        if ready_after_all:
+        is_late = free and new and old and not rollout.counts_against_parallelism(key)
+        if is_late and hand_over.may_stop(ctx, old, new[0], config.order, last_waits=False):
             rollout.start_slot(key, new[0].id, plan.now_ms)
             plan.wake_at(plan.now_ms)  # the next pass stops the old task
             free -= 1
@@ -274,7 +250,9 @@ def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[S
         retry = rollout.retries.get(slot.key)
         if retry is not None and retry.at_ms > ctx.plan.now_ms:
             ctx.plan.wake_at(retry.at_ms)
-        elif not rollout.has_turn(slot.key) and not any(ctx.plan.keeps_tasks(t.node_id) for t in slot.live):
+        elif not rollout.counts_against_parallelism(slot.key) and not any(
+            ctx.plan.keeps_tasks(t.node_id) for t in slot.live
+        ):
             drained = any(task.node_id in ctx.plan.drain_until_ms for task in slot.live)
             ranked.append((0 if retry is None else retry.attempts, slot.runs, not drained, slot))
     ranked.sort(key=lambda entry: entry[:3])
@@ -325,7 +303,8 @@ def keep_one(ctx: ServiceContext, slot: Slot, tasks: Sequence[Task]) -> None:
     best = max(
         by_age,
         key=lambda t: (
-            drain.is_serving(t),
+            ctx.serves(t),
+            is_healthy(t),
             not drain.is_leaving(ctx, t),
             not ctx.is_stale(t),
             t.status.state,

@@ -1,10 +1,13 @@
 """What the orchestrator knows of one service during a planning pass, and how it changes the service's tasks."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from operator import attrgetter
 
 from covey import limits
-from covey.model.canaries import preview_name, stable_revision
+from covey.derived.serving import serves
+from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.stable_revision import stable_revision
 from covey.model.constraint import parse_all
 from covey.model.lingering import linger_of
 from covey.model.objects import Node, Revision, Service, Task
@@ -17,8 +20,8 @@ from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .plan_context import PlanContext
 from .revision_files import require_used
-from .slots import Slot, SlotKey, age_key, slot_key
-from .trackers import ServiceTracker
+from .slots import Slot, age_key
+from .trackers import Iteration, ServiceTracker
 
 STOP_MARGIN_MS = 10_000  # on top of drain time and grace period, for the node to report the stop of a task
 
@@ -79,9 +82,10 @@ class ServiceContext:
         default = limits.scheduled_restarts if self.service.schedule is not None else 0
         return self.revision.spec.task.restart.max_attempts or default
 
-    def iteration_of(self, task: Task) -> int:
-        """Return the key by which restarts are counted: a scheduled job's run (negated), else the restart generation."""
-        return -task.run or self.plan.revision(task.revision_id).restart_generation
+    def iteration_of(self, task: Task) -> Iteration:
+        """Say within what the restarts of a task are counted."""
+        generation = 0 if task.run else self.plan.revision(task.revision_id).restart_generation
+        return Iteration(task.run, generation)
 
     @property
     def target_state(self) -> TaskState:
@@ -186,8 +190,8 @@ class ServiceContext:
         """Tell whether the tasks of a revision wait for other services."""
         return bool(self.service.awaited) or self.is_held(revision)
 
-    def serving_revision(self) -> Revision | None:
-        """Find the revision that serves during a hold; None if its secrets, configs or networks are gone."""
+    def _revision_before_hold(self) -> Revision | None:
+        """Find the revision that ran before a deploy's hold; None if its secrets, configs or networks are gone."""
         hold = self.service.hold
         if hold is None or not hold.serving_revision_id:
             return None
@@ -199,9 +203,13 @@ class ServiceContext:
         current = self.plan.revision(self.service.revision_id)
         return replace(self, revision=current, slots=slots, stale_revisions={}, over_max_replicas=None)
 
-    def is_preview(self, task: Task) -> bool:
-        """Tell whether a task gets none of the service's traffic."""
-        return task.canary and bool(preview_name(self.plan.revision(task.revision_id).spec, task))
+    def live_tasks(self) -> Iterator[Task]:
+        """Yield the live tasks of all slots."""
+        return (task for slot in self.slots.values() for task in slot.live)
+
+    def serves(self, task: Task) -> bool:
+        """See `covey.derived.serving`."""
+        return serves(self.plan.draft, task)
 
     def create(
         self,
@@ -213,20 +221,19 @@ class ServiceContext:
     ) -> Task:
         """Make a new task in a slot. While the service waits for others, it is only prepared.
 
-        In place of a revision that is held, it gets the one that still serves.
+        In place of a revision that is held, it gets the one that ran before.
         If the slot's last task was released from waiting for its data, the new one does not wait either.
         """
         last = slot.newest if self.volumes else None
         missing = None if last is None else last.missing_data
         released = missing if missing is not None and missing.state is DataState.RELEASED else None
         if self.is_held(revision):
-            revision = self.serving_revision() or revision
+            revision = self._revision_before_hold() or revision
         if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
-        number, node_id = slot.key
         after_ns = max((each.meta.created_at_ns for each in slot.tasks), default=0)
         task = self.plan.create(
-            revision, number, node_id, desired, message, quick_ends, released, after_ns=after_ns, run=self.run
+            revision, slot.key, desired, message, quick_ends, released, after_ns=after_ns, run=self.run
         )
         slot.put(task)
         return task
@@ -267,7 +274,7 @@ def build_service_context(
 ) -> ServiceContext:
     """Sort the tasks of a service into its slots, and those into their order. A run keeps its revision."""
     run = running_run(service)
-    revision = stable_revision(service, plan.revision) if run is None else plan.revision(run.revision_id)
+    revision = stable_revision(plan.draft, service) if run is None else plan.revision(run.revision_id)
     kind = revision.spec.mode.kind
     slots: dict[SlotKey, Slot] = {}
     removing: list[Task] = []
@@ -288,11 +295,8 @@ def build_service_context(
         else:
             slots[key] = slot = Slot(key)
             slot.add(task)
-    # Sorting holds the GIL, so sort plain numbers or strings: that is several times faster than sorting tuples.
-    if kind.everywhere:
-        in_order = [(0, node_id) for node_id in sorted([key[1] for key in slots])]
-    else:
-        in_order = [(number, "") for number in sorted([key[0] for key in slots])]
+    # Sorting holds the GIL, so sort plain numbers or strings: that is several times faster than sorting the keys.
+    in_order = sorted(slots, key=attrgetter("node_id" if kind.everywhere else "number"))
     ctx = ServiceContext(plan, service, revision, tracker, {key: slots[key] for key in in_order}, removing)
     ctx.linger_ms = linger_of(revision.spec).ns // 1_000_000 if plan.allows_lingering else 0
     ctx.note_predecessors(removing)

@@ -1,7 +1,7 @@
 """Tasks on nodes that are down. They may still be running, so traffic and replacement are decided separately.
 
 *Does the task get traffic?* No, except in a mass silence (`manager.dispatcher.mass_silence`): then a service keeps its
-endpoints on silent nodes unless it has others.
+endpoints on silent nodes unless another of its tasks serves.
 
 *Is it replaced?* Not in a mass silence, not while it waits for its data (`data_wait`), and not if it starts at most once
 (a one-off task). Otherwise its slot gets a new task at once.
@@ -12,6 +12,9 @@ untouched, and the new task is deleted; unless the node has booted meanwhile.
 (`eviction`).
 """
 
+from collections.abc import Callable
+from functools import cache
+
 from msgspec.structs import replace
 
 from covey.model.missing_data import awaited_data
@@ -19,7 +22,7 @@ from covey.model.objects import Task
 from covey.model.one_offs import starts_once
 from covey.model.states import Availability, SilenceState, TaskState
 
-from . import drain, jobs
+from . import jobs
 from .service_context import ServiceContext
 from .slots import Slot
 
@@ -35,8 +38,8 @@ def mark_tasks(ctx: ServiceContext) -> bool:
         for task in (slot.live + slot.replaceable if slot.replaceable else slot.live)
         if task.silence or task.node_id in down
     ]
-    live = (task for slot in ctx.slots.values() for task in slot.live)
-    served = bool(marked) and any(task.node_id not in down and drain.is_serving(task) for task in live)
+    marked.sort(key=lambda each: each[1].node_id in down)  # those whose nodes are back may serve again
+    is_served = cache(lambda: any(map(ctx.serves, ctx.live_tasks())))
     depends = False
     for slot, task in marked:
         if plan.exhausted:
@@ -44,7 +47,7 @@ def mark_tasks(ctx: ServiceContext) -> bool:
         if task.silence and plan.outages.has_booted_since(task):
             ctx.set_desired(slot, [task], TaskState.SHUTDOWN)
             continue
-        state = _state_of(ctx, task, served=served)
+        state = _state_of(ctx, task, is_served)
         if task.silence is SilenceState.REPLACEABLE and not plan.is_lost(task.node_id):
             _drop_replacement(ctx, slot, task)
         if state is not task.silence:
@@ -62,14 +65,14 @@ def _drop_replacement(ctx: ServiceContext, slot: Slot, task: Task) -> None:
             slot.drop(other)
 
 
-def _state_of(ctx: ServiceContext, task: Task, *, served: bool) -> SilenceState:
+def _state_of(ctx: ServiceContext, task: Task, is_served: Callable[[], bool]) -> SilenceState:
     if awaited_data(task):
         return SilenceState.KEPT
     node = ctx.plan.node(task.node_id)
     if node is None or not ctx.plan.is_down(node.id) or node.spec.availability is Availability.DRAIN:
         return SilenceState.NONE
     if node.status.keeps_tasks:
-        return SilenceState.KEPT if served else SilenceState.NONE
+        return SilenceState.KEPT if is_served() else SilenceState.NONE
     if task.status.state < TaskState.STARTING or (ctx.is_job and ctx.is_global):
         return SilenceState.NONE
     return SilenceState.KEPT if starts_once(ctx.revision.spec) else SilenceState.REPLACEABLE

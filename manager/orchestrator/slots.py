@@ -6,18 +6,11 @@ A replicated service has numbered slots, one for each replica. A global service'
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
-from covey.model.states import ServiceModeKind, SilenceState, TaskState
+from covey.model.states import SilenceState, TaskState
 
 _REPLACEABLE = SilenceState.REPLACEABLE  # enum lookups are slow
-
-SlotKey = tuple[int, str]
-"""(number, "") of a replicated service, (0, node id) of a global one; (-number, "") of a canary."""
-
-
-def slot_key(kind: ServiceModeKind, task: Task) -> SlotKey:
-    """Say which slot of its service a task is in."""
-    return (0, task.node_id) if kind.everywhere else (-task.slot if task.canary else task.slot, "")
 
 
 @dataclass(slots=True)

@@ -23,7 +23,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.canaries import preview_name, stable_revision
+from covey.derived.serving import is_healthy, is_preview
+from covey.derived.slot_key import slot_key
+from covey.derived.stable_revision import stable_revision
 from covey.model.jobs import extent
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.specs import Dependency
@@ -33,7 +35,7 @@ from manager.store.view import BY_SERVICE
 from .dependency_graph import find_cycle, find_named
 from .plan_context import PlanContext
 from .service_context import ServiceContext, fits
-from .slots import is_live, slot_key
+from .slots import is_live
 
 # How often a new leader polls which agents have registered, while services wait for others.
 EXPECTED_NODE_CHECK_MS = 250
@@ -92,14 +94,11 @@ def _find_awaited(ctx: ServiceContext) -> tuple[Dependency, ...]:
 
 def is_up(plan: PlanContext, service: Service, condition: DependencyCondition) -> bool:
     """Tell whether a service meets a condition of `depends_on`. One that is to have no tasks always does."""
-    revision = stable_revision(service, plan.revision)
+    revision = stable_revision(plan.draft, service)
     if service.stopped or not has_slots(plan, revision):
         return True
-    found = plan.draft.find(Task, BY_SERVICE, service.id)
     tasks = [
-        task
-        for task in found
-        if not (task.canary and preview_name(plan.revision(task.revision_id).spec, task))
+        task for task in plan.draft.find(Task, BY_SERVICE, service.id) if not is_preview(plan.draft, task)
     ]
     if condition is DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY:
         return _has_completed(plan, revision, tasks)
@@ -121,8 +120,7 @@ def _satisfies(plan: PlanContext, task: Task, condition: DependencyCondition) ->
     """Tell whether a task has started, or is healthy. With a health check, it runs only once that has passed."""
     if not is_live(task) or not _has_run(plan, task):
         return False
-    healthy = task.status.state is TaskState.RUNNING and task.status.health is not HealthState.UNHEALTHY
-    return healthy or condition is DependencyCondition.SERVICE_STARTED
+    return is_healthy(task) or condition is DependencyCondition.SERVICE_STARTED
 
 
 def _has_run(plan: PlanContext, task: Task) -> bool:

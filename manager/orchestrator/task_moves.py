@@ -1,15 +1,14 @@
-"""The hand-over in a slot whose task is moved to a better node. `rebalancer` begins moves, and records how they end.
+"""Moves a task to a better node. `rebalancer` begins moves, and records how they end.
 
-As in a drain, the old task runs until its replacement is ready: prepared with stop-first, serving with start-first.
-With stop-first it also waits until another slot serves. Unlike a drain, nothing forces the old task to leave. So any
-obstacle calls the move off: the replacement is stopped, and no other is made.
+The old task stops when `hand_over` allows it. Unlike in a drain, nothing forces it to leave. So any obstacle calls the
+move off: the replacement is stopped, and no other is made.
 """
 
 from covey import limits
 from covey.model.objects import Service, Task
 from covey.model.states import RestartCondition, TaskState
 
-from . import drain
+from . import drain, hand_over
 from .service_context import ServiceContext
 from .slots import Slot
 
@@ -26,7 +25,7 @@ def is_handing_over(slot: Slot) -> bool:
     return len(slot.live) == 2 and any(_moved_task(slot, task) for task in slot.live)
 
 
-def hand_over(ctx: ServiceContext) -> bool:
+def advance(ctx: ServiceContext) -> bool:
     """Advance the moves of a service; tells whether there are any."""
     moving = [
         (slot, task)
@@ -35,7 +34,7 @@ def hand_over(ctx: ServiceContext) -> bool:
         if task.move is not None and not task.move.ended
     ]
     for slot, task in moving:
-        old = _moved_task(slot, task)
+        old, order = _moved_task(slot, task), ctx.plan.revision(task.revision_id).spec.update.order
         if old is None:
             if _finds_no_room(task):  # its slot needs a task that may go to any node
                 ctx.set_desired(slot, [task], TaskState.SHUTDOWN)
@@ -43,7 +42,7 @@ def hand_over(ctx: ServiceContext) -> bool:
             _call_off(ctx, slot, task, "")
         elif obstacle := _obstacle(ctx, task, old):
             _call_off(ctx, slot, task, CALLED_OFF + obstacle)
-        elif drain.is_ready(ctx, task) and _is_served_without(ctx, old):
+        elif hand_over.may_stop(ctx, [old], task, order, last_waits=True):
             assert task.move is not None, "only tasks with a move are listed"
             slot.put(
                 ctx.plan.set_desired(old, TaskState.SHUTDOWN, f"stopped: rebalanced to {task.move.to_node}")
@@ -75,11 +74,6 @@ def _obstacle(ctx: ServiceContext, task: Task, old: Task) -> str:
         return f"the new task could not take over within {limits.rebalance_start_ms // 1000} s"
     plan.wake_at(until_ms)
     return ""
-
-
-def _is_served_without(ctx: ServiceContext, old: Task) -> bool:
-    live = (task for slot in ctx.slots.values() for task in slot.live)
-    return any(task.id != old.id and drain.is_serving(task) and not task.silence for task in live)
 
 
 def _call_off(ctx: ServiceContext, slot: Slot, task: Task, why: str) -> None:

@@ -8,8 +8,9 @@ Times are monotonic milliseconds of this leader.
 
 from collections.abc import Callable, Container
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from .slots import SlotKey
+from covey.derived.slot_key import SlotKey
 
 
 @dataclass(slots=True)
@@ -31,13 +32,13 @@ class PausingClock:
 class SlotUpdate:
     """A slot whose task a rollout is replacing: it waits for the new task, `task_id`.
 
-    The start deadline counts from `since_ms`. It does not count while the new task has to wait (`held_back`): for
-    services that this one depends on, or for an old task that may take long to stop, because its service asks for that.
+    The start deadline counts from `since_ms`. It is paused while the new task has to wait: for services that this one
+    depends on, or for an old task that may take long to stop, because its service asks for that.
     """
 
     task_id: str
     since_ms: int
-    held_back: bool = False
+    is_deadline_paused: bool = False
 
 
 @dataclass(slots=True)
@@ -88,9 +89,16 @@ class RolloutTracker:
         if delay_ms:
             self.delayed_until_ms[key] = now_ms + delay_ms
 
-    def has_turn(self, key: SlotKey) -> bool:
-        """Tell whether a slot counts against the parallelism."""
+    def counts_against_parallelism(self, key: SlotKey) -> bool:
+        """Tell whether a slot is being updated, or waits out the delay after that."""
         return key in self.updating or key in self.delayed_until_ms
+
+
+class Iteration(NamedTuple):
+    """Within what restarts are counted: the `run` of a scheduled job, or else a restart `generation`."""
+
+    run: int
+    generation: int
 
 
 @dataclass(slots=True)
@@ -109,14 +117,14 @@ class ServiceTracker:
     start_at_ms: dict[str, int] = field(default_factory=dict[str, int])
     """When a replacement may start, by its task id: once the delay of its restart is over."""
     trial_since_ms: tuple[object, int] | None = None
-    """The canaries' restart generation and whether all of them serve; and since when that is so."""
+    """The canaries' restart generation and whether all of them are ready; and since when that is so."""
     waiting_since_ms: dict[str, int] = field(default_factory=dict[str, int])
     """Since when a task waits for those before it to end, or a job for a task that stops."""
-    restarts_ms: dict[SlotKey, tuple[int, dict[str, int]]] = field(
-        default_factory=dict[SlotKey, tuple[int, dict[str, int]]]
+    restarts_ms: dict[SlotKey, tuple[Iteration, dict[str, int]]] = field(
+        default_factory=dict[SlotKey, tuple[Iteration, dict[str, int]]]
     )
-    """The newest restart generation of each slot, and when its tasks were restarted. It serves policies that allow so
-    many restarts within a window."""
+    """The newest iteration of each slot, and when its tasks were restarted. That is for policies that allow so many
+    restarts within a window."""
     awaiting_since_ms: int | None = None
     """Since when its tasks wait for the services that it depends on."""
     after_outage: bool = False
@@ -140,20 +148,20 @@ class ServiceTracker:
         default_factory=dict[SlotKey, DrainReplacement]
     )
 
-    def note_restart(self, key: SlotKey, generation: int, task_id: str, now_ms: int) -> None:
+    def note_restart(self, key: SlotKey, iteration: Iteration, task_id: str, now_ms: int) -> None:
         """Record the restart of a task, for the window of the restart policy."""
         known = self.restarts_ms.get(key)
-        if known is None or known[0] != generation:
-            known = self.restarts_ms[key] = (generation, {})
+        if known is None or known[0] != iteration:
+            known = self.restarts_ms[key] = (iteration, {})
         known[1][task_id] = now_ms
 
-    def restarts_since(self, key: SlotKey, generation: int, since_ms: int) -> int:
-        """Count the restarts of a generation in a slot after a moment; earlier ones are dropped."""
+    def restarts_since(self, key: SlotKey, iteration: Iteration, since_ms: int) -> int:
+        """Count the restarts of an iteration in a slot after a moment; earlier ones are dropped."""
         known = self.restarts_ms.get(key)
-        if known is None or known[0] != generation:
+        if known is None or known[0] != iteration:
             return 0
         recent = {id: ms for id, ms in known[1].items() if ms > since_ms}
-        self.restarts_ms[key] = (generation, recent)
+        self.restarts_ms[key] = (iteration, recent)
         return len(recent)
 
     def prune(self, is_gone: Callable[[str], bool], slots: Container[SlotKey]) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain, count, islice
 
+from covey.derived.slot_key import SlotKey
 from covey.model.conditions import excluding
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
@@ -36,11 +37,11 @@ def _adjust_global(ctx: ServiceContext) -> list[Slot]:
     for slot in list(ctx.slots.values()):
         if plan.exhausted:
             break
-        if slot.key[1] not in nodes and all(task.status.state.terminal for task in slot.tasks):
+        if slot.key.node_id not in nodes and all(task.status.state.terminal for task in slot.tasks):
             ctx.remove_slot(slot)
     for node in nodes.values():
         if can_run(node, ctx):
-            key = (0, node.id)
+            key = SlotKey(node_id=node.id)
             slot = ctx.slots.get(key) or Slot(key)
             ctx.slots[key] = slot
             filled.append(slot)
@@ -70,7 +71,7 @@ def _adjust_replicated(ctx: ServiceContext) -> list[Slot]:
         for number in islice(_free_numbers(ctx), -surplus):
             if ctx.plan.exhausted:
                 break
-            slot = ctx.slots[number, ""] = Slot((number, ""))
+            slot = ctx.slots[SlotKey(number)] = Slot(SlotKey(number))
             ctx.create(slot, ctx.revision, TaskState.RUNNING)
     return list(ctx.slots.values())
 
@@ -90,13 +91,13 @@ def _removal_order(ctx: ServiceContext) -> list[Slot]:
     tasks_on: Counter[str] = Counter()
     ranked: list[tuple[int, bool, int, Slot]] = []
     running_on = {slot.key: _running_on(slot) for slot in slots}
-    for slot in sorted(slots, key=lambda slot: (not running_on[slot.key], slot.key)):
+    for slot in sorted(slots, key=lambda slot: (not running_on[slot.key], slot.key.number)):
         node_id = running_on[slot.key] or next((task.node_id for task in slot.live if task.node_id), "")
         rank = len(slots)
         if node_id and node_id not in ctx.plan.drain_until_ms:
             tasks_on[node_id] += 1
             rank = tasks_on[node_id]
-        ranked.append((rank, not running_on[slot.key], slot.key[0], slot))
+        ranked.append((rank, not running_on[slot.key], slot.key.number, slot))
     ranked.sort(key=lambda entry: entry[:3], reverse=True)
     if ctx.revision.spec.canary is not None:
         ranked.sort(key=lambda entry: any(_runs_wanted(ctx, task) for task in entry[3].live))
@@ -119,8 +120,8 @@ def _free_numbers(ctx: ServiceContext) -> Iterator[int]:
     """
     with_data = claimed_slots(ctx.plan.draft, ctx.service) if ctx.volumes else []
     stopping = {task.slot for task in ctx.removing if not task.status.state.terminal}
-    stopping -= {*with_data, *(key[0] for key in ctx.predecessors)}
-    taken = stopping | {key[0] for key in ctx.slots}
+    stopping -= {*with_data, *(key.number for key in ctx.predecessors)}
+    taken = stopping | {key.number for key in ctx.slots}
     passed = {*taken, *with_data}
     others = (number for number in count(1) if number not in passed)
     return chain([number for number in with_data if number not in taken], others)
@@ -146,7 +147,7 @@ class SlotsToOpen:
         """Open as many as this pass may write."""
         desired = TaskState.READY if self.service.awaited else TaskState.RUNNING
         while self.missing and not plan.exhausted:
-            plan.create(self.revision, next(self.numbers), "", desired)
+            plan.create(self.revision, SlotKey(next(self.numbers)), desired)
             self.missing -= 1
 
 

@@ -7,10 +7,12 @@ A task whose volumes exist somewhere (`manager.volumes`) is tried on these nodes
 3. Only if it waits no longer (`manager.orchestrator.data_wait`): those with a part of its data, then those with another
    copy, then those on which it starts empty, then any.
 
-After a restore of the cluster, it first waits until no node may have newer data (`manager.volumes.cluster_restore`).
+After a restore of the cluster, a task first waits while some node may have newer data
+(`manager.volumes.cluster_restore`).
 
-Tasks without data first go, one each, to nodes with a copy that no slot of their service claims. The rest are spread.
-A service of one replica begins where those that share its volumes can run, too (`volume_partners`).
+Tasks that have no data yet prefer the nodes with a copy that no slot of their service claims, one task for each node.
+The other tasks are spread as usual. A service with one replica starts on a node on which the services that share its
+volumes can run, too (`volume_partners`).
 """
 
 from collections import defaultdict
@@ -62,10 +64,10 @@ class DataPlacer:
         self._volumes = group.volumes
         self._partners = partners
         self._placed: list[Task] = []
-        self._no_node = ""  # why no node at all can take a task, once that has happened
+        self._no_node_text = ""  # why no node can take a task of this group; computed when first needed
 
     def place(self, tasks: Sequence[Task]) -> list[Task]:
-        """Give nodes to the tasks that can have one, and return them. The others get the reason."""
+        """Assign nodes to as many tasks as possible, and return those tasks. The status of the others says why not."""
         unbound: list[Task] = []
         for task in sorted(tasks, key=lambda task: task.slot):
             if self._writer.left <= 0:
@@ -85,6 +87,7 @@ class DataPlacer:
         return self._placed
 
     def _place_bound(self, task: Task, data: SlotData) -> None:
+        """Place a task that has data, by the order in the module's docstring, or record what it waits for."""
         if self._waits_for_move(task, data.moving) or self._waits_in_doubt(task, data):
             return
         if self._try(task, data, data.nodes, "its data is there") or self._return_to_paused_node(task, data):
@@ -94,11 +97,13 @@ class DataPlacer:
         if soon is not None:
             self._writer.explain(task, f"needs the room of a task that has yet to stop on node {soon.name}")
             return
+        # A move may be under way for a copy that the task does not follow. Until it ends, the task goes neither to a
+        # restored backup nor to a fallback node.
         other_move = self._volumes.moving(task)
         restored = frozenset[str]() if other_move else data.restored_nodes
         if self._try(task, data, restored, "a backup of its data was restored there"):
             return
-        copy = self._first_missing(data)
+        copy = self._copy_to_wait_for(data)
         wait_ns = self._volumes.wait_ns(copy.node_id, data)
         if wait_ns and not (task.missing_data and task.missing_data.state is DataState.RELEASED):
             missing, (obstacle, remedy) = self._volumes.missing(copy), self._obstacle(data, copy)
@@ -111,21 +116,23 @@ class DataPlacer:
             self._place_elsewhere(task, data, "it waits for its data no longer")
 
     def _waits_in_doubt(self, task: Task, data: SlotData) -> bool:
-        """Keep a task pending while a restored cluster cannot tell whether its copy is the newest."""
-        text = self._volumes.rivals_text(data)
+        """Keep a task pending while a restored cluster cannot tell whether its copy is the newest.
+
+        Returns whether it waits.
+        """
+        text = self._volumes.doubt_text(data)
         unheard = self._volumes.unheard_text(data)
-        # If no node with its data can take it, that says more.
-        if (
-            not text
-            and unheard
-            and any(self._rejection(id) is None for id in data.nodes | data.restored_nodes)
-        ):
+        with_data = data.nodes | data.restored_nodes
+        # Unheard nodes are only given as the reason if the task could start otherwise. If no node with its data can take
+        # it, the caller reports that, which is more useful.
+        if not text and unheard and any(self._rejection(id) is None for id in with_data):
             text = unheard
         if not text:
             return False
         copy, before = data.copies[0][0], task.missing_data
         wait_ns = self._volumes.wait_ns(copy.node_id, data)
-        # Who removes a node has given up its copy, but has not chosen among the others.
+        # Removing a node also releases the tasks that had data there. That does not end this wait: the user has given
+        # up one copy, but has not chosen among the others.
         is_released = before and before.state is DataState.RELEASED and before.node_id in self._nodes.nodes
         if is_released or not wait_ns:
             return False
@@ -135,7 +142,7 @@ class DataPlacer:
         return True
 
     def _place_elsewhere(self, task: Task, data: SlotData, why: str) -> None:
-        if not any(self._try(task, data, ids, why) for ids in self._others(task, data)):
+        if not any(self._try(task, data, ids, why) for ids in self._fallback_nodes(task, data)):
             self._explain_no_node(task)
 
     def _waits_for_move(self, task: Task, moving: VolumeLocation | None) -> bool:
@@ -148,8 +155,14 @@ class DataPlacer:
         return True
 
     def _return_to_paused_node(self, task: Task, data: SlotData) -> bool:
-        """Place a task whose move was called off: a paused node keeps what it had."""
-        for node_id in sorted(data.nodes) if has_awaited_move(task) else ():
+        """Place a task that has waited for a move on a paused node with its data. Returns whether it was placed.
+
+        A paused node takes no new tasks, but keeps those that it has. So if a move stopped a task there and was called
+        off, the replacement may return, provided that the node passes all other filters.
+        """
+        if not has_awaited_move(task):
+            return False
+        for node_id in sorted(data.nodes):
             info = self._nodes.nodes.get(node_id)
             if info is None or info.node.spec.availability is not Availability.PAUSE:
                 continue
@@ -160,7 +173,7 @@ class DataPlacer:
                 return True
         return False
 
-    def _others(self, task: Task, data: SlotData) -> Iterator[frozenset[str]]:
+    def _fallback_nodes(self, task: Task, data: SlotData) -> Iterator[frozenset[str]]:
         """Yield the sets of fallback nodes for a task that cannot go to its data, the best first."""
         yield frozenset(copy.node_id for copy in self._volumes.claimed(task))
         yield frozenset(copy.node_id for copies in data.copies for copy in copies)
@@ -169,8 +182,13 @@ class DataPlacer:
         yield everywhere - self._volumes.nodes_with_files(task)
         yield everywhere
 
-    def _first_missing(self, data: SlotData) -> VolumeLocation:
-        """Choose the copy for the message: one not restored yet, or whose node cannot take the task, or apart."""
+    def _copy_to_wait_for(self, data: SlotData) -> VolumeLocation:
+        """Choose the copy that a waiting task names in its status.
+
+        If backups of only some volumes have been restored, it is a volume that still lacks one. Otherwise it is a copy
+        on a node with all of the data. If the volumes are on different nodes, it is a copy whose node cannot take the
+        task, or else the last one.
+        """
         firsts = [copies[0] for copies in data.copies]
         if any(copy.restored_on for copy in firsts) and (rest := [e for e in firsts if not e.restored_on]):
             return rest[0]
@@ -179,22 +197,23 @@ class DataPlacer:
         return next((copy for copy in firsts if self._rejection(copy.node_id) is not None), firsts[-1])
 
     def _obstacle(self, data: SlotData, copy: VolumeLocation) -> Reason:
-        """Say why the node of a copy cannot take the task."""
+        """Say why the node of a copy cannot take the task: a filter rejects it, or other volumes are on other nodes."""
         reason = self._rejection(copy.node_id)
         if reason is not None:
             return reason
         apart = data.left_behind(copy.node_id)
-        places = [f"{each.name} is on {name_of_node(self._draft, each.node_id)}" for each in apart]
-        return Reason(f"but {listed(places)}")
+        elsewhere = [f"{each.name} is on {name_of_node(self._draft, each.node_id)}" for each in apart]
+        return Reason(f"but {listed(elsewhere)}")
 
     def _rejection(self, node_id: str) -> Reason | None:
+        """Return why the filters reject a node for this group; None if the node can take a task."""
         info = self._nodes.nodes.get(node_id)
         if info is None:
             return Reason("removed")
         return next((filter.explain(infos) for filter, infos in reject(self._group, (info,)).items()), None)
 
     def _try(self, task: Task, data: SlotData, node_ids: frozenset[str], why: str) -> bool:
-        """Give a task one of these nodes, if one can take it."""
+        """Assign a task to one of these nodes, if one can take it. Returns whether it was assigned."""
         if len(node_ids) == 1:  # as for almost all tasks: there is nothing to choose
             (node_id,) = node_ids
             chosen = [] if self._rejection(node_id) is not None else [self._nodes.nodes[node_id]]
@@ -205,16 +224,20 @@ class DataPlacer:
         return bool(chosen)
 
     def _join_partners(self, task: Task) -> bool:
-        """Give a task without data a node that suits its partners. What no node can grant of their wishes is left out."""
-        wishes = list(self._partners.wishes(self._volumes.spec))
-        if not wishes:
+        """Assign a task without data to a node that suits its partners (`volume_partners`). Returns whether it did.
+
+        Each set of suitable nodes narrows the choice. A set that would leave no node is skipped.
+        """
+        suitable = list(self._partners.suitable_nodes(self._volumes.spec))
+        if not suitable:
             return False
         nodes = frozenset(id for id in self._nodes.nodes if self._rejection(id) is None)
-        for wish in (*self._volumes.spare_nodes(task), *wishes):
-            nodes = nodes & wish or nodes
+        for preferred in (*self._volumes.spare_nodes(task), *suitable):
+            nodes = nodes & preferred or nodes
         return self._try(task, _NO_DATA, nodes, "the services that share its volumes can run there")
 
     def _place_unbound(self, tasks: list[Task]) -> None:
+        """Place tasks without data: on nodes whose unclaimed copy has files, then where it is empty, then anywhere."""
         by_spare = defaultdict[tuple[frozenset[str], frozenset[str]], list[Task]](list)
         for task in tasks:
             by_spare[self._volumes.spare_nodes(task)].append(task)
@@ -236,6 +259,7 @@ class DataPlacer:
         return tasks[len(chosen) :]
 
     def _choose(self, tasks: Sequence[Task], nodes: DataNodes | None) -> tuple[Sequence[NodeInfo], str]:
+        """Choose nodes for tasks among `nodes`, or among all if that is None. Also returns why they were chosen."""
         group = self._group
         replaced = self._nodes.nodes_of_slots(group.service.id, [task.slot for task in tasks])
         group.data_nodes = nodes
@@ -252,5 +276,5 @@ class DataPlacer:
 
     def _explain_no_node(self, task: Task) -> None:
         infos = self._nodes.sorted()
-        self._no_node = self._no_node or explain(reject(self._group, infos), len(infos))
-        self._writer.explain(task, self._no_node)
+        self._no_node_text = self._no_node_text or explain(reject(self._group, infos), len(infos))
+        self._writer.explain(task, self._no_node_text)

@@ -77,6 +77,7 @@ class Draft:
         if self._level < FEATURE_LEVEL:
             obj = storable(obj, self._level)
         id, kind = obj.id, type(obj)
+        assert kind in self._written, f"a {kind.__name__} is only for reading"
         assert id, f"a {kind_name(kind)} has an id"
         table, deleted = self._written[kind], self._deleted[kind]
         before = table.rows.get(id)

@@ -6,15 +6,29 @@ With `in_spec`, the text is a reference in a spec. There the beginning of an id 
 from collections.abc import Iterable, Sequence
 from typing import TypeVar
 
-from covey.errors import InvalidArgument, NotFound
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import abbreviates, short_id_text
 from covey.model import predefined
 from covey.model.names import node_name
-from covey.model.objects import Network, Node, Service, StoredFile, Task
+from covey.model.objects import Cluster, Network, Node, Service, StoredFile, Task
 from covey.model.states import FileKind
 from manager.store.view import BY_NAME, View, file_key
 
 T = TypeVar("T", Node, Service, Network, StoredFile)
+
+
+def find_cluster(view: View) -> Cluster | None:
+    """Find the cluster; None while it is being created."""
+    return next(iter(view.all(Cluster)), None)
+
+
+def get_cluster(view: View) -> Cluster:
+    """Return the cluster. Raises `FailedPrecondition` before there is one."""
+    if (cluster := find_cluster(view)) is None:
+        raise FailedPrecondition(
+            "this manager has not received the cluster's state yet; try again in a moment"
+        )
+    return cluster
 
 
 def find_service(view: View, text: str) -> Service:

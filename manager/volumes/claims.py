@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from covey.derived.slot_key import slot_number
 from covey.model.constraint import parse_all
 from covey.model.objects import (
     AwaitedBackup,
@@ -30,9 +31,14 @@ from .service_volumes import ServiceVolumes, SlotData
 def assign(
     draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, data: SlotData
 ) -> MissingData | None:
-    """Claim a task's volumes on the node that it gets. `data` is where its data is. Returns the data that it lacks."""
+    """Claim a task's volumes on the node that the scheduler has chosen, and mark the copies that it leaves behind.
+
+    `data` says where the task's data is. Returns the value for `Task.missing_data`: a volume whose data the task starts
+    without, or None.
+    """
     left, writes = data.left_behind(node.id), volumes.names(task)
     missing = volumes.missing(left[0]) if left else task.missing_data
+    # The task lacks data if a copy stays behind, or if the node that had its data has been removed.
     if missing is not None and (left or draft.get(Node, missing.node_id) is None):
         here = draft.get(VolumeLocation, location_id(node.id, missing.volume))
         missing = replace(missing, state=DataState.OTHER_COPY if here and here.used else DataState.EMPTY)
@@ -44,49 +50,54 @@ def assign(
         present = draft.get(VolumeLocation, copy.id)
         if not writes.get(copy.name) or present is None:
             continue
-        is_own = volumes.holding_claim(present, task) is not None
+        is_own = volumes.binding_claim(present, task) is not None
         if is_one_off and not is_own:
             found_elsewhere.add(copy.name)
-        elif (is_own or not present.claims) and not is_folder(copy.name):  # nobody could end the notes on one
-            draft.put(_left_by(present, volumes.service.name))
+        elif (is_own or not present.claims) and not is_folder(copy.name):
+            # `left_by` causes a note to users (`data_notes`). Folders get none, as no command could clear it.
+            draft.put(_with_left_by(present, volumes.service.name))
     claim(draft, volumes, task, node)
     for location in volumes.locations(task, node):
-        borrowed = location.borrowed or (
-            location.name in found_elsewhere and not _is_others(location, volumes)
-        )
-        # Written in any case: a move that was decided without knowing this task must conflict.
-        draft.touch(replace(location, restored_on="", borrowed=borrowed))
+        begins_copy = location.name in found_elsewhere and not _has_data_or_other_claims(location, volumes)
+        # Write the location even if it is unchanged. Then a concurrent transaction that begins a move without knowing
+        # this task conflicts, and is refused.
+        draft.touch(replace(location, restored_on="", borrowed=location.borrowed or begins_copy))
     if not volumes.borrows:
-        missing = _go_on_in_doubt(draft, volumes, task, node, data) or missing
+        missing = _end_doubts(draft, volumes, task, node, data) or missing
     volumes.forget()
     return missing
 
 
-def _is_others(location: VolumeLocation, volumes: ServiceVolumes) -> bool:
-    """Tell whether a copy had data or an owner before a task of this service came."""
+def _has_data_or_other_claims(location: VolumeLocation, volumes: ServiceVolumes) -> bool:
+    """Tell whether a copy has files already, or another service claims it."""
     return location.used or any(each.service != volumes.service.name for each in location.claims)
 
 
-def _left_by(location: VolumeLocation, service: str) -> VolumeLocation:
+def _with_left_by(location: VolumeLocation, service: str) -> VolumeLocation:
+    """Return a copy with the record that a service went on without its data."""
     return replace(location, left_by=tuple(dict.fromkeys((*location.left_by, service))))
 
 
-def _go_on_in_doubt(
+def _end_doubts(
     draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, data: SlotData
 ) -> MissingData | None:
-    """Settle the doubts of a restore for a task that waits no longer. Returns a rival that it goes on without."""
+    """Make the copies on `node` the current ones, for a task that starts there after a restore of the cluster.
+
+    This ends the doubt about each volume that the task writes to. Returns an unconfirmed copy on another node that is
+    superseded by this, or None.
+    """
     missing, writes = None, volumes.names(task, node)
     for followed in data.copies:
         name, gone = followed[0].name, [each.id for each in followed if is_gone(each)]
-        is_doubted = bool(volumes.rivals(SlotData([followed], ())))
+        is_doubted = bool(volumes.copies_in_doubt(SlotData([followed], ())))
         if writes.get(name) and (
             is_doubted or any(each.from_backup or each.unconfirmed for each in followed)
         ):
             here = draft.get(VolumeLocation, location_id(node.id, name))
             is_empty = here is None or not here.used or here.id in gone
-            for rival in settle(draft, name, node.id, gone, rivals_too=is_doubted):
-                draft.put(_left_by(rival, volumes.service.name))
-                missing = volumes.missing(rival, DataState.EMPTY if is_empty else DataState.OTHER_COPY)
+            for other in settle(draft, name, node.id, gone, supersede=is_doubted):
+                draft.put(_with_left_by(other, volumes.service.name))
+                missing = volumes.missing(other, DataState.EMPTY if is_empty else DataState.OTHER_COPY)
     return missing
 
 
@@ -101,9 +112,10 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
         known = draft.get(VolumeLocation, id)
         location = known or VolumeLocation(id=id, name=name, node_id=node.id)
         if writes and volumes.borrows:
-            location = replace(location, leftover=False)  # no move may overwrite what it writes
-        elif writes and not location.shared and volumes.holding_claim(location, task) is None:
-            location = taken_by(location, volumes.service.name)
+            # A move may overwrite a leftover, and must not overwrite what this task writes.
+            location = replace(location, leftover=False)
+        elif writes and not location.shared and volumes.binding_claim(location, task) is None:
+            location = with_writer(location, volumes.service.name)
             accepted = satisfied(volumes.spec.task.placement.constraints, node)
             made = VolumeClaim(volumes.service.name, task.slot, accepted)
             location = replace(location, claims=(*of_present_services(draft, location.claims), made))
@@ -113,7 +125,11 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
 
 
 def _jobs_that_follow(view: View, location: VolumeLocation, leaving: VolumeClaim) -> list[VolumeClaim]:
-    """Select the claims of the jobs that came to a service's data, once that leaves: a migration follows its database."""
+    """List the claims of jobs that leave a copy together with the claim `leaving`: a migration follows its database.
+
+    These are the claims that were made after `leaving`. There are none if `leaving` is itself the claim of a job, or if
+    any other claim to the copy is not that of a job.
+    """
     if any(each != leaving and not _is_of_job(view, each) for each in location.claims):
         return []
     return [] if _is_of_job(view, leaving) else list(location.claims[location.claims.index(leaving) + 1 :])
@@ -129,13 +145,15 @@ def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]
     gone = tuple(leaving)
     rest = tuple(each for each in location.claims if each not in gone)
     former = (*of_present_services(view, location.former_claims), *gone)
-    # Should a task fall back to old data, its backups must not push out those of the newer.
+    # A superseded copy loses its lineage. If a task ever falls back to this old data, its backups then begin a new
+    # series, and retention does not delete the backups of the newer data in their favour.
     lineage = location.lineage if rest else ""
     after = replace(location, claims=rest, superseded=not rest, former_claims=former, lineage=lineage)
+    # A copy that was gone has no files. Without claims, `unconfirmed` would mean that it may have newer data.
     return replace(after, unconfirmed=False, used=False) if is_gone(location) and not rest else after
 
 
-def taken_by(location: VolumeLocation, service: str) -> VolumeLocation:
+def with_writer(location: VolumeLocation, service: str) -> VolumeLocation:
     """Return a copy that a service now writes to: it is current, and the service's former claims are dropped."""
     former = tuple(each for each in location.former_claims if each.service != service)
     left_by = tuple(each for each in location.left_by if each != service)
@@ -144,8 +162,11 @@ def taken_by(location: VolumeLocation, service: str) -> VolumeLocation:
 
 
 def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation) -> None:
-    """Send the slot that has waited for a backup to the copy that has the data now, and those that shared the old one."""
-    node, own = draft.get(Node, target.node_id), VolumeClaim(awaited.service, int(awaited.place))
+    """Move the claim of a slot that has waited for a backup to `target`, the copy that has the data now.
+
+    The claims of other services to the slot's old copy move with it. The tasks of all these slots stop waiting.
+    """
+    node, own = draft.get(Node, target.node_id), VolumeClaim(awaited.service, slot_number(awaited.place))
     assert node is not None, "it has the copy"
     coming = [own]
     for name in dict.fromkeys((awaited.volume, target.name)):
@@ -154,12 +175,13 @@ def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation)
             sharing = [each for each in old.claims if leaving and each.service != own.service]
             coming += sharing
             left = vacated(draft, old, (*leaving, *sharing)) if leaving else old
-            # The copy is no backup of the other slots.
+            # `target` has the data of this slot only. Other slots must not take it for a restored backup of their
+            # copies.
             draft.put(replace(left, restored_on="") if left.restored_on == node.id else left)
     slots = {(each.service, each.slot) for each in coming}
     stay = [each for each in target.claims if (each.service, each.slot) not in slots]
     claims = (*stay, *(accepted_on(draft, each, node) for each in coming))
-    current = taken_by(target, awaited.service)
+    current = with_writer(target, awaited.service)
     draft.put(replace(current, claims=claims, from_backup=False, unconfirmed=False, restored_on=""))
     for name, slot in sorted(slots):
         for service in draft.find(Service, BY_NAME, name):
@@ -169,7 +191,10 @@ def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation)
 
 
 def _sent_to(task: Task, node: Node) -> Task:
-    """Return a task that waits no longer. One that is elsewhere stops, or it would claim the old copy again."""
+    """Return a task that no longer waits for its data, which is on `node` now.
+
+    A task on another node is told to stop. Otherwise it would claim the old copy again.
+    """
     if task.missing_data is not None:
         task = replace(task, missing_data=None)
         task = task if task.status.state.terminal else with_error(task, "")
@@ -181,7 +206,7 @@ def _sent_to(task: Task, node: Node) -> Task:
 
 def drop(draft: Draft, volumes: ServiceVolumes, task: Task, location: VolumeLocation) -> None:
     """Drop the claim of a task's slot to a volume that it never used."""
-    rest = _without(location, volumes.claim_of(location, task))
+    rest = _without_claim(location, volumes.claim_of(location, task))
     if rest.claims or rest.reported:
         draft.put(rest)
     else:
@@ -190,8 +215,13 @@ def drop(draft: Draft, volumes: ServiceVolumes, task: Task, location: VolumeLoca
 
 
 def accept_constraints(draft: Draft, service: Service, constraints: tuple[str, ...]) -> None:
-    """Note which of a service's constraints the nodes of its data satisfy now. See `VolumeClaim`."""
-    for location in draft.find(VolumeLocation, BY_SERVICE, service.name) if constraints else ():
+    """Add to each claim of a service those `constraints` that the node of the copy satisfies now.
+
+    If such a constraint fails later, the node has changed, and the slot waits for it. See `VolumeClaim`.
+    """
+    if not constraints:
+        return
+    for location in draft.find(VolumeLocation, BY_SERVICE, service.name):
         node = draft.get(Node, location.node_id)
         now = () if node is None else satisfied(constraints, node)
         claims = tuple(
@@ -226,7 +256,11 @@ def claimed_slots(view: View, service: Service) -> list[int]:
 
 
 def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
-    """Forget the volumes of a node that is removed, and return them. Their slots go on elsewhere, and say so."""
+    """Delete the locations of a node that is removed, and return them. `name` is the node's name.
+
+    The newest task of each slot that claimed one is marked as released. So the slot starts on another node, and its
+    next task says that it lacks the data.
+    """
     note_heard(draft, node_id)
     locations = list(draft.find(VolumeLocation, BY_NODE, node_id))
     for location in locations:
@@ -249,11 +283,14 @@ def _last_tasks(view: View, location: VolumeLocation) -> list[Task]:
     return list(last.values())
 
 
-def _without(location: VolumeLocation, dropped: VolumeClaim | None) -> VolumeLocation:
+def _without_claim(location: VolumeLocation, dropped: VolumeClaim | None) -> VolumeLocation:
     return replace(location, claims=tuple(each for each in location.claims if each != dropped))
 
 
 def of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:
-    """Leave out the claims of removed services. They are pruned when a new claim is made, which bounds their number."""
+    """Return the claims of services that still exist.
+
+    Claims outlive their services. Callers prune them with this whenever they add a claim, which bounds their number.
+    """
     present = {name for name in {each.service for each in claims} if view.find(Service, BY_NAME, name)}
     return [each for each in claims if each.service in present]

@@ -1,18 +1,22 @@
 """Compares a restored backup of the cluster with what the nodes have. Slots may have gone to other copies since.
 
 1. The restore lists the nodes that have to report their volumes (`Cluster.unheard_nodes`), and marks the copies with data
-   (`from_backup`). No task starts on such a copy while a node is unheard, for as long as it waits for its data.
-   Nor does one start with a new volume: it may have had data since the backup.
-2. The first report of a node marks what is `unconfirmed`: data that no slot claims, if the backup does not know it or
-   has the volume's slots elsewhere; and a claimed copy that is gone. Nodes do not know when a copy was last written to,
-   so a copy that the backup knows as old is unconfirmed, too. For that report, agents list their volumes anew.
-3. No task starts on any of the rivals (`covey.model.volume_doubts`) until `settle`. Tasks that still run go on.
+   (`from_backup`). While a node is unheard, a task waits before it starts on such a copy, for at most its data wait.
+   A task whose volume is unknown waits too, because the volume may have been created after the backup.
+2. With the first report of a node, two kinds of copies are marked `unconfirmed`:
+   * A copy with data that no slot claims, if the backup does not know it, or has the volume's slots on other nodes.
+     This includes a copy that is superseded in the backup, because nodes do not know when a copy was last written to.
+   * A claimed copy whose data is gone.
+   For that report, agents list their volumes anew.
+3. No task starts on a volume that is in doubt (`covey.model.volume_doubts`) until `settle` ends the doubt. Tasks that
+   still run are not stopped.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from covey.derived.copy_state import CopyState, copy_state, has_local_data
 from covey.feature_level import RESTORED_VOLUMES, VOLUME_LOCATIONS
 from covey.model.assignments import ReportedVolume
 from covey.model.names import node_name
@@ -20,11 +24,16 @@ from covey.model.objects import Cluster, Node, Object, Revision, Service, Task, 
 from covey.model.states import TaskState
 from covey.model.volumes import is_folder, local_mounts
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME
 
 
-def with_doubts(cluster: Cluster, objects: Sequence[Object], manager: Node) -> tuple[Cluster, list[Object]]:
-    """Mark the content of a backup. `manager` restores it, and is the only one, so the level may rise at once."""
+def mark_restored(cluster: Cluster, objects: Sequence[Object], manager: Node) -> tuple[Cluster, list[Object]]:
+    """Return the cluster and the objects of a backup with the marks of step 1 above.
+
+    `manager` is the node that restores the backup. It is the only manager, so the feature level can be raised at once
+    to the one that stores these marks.
+    """
     if cluster.feature_level < VOLUME_LOCATIONS.level:
         return cluster, list(objects)
     unheard = [
@@ -32,7 +41,7 @@ def with_doubts(cluster: Cluster, objects: Sequence[Object], manager: Node) -> t
         for each in objects
         if isinstance(each, Node)
         and each.description.feature_level >= VOLUME_LOCATIONS.level
-        and node_name(each) != node_name(manager)  # the host's former node never returns
+        and node_name(each) != node_name(manager)  # the earlier node of the restoring host never returns
     ]
     bound = {
         each.id
@@ -45,12 +54,12 @@ def with_doubts(cluster: Cluster, objects: Sequence[Object], manager: Node) -> t
 
 
 def _marked(item: Object, bound_revisions: Collection[str]) -> Object:
-    if isinstance(item, VolumeLocation) and (item.used or item.claims) and not item.shared:
+    """Mark a copy with data as `from_backup`, and stop a task with local volumes that was about to start."""
+    if isinstance(item, VolumeLocation) and has_local_data(item):
         return replace(item, from_backup=True)
     if isinstance(item, Task) and item.revision_id in bound_revisions and _is_about_to_start(item):
-        return replace(
-            item, desired_state=TaskState.SHUTDOWN
-        )  # or its agent starts it, without the scheduler
+        # Otherwise its agent would start it, and the scheduler could not keep it from old data.
+        return replace(item, desired_state=TaskState.SHUTDOWN)
     return item
 
 
@@ -61,11 +70,14 @@ def _is_about_to_start(task: Task) -> bool:
 def compare_report(
     draft: Draft, node: Node, reported: Mapping[str, ReportedVolume], mounted: Collection[str]
 ) -> Iterator[int]:
-    """Mark the data of a node that the backup does not account for, and yield 1 for each location that is written.
+    """Mark as `unconfirmed` the copies with data that a node reports and the backup does not account for.
 
-    `mounted` are the volumes of the node's tasks. A node that the backup lacks is compared while there are doubts.
+    Yields 1 for each location that is written. `mounted` are the volumes of the node's tasks.
+
+    If the node is not unheard, for example because it joined after the backup, only new copies are marked. They are
+    marked if another copy of the volume is unconfirmed, or is `from_backup` while some node is still unheard.
     """
-    unheard = next(iter(draft.all(Cluster))).unheard_nodes
+    unheard = get_cluster(draft).unheard_nodes
     for name, volume in reported.items():
         if not volume.used or volume.shared:
             continue
@@ -76,14 +88,15 @@ def compare_report(
             continue
         copies = draft.find(VolumeLocation, BY_VOLUME, name)
         if node.id not in unheard:
-            is_news = any(each.unconfirmed or (unheard and each.from_backup) for each in copies)
+            may_be_newer = any(each.unconfirmed or (unheard and each.from_backup) for each in copies)
         elif known is not None and known.used:
-            is_news = known.superseded or any(each.claims for each in copies)
+            may_be_newer = known.superseded or any(each.claims for each in copies)
         else:
-            is_news = True
-        if is_news:
+            may_be_newer = True
+        if may_be_newer:
             location = known or VolumeLocation(location_id(node.id, name), name=name, node_id=node.id)
-            # A move sets `restored_ns`, too. It must not pass for a backup that somebody has restored just now.
+            # Store `restored_ns` now. A move sets it, too, and `inventory` would take a changed value for a backup that
+            # somebody has just restored.
             seen = replace(location, reported=True, used=True, restored_ns=volume.restored_ns)
             draft.put(replace(seen, unconfirmed=True, leftover=False))
             yield 1
@@ -91,7 +104,7 @@ def compare_report(
 
 def mark_gone(draft: Draft, node: Node, filled: Collection[str]) -> Iterator[int]:
     """Mark the claimed copies of an unheard node that have lost their data, and yield 1 for each."""
-    if node.id not in next(iter(draft.all(Cluster))).unheard_nodes:
+    if node.id not in get_cluster(draft).unheard_nodes:
         return
     for location in draft.find(VolumeLocation, BY_NODE, node.id):
         is_owned = any(draft.find(Service, BY_NAME, each.service) for each in location.claims)
@@ -110,11 +123,12 @@ def note_heard(draft: Draft, node_id: str) -> None:
 
 
 def settle(
-    draft: Draft, name: str, node_id: str, gone: Collection[str], *, rivals_too: bool = True
+    draft: Draft, name: str, node_id: str, gone: Collection[str], *, supersede: bool = True
 ) -> list[VolumeLocation]:
-    """End the doubt about a volume: the copy on this node counts. Returns the rivals, which are superseded now.
+    """End the doubt about the volume `name`: the copy on the node `node_id` is the one to use.
 
-    `gone` are the ids of the copies that had lost their data. Those that no slot claims any more are forgotten.
+    With `supersede`, the unconfirmed copies on other nodes become superseded, and are returned. `gone` are the ids of
+    the copies that had lost their data. Such a copy on another node is deleted if no slot claims it any more.
     """
     superseded = list[VolumeLocation]()
     for copy in draft.find(VolumeLocation, BY_VOLUME, name):
@@ -124,10 +138,11 @@ def settle(
         elif copy.id in gone and not copy.claims:
             draft.delete(VolumeLocation, copy.id)
             continue
-        elif rivals_too and copy.unconfirmed and not copy.claims:
+        elif supersede and copy_state(copy) is CopyState.UNCONFIRMED:
             after = replace(after, unconfirmed=False, superseded=True)
             superseded.append(after)
         draft.put(after)
     if superseded and (chosen := draft.get(VolumeLocation, location_id(node_id, name))) is not None:
-        draft.put(replace(chosen, lineage=""))  # its series may have newer backups, of a rival
+        # Begin a new series of backups: the old series may have newer backups, which are of a superseded copy.
+        draft.put(replace(chosen, lineage=""))
     return superseded

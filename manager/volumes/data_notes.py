@@ -1,4 +1,4 @@
-"""Says in sentences which tasks of a service wait for their data, and which data it went on without."""
+"""Writes the notes that tell users which tasks of a service wait for their data, or have started without it."""
 
 from collections.abc import Iterable, Sequence
 
@@ -6,7 +6,7 @@ from covey.model.backups import unloaded_text
 from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
 from covey.model.names import listed
 from covey.model.objects import Cluster, Node, Service, Task, VolumeLocation, location_id
-from covey.model.volume_doubts import choice_text, rivals
+from covey.model.volume_doubts import choice_text, copies_in_doubt
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_LEAVER, BY_SERVICE, BY_VOLUME, View
 
@@ -14,15 +14,15 @@ NOTES_MAX = 10  # of one kind, for one service
 
 
 def awaited_notes(service: Service, tasks: Iterable[Task]) -> list[str]:
-    """Say which of these tasks wait for their data, with the ways out."""
+    """Say which of these tasks wait for their data, and what the user can do about it."""
     return notes(service, ((task, task.status.err) for task in tasks if awaited_data(task)))
 
 
 def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]:
-    """Say which data a service went on without, for as long as that exists, and which is in doubt.
+    """Say which data a service went on without, which of its volumes are in doubt, and whether it awaits a dump.
 
-    `tasks` are all of the service. The data of a removed node is only named while the task that started without it
-    is the newest of its slot.
+    `tasks` are all tasks of the service. A copy that was left behind is named for as long as it exists. The data of a
+    removed node is only named while the task that started without it is the newest of its slot.
     """
     copies = {each.id: each for each in view.find(VolumeLocation, BY_LEAVER, service.name)}
     told, texts = set[str](), list[tuple[Task, str]]()
@@ -54,9 +54,10 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
 
 
 def _doubts(view: View, claimed: Sequence[VolumeLocation]) -> list[str]:
+    """Return the `choice_text` of each claimed copy that is in doubt. At epoch 1 the cluster was never restored."""
     if all(cluster.epoch == 1 for cluster in view.all(Cluster)):
         return []
-    found = (rivals([each], view.find(VolumeLocation, BY_VOLUME, each.name)) for each in claimed)
+    found = (copies_in_doubt([each], view.find(VolumeLocation, BY_VOLUME, each.name)) for each in claimed)
     return [choice_text(each, view.all(Node)) for each in found if each]
 
 
@@ -67,14 +68,15 @@ def _newest_that_left(tasks: Iterable[Task]) -> list[Task]:
 
 
 def notes(service: Service, texts: Iterable[tuple[Task, str]]) -> list[str]:
-    """Put the names of tasks before what is said of them. Tasks with the same text share a sentence."""
+    """Make a sentence of each text, with the task's name in front. Tasks with the same text share a sentence."""
     return _first_few(_sentences(service, texts))
 
 
 def _sentences(service: Service, texts: Iterable[tuple[Task, str]]) -> list[str]:
     names = dict[str, dict[str, None]]()
     for task, text in sorted(texts, key=lambda each: each[0].slot):
-        if text:  # an agent that has just returned reports no error, until the leader has planned again
+        # A waiting task has no text from when its agent returns and reports no error until the leader's next pass.
+        if text:
             names.setdefault(text, {})[f"{service.name}.{task.slot}"] = None
     return [
         f"{'task' if len(who) == 1 else 'each of the tasks'} {listed(list(who))} {text}"

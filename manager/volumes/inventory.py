@@ -1,7 +1,8 @@
 """Records what agents report of volumes: which ones a node has, and that a task has used one.
 
-A report of volumes may be older than the statuses of tasks that came before it. So it clears `used` only
-if the node has seen the files vanish, and it only proves that a used volume is gone if an earlier report had it.
+A report of volumes may have been made before a task started, and still arrive after that task's status. So a report
+does not clear `used` unless the node has seen the files vanish (`emptied_ns`). And a used volume that is missing from a
+report only counts as removed if an earlier report listed it.
 """
 
 import sys
@@ -17,6 +18,7 @@ from covey.model.timeline import Stage
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import is_folder, local_mounts, volume_name
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
 from .awaited_backups import note_returned
@@ -33,14 +35,16 @@ def write_inventory(
     most: int = sys.maxsize,
     now_ns: int = 0,
 ) -> int:
-    """Bring the locations of a node in line with all the volumes that it has. `VolumeReport` explains the arguments.
+    """Update the locations of a node from its report of all its volumes. `VolumeReport` explains the arguments.
 
-    Returns how many locations were written. It stops once these are `most` or more; another call goes on from there.
+    Returns how many locations were written. It stops early once it has written `most` or more; another call with the
+    same report does the rest.
     """
     node = draft.get(Node, node_id)
     if node is None or cluster_level(draft.all(Cluster)) < VOLUME_LOCATIONS.level:
         return 0
-    if cluster_level(draft.all(Cluster)) < EMPTIED_VOLUMES.level:  # each report would seem to be news
+    if cluster_level(draft.all(Cluster)) < EMPTIED_VOLUMES.level:
+        # `emptied_ns` cannot be stored yet, so every report that has it would look like a change.
         volumes = (replace(each, emptied_ns=0) for each in volumes)
     written = 0
     for count in _write_changes(
@@ -61,7 +65,7 @@ def _write_changes(
     now_ns: int,
 ) -> Iterator[int]:
     """Write one volume after the other, and yield how many locations each has changed."""
-    if next(iter(draft.all(Cluster))).epoch > 1:
+    if get_cluster(draft).epoch > 1:
         yield from compare_report(draft, node, reported, {name for name, _ in mounted_volumes(draft, node)})
         filled = unreadable.union(name for name, each in reported.items() if each.used or each.shared)
         note_returned(draft, node.id, filled)
@@ -70,14 +74,14 @@ def _write_changes(
     known = {each.name: each for each in draft.find(VolumeLocation, BY_NODE, node.id)}
     gone = [each for each in known.values() if each.name not in reported and each.name not in unreadable]
     expected = {name for name, _ in mounted_volumes(draft, node)} if gone else set[str]()
-    # These come first, so that a node never has many more locations than a report has volumes.
+    # Delete before adding, so that a node never has many more locations than a report has volumes.
     for location in gone:
         if is_folder(location.name) and location.claims:
-            continue
+            continue  # agents do not report folders
         if truncated and (location.claims or location.superseded or location.move):
-            continue
+            continue  # the report may have left it out, and these marks must not be lost
         if is_gone(location) or (location.used and not location.reported):
-            continue
+            continue  # it stays until the doubt is settled, or the report may be older than the volume
         if location.name not in expected and not location.move:
             draft.delete(VolumeLocation, location.id)
             yield 1 + _note_restore(draft, location.name, was_on=node.id, now_on="")
@@ -96,15 +100,22 @@ def _write_changes(
 
 
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
+    """Tell whether the report of a volume changes nothing in its stored location."""
     same = (known.shared, known.restored_ns) == (volume.shared, volume.restored_ns)
     return known.reported and same and known.used >= volume.used and not _was_emptied(known, volume)
 
 
 def _was_emptied(known: VolumeLocation, volume: ReportedVolume) -> bool:
+    """Tell whether the node has seen the files of a volume vanish, and the location does not record that yet."""
     return volume.emptied_ns not in (0, known.emptied_ns)
 
 
 def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -> int:
+    """Store the report of one volume, and return how many locations were written.
+
+    A new `restored_ns` means that a backup was restored into the copy, unless a move has set it. The copy is then no
+    longer superseded, a leftover or borrowed.
+    """
     restored = volume.restored_ns not in (0, known.restored_ns) and not (known.move or volume.shared)
     location = replace(
         known,
@@ -131,9 +142,10 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
 
 
 def _note_restore(draft: Draft, name: str, *, was_on: str, now_on: str) -> int:
-    """Update `restored_on` of a volume's other copies, when a restored one appears or goes. Returns their number.
+    """Update `restored_on` of a volume's other copies, and return how many were written.
 
-    A restored backup can only replace a copy that is not in use: one in use is newer than the backup a moment later.
+    Pass `now_on` when a backup was restored on that node, or `was_on` when the copy on that node was deleted. A copy
+    that is in use does not get `restored_on`: its next write makes it newer than the backup.
     """
     others = [
         other
@@ -171,6 +183,7 @@ def note_start(draft: Draft, task: Task) -> None:
 
 
 def _is_in_use(view: View, location: VolumeLocation) -> bool:
+    """Tell whether a task that is meant to run mounts a copy, on a node that is not down."""
     node = view.get(Node, location.node_id)
     if node is None or node.status.state is NodeState.DOWN:
         return False

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
+from covey.derived.copy_state import has_local_data
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.constraint import parse_all
 from covey.model.missing_data import data_wait_ns
@@ -21,8 +22,9 @@ from covey.model.objects import (
 )
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import DataState, NodeState, TaskState
-from covey.model.volume_doubts import choice_text, counting, rivals, unheard_text
+from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow, unheard_text
 from covey.model.volumes import claimed_folders, depends_on_node, is_folder, local_mounts, volume_name
+from manager.store.lookup import find_cluster
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 _ANY_NODE = Node()
@@ -32,8 +34,11 @@ _ANY_TASK = Task()
 class SlotData(NamedTuple):
     """Where the data of a task is.
 
-    `copies` has, for each volume that binds it, the copies of which it needs one. `excluded` copies are its last data,
-    but do not bind it: the service's own constraints send it elsewhere, or the slot has left them before.
+    `copies` has one entry for each volume that binds the task. The entry lists copies of that volume, and the task
+    needs any one of them.
+
+    `excluded` copies have the task's last data, but do not bind it: new constraints of the service exclude their node,
+    or they are superseded.
     """
 
     copies: Sequence[Sequence[VolumeLocation]]
@@ -42,13 +47,13 @@ class SlotData(NamedTuple):
     @property
     def nodes(self) -> frozenset[str]:
         """The nodes that have all of the data."""
-        return _common({copy.node_id for copy in copies} for copies in self.copies)
+        return _intersection({copy.node_id for copy in copies} for copies in self.copies)
 
     @property
     def restored_nodes(self) -> frozenset[str]:
-        """The other nodes that have all of the data, counting backups that were restored since its last use."""
+        """The further nodes that have all of the data if restored backups count (`VolumeLocation.restored_on`)."""
         each = ({id for copy in copies for id in (copy.node_id, copy.restored_on)} for copies in self.copies)
-        return _common(each) - self.nodes - {""}
+        return _intersection(each) - self.nodes - {""}
 
     @property
     def moving(self) -> VolumeLocation | None:
@@ -56,19 +61,19 @@ class SlotData(NamedTuple):
         return next((copy for copies in self.copies for copy in copies if copy.move), None)
 
     def left_behind(self, node_id: str) -> list[VolumeLocation]:
-        """List the copies that a task on this node does without."""
+        """List the copies whose data a task would lack if it ran on this node."""
         elsewhere = (copies for copies in self.copies if all(copy.node_id != node_id for copy in copies))
         excluded = (copy for copy in self.excluded if copy.node_id != node_id)
         return [*(copy for copies in elsewhere for copy in copies), *excluded]
 
 
-def _common(sets: Iterable[set[str]]) -> frozenset[str]:
+def _intersection(sets: Iterable[set[str]]) -> frozenset[str]:
     first, *others = list(sets) or [set[str]()]
     return frozenset(first.intersection(*others))
 
 
 class ServiceVolumes:
-    """The local volumes of one revision's tasks. It caches what it reads, so it serves for one planning pass."""
+    """The local volumes of one revision's tasks. It caches what it reads, so an instance is valid for one pass."""
 
     def __init__(self, view: View, cluster: Cluster, service: Service, revision: Revision) -> None:
         self.service = service
@@ -81,11 +86,14 @@ class ServiceVolumes:
 
     @property
     def borrows(self) -> bool:
-        """Whether the tasks make no claims: those of a one-off task that is meant to end."""
+        """Whether the tasks use volumes without claiming them. That is so for a one-off task that runs as a job."""
         return self.spec.one_off is not None and self.spec.mode.kind.job
 
     def names(self, task: Task, node: Node = _ANY_NODE) -> Mapping[str, bool]:
-        """Return the volumes of a task on a node, and whether it writes to each. Without a node: those it has on any."""
+        """Map the name of each volume that a task mounts on a node to whether the task writes to it.
+
+        Without a node, the volumes whose names depend on the node are left out.
+        """
         found = dict[str, bool]()
         for mount in self._mounts:
             if node is not _ANY_NODE or not depends_on_node(mount):
@@ -105,8 +113,11 @@ class ServiceVolumes:
         mine = (self.service.name, task.slot)
         return next((claim for claim in location.claims if (claim.service, claim.slot) == mine), None)
 
-    def holding_claim(self, location: VolumeLocation, task: Task) -> VolumeClaim | None:
-        """Return the claim that holds a volume for a task. A job has one for all of its slots, which may be thousands."""
+    def binding_claim(self, location: VolumeLocation, task: Task) -> VolumeClaim | None:
+        """Return the claim that binds a task to a copy: that of its slot or, for a job, that of any of its slots.
+
+        A job makes only one claim to a copy, because it may have thousands of slots.
+        """
         if not self.spec.mode.kind.job:
             return self.claim_of(location, task)
         return next((claim for claim in location.claims if claim.service == self.service.name), None)
@@ -116,6 +127,7 @@ class ServiceVolumes:
         return [location for mount in self._mounts for location in self._claimed_for(mount, task)]
 
     def _claimed_for(self, mount: Mount, task: Task) -> list[VolumeLocation]:
+        """List the copies of one mount's volume that the slot of a task claims."""
         return [
             location
             for location in self._view.find(VolumeLocation, BY_SLOT, (self.service.name, task.slot))
@@ -127,46 +139,55 @@ class ServiceVolumes:
         copies, excluded = list[Sequence[VolumeLocation]](), list[VolumeLocation]()
         for mount in self._mounts:
             found: Sequence[VolumeLocation] = self._claimed_for(mount, task)
-            # Nodes may have copies of a folder that nobody knows of, so a service only prefers that of another.
+            # A slot without a claim follows the copies that exist. Folders are an exception, because any node may have
+            # the folder without the managers knowing: only a one-off task follows them. A service merely prefers the
+            # node where another service has the folder.
             if not found and not depends_on_node(mount) and (self.borrows or not is_folder(mount.source)):
                 name = volume_name(mount, self.spec, task, _ANY_NODE)
-                found = self._without_claim(name, writes=not mount.read_only)
+                found = self._followed_without_claim(name, writes=not mount.read_only)
             if allowed := [copy for copy in found if not (copy.superseded or self._is_excluded(copy, task))]:
                 copies.append(allowed)
             else:
                 excluded += found
         return SlotData(copies, excluded)
 
-    def _without_claim(self, name: str, *, writes: bool) -> Sequence[VolumeLocation]:
-        """Find the copies that a slot without a claim follows; if there are none, those that are superseded."""
+    def _followed_without_claim(self, name: str, *, writes: bool) -> Sequence[VolumeLocation]:
+        """Find the copies of a volume that a slot without a claim follows.
+
+        A job follows the copies that it claims. Otherwise `copies_to_follow` decides. If that finds none, the
+        superseded copies with data are returned, which `find` lists as `excluded`. The result is empty for a replica
+        that writes if another slot of its service claims the volume: each such replica gets a copy of its own.
+        """
         if (name, writes) not in self._unclaimed:
-            copies = [each for each in self._current(name) if not each.shared]
+            copies = [each for each in self._not_superseded(name) if not each.shared]
             is_job = self.spec.mode.kind.job
-            spreads = writes and not is_job and any(map(self._is_taken, copies))
-            best = [each for each in copies if is_job and self.holding_claim(each, _ANY_TASK)] or counting(
-                copies
-            )
+            needs_own_copy = writes and not is_job and any(map(self._is_claimed_by_slot, copies))
+            best = [
+                each for each in copies if is_job and self.binding_claim(each, _ANY_TASK)
+            ] or copies_to_follow(copies)
             old = [
                 each
                 for each in self._view.find(VolumeLocation, BY_VOLUME, name)
                 if each.used and each.superseded and not each.leftover
             ]
             old.sort(key=lambda each: each.meta.version, reverse=True)  # the last one superseded first
-            self._unclaimed[name, writes] = () if spreads else best or old
+            self._unclaimed[name, writes] = () if needs_own_copy else best or old
         return self._unclaimed[name, writes]
 
-    def rivals(self, data: SlotData) -> list[VolumeLocation]:
-        """List the copies of a task's first volume that is in doubt since a restore of the cluster."""
+    def copies_in_doubt(self, data: SlotData) -> list[VolumeLocation]:
+        """Find the first of a task's volumes that is in doubt after a restore of the cluster, and list its copies."""
         for followed in data.copies:
             if self.spec.mode.replicas > 1 and not any(each.claims for each in followed):
-                continue  # each replica takes one of them
-            if found := rivals(followed, self._view.find(VolumeLocation, BY_VOLUME, followed[0].name)):
+                continue  # no choice is needed: each replica takes one of the unclaimed copies
+            if found := copies_in_doubt(
+                followed, self._view.find(VolumeLocation, BY_VOLUME, followed[0].name)
+            ):
                 return found
         return []
 
-    def rivals_text(self, data: SlotData) -> str:
-        """Name the `rivals` of a task's data, and how to choose; empty if there are none."""
-        return choice_text(found, self._view.all(Node)) if (found := self.rivals(data)) else ""
+    def doubt_text(self, data: SlotData) -> str:
+        """Name the `copies_in_doubt` of a task's data, and how to choose; empty if there are none."""
+        return choice_text(found, self._view.all(Node)) if (found := self.copies_in_doubt(data)) else ""
 
     def unheard_text(self, data: SlotData) -> str:
         """Name the nodes that may have newer data than a restored backup knows; empty if there are none."""
@@ -176,21 +197,28 @@ class ServiceVolumes:
 
     @cached_property
     def unknown_data_text(self) -> str:
-        """Say why tasks without known data wait after a restore. Only those that wait for ever do so for silent nodes."""
+        """Why tasks without known data must wait after a restore of the cluster; empty if they need not.
+
+        They wait for the unheard nodes, which may have their data. An unheard node that is down counts only if the
+        service's data wait has no timeout. Tasks that make no claims (`borrows`) never wait.
+        """
         nodes = filter(None, (self._view.get(Node, id) for id in self._cluster.unheard_nodes))
         for_ever = self.wait_ns("", SlotData((), ())) == FOREVER_NS
         unheard = [node.id for node in nodes if for_ever or node.status.state is not NodeState.DOWN]
         return unheard_text(unheard, self._view.all(Node)) if unheard and not self.borrows else ""
 
     def spare_nodes(self, task: Task) -> tuple[frozenset[str], frozenset[str]]:
-        """Find the nodes with copies of a task's volumes that its service does not claim: those with data, and all."""
+        """Find the nodes with a copy of a task's volumes that is neither superseded nor claimed by its service.
+
+        Returns two sets: the nodes where such a copy has data, and all of these nodes.
+        """
         names = frozenset(self.names(task))
         if names not in self._spare:
-            found = (each for name in names for each in self._current(name))
+            found = (each for name in names for each in self._not_superseded(name))
             spare = [
                 each for each in found if all(claim.service != self.service.name for claim in each.claims)
             ]
-            filled = (each for each in spare if (each.claims or each.used) and not each.shared)
+            filled = filter(has_local_data, spare)
             self._spare[names] = frozenset(e.node_id for e in filled), frozenset(e.node_id for e in spare)
         return self._spare[names]
 
@@ -209,15 +237,15 @@ class ServiceVolumes:
         return next((each for each in found if each.move), None)
 
     def forget(self) -> None:
-        """Drop what was cached, as claims have changed."""
+        """Clear the caches. Call this after a change of claims."""
         self._unclaimed.clear()
         self._spare.clear()
 
-    def _current(self, name: str) -> list[VolumeLocation]:
+    def _not_superseded(self, name: str) -> list[VolumeLocation]:
         return [each for each in self._view.find(VolumeLocation, BY_VOLUME, name) if not each.superseded]
 
-    def _is_taken(self, location: VolumeLocation) -> bool:
-        """Tell whether a slot that the service has now claims a volume."""
+    def _is_claimed_by_slot(self, location: VolumeLocation) -> bool:
+        """Tell whether a slot of this service claims a copy. Slots that were scaled away do not count."""
         return any(each.service == self.service.name and each.slot in self._slots for each in location.claims)
 
     @cached_property
@@ -229,7 +257,7 @@ class ServiceVolumes:
         """Tell whether the node of a copy fails a constraint that is new since the claim. See `VolumeClaim`."""
         if not (constraints := self.spec.task.placement.constraints):
             return False
-        claim = self.holding_claim(location, task)
+        claim = self.binding_claim(location, task)
         new = tuple(each for each in constraints if claim is None or each not in claim.constraints)
         return not all(each.holds(self.node_of(location)) for each in parse_all(new))
 
@@ -242,13 +270,13 @@ class ServiceVolumes:
         return MissingData(location.name, location.node_id, node_name(self.node_of(location)), state)
 
     def wait_ns(self, node_id: str, data: SlotData) -> int:
-        """Say how long a task waits for this node. The service's current spec counts, also for its older tasks.
+        """Return how long a task waits for the node with its data. The service's current spec counts, also for old tasks.
 
-        Only the service's own setting ends the wait for a choice among `rivals`.
+        A task whose volume is in doubt waits for ever, unless the service sets a data wait of its own.
         """
         current = self._view.get(Revision, self.service.revision_id)
         spec = self.spec if current is None else current.spec
-        if spec.task.placement.data_wait_ns is None and self.rivals(data):
+        if spec.task.placement.data_wait_ns is None and self.copies_in_doubt(data):
             return FOREVER_NS
         return data_wait_ns(self._cluster.spec, spec, self._view.get(Node, node_id))
 
@@ -267,7 +295,7 @@ def volumes_of(view: View, service: Service, revision: Revision) -> ServiceVolum
         or not _binding_mounts(view, service, revision)
     ):
         return None
-    cluster = next(iter(view.all(Cluster)), None)
+    cluster = find_cluster(view)
     if cluster is None or cluster.feature_level < VOLUME_LOCATIONS.level:
         return None
     return ServiceVolumes(view, cluster, service, revision)

@@ -18,9 +18,9 @@ from covey.model.states import ServiceModeKind
 from covey.model.tables import NetworkTable
 from manager.control.services.changes import promote_service
 from manager.store.draft import Draft
-from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from tests.sim.checkers import InvariantViolation
+from tests.sim.plans import PlannedState
 
 if TYPE_CHECKING:
     from tests.sim.client import Client
@@ -56,26 +56,24 @@ class CanaryChecker:
         self.world = world
         self.promoted: set[str] = set()  # tasks
 
-    def committed(self, commit: Commit, tables: Tables) -> None:
+    def committed(self, commit: Commit, read: PlannedState) -> None:
         for change in commit.changes:
             match change.before, change.after:
                 case Task(canary=True), Task(canary=False) as task:
                     self.promoted.add(task.id)
                     if container := self.world.containers.running.get(task.id):
                         self.world.containers.running[task.id] = dataclasses.replace(container, task=task)
-                case None, Task() as task if (service := tables.get(Service, task.service_id)).trial:
-                    self._check_new_task(task, service, tables)
+                case None, Task() as task if (service := read.get(Service, task.service_id)).trial:
+                    self._check_new_task(task, service, read)
 
-    def _check_new_task(self, task: Task, service: Service, tables: Tables) -> None:
-        own, current = tables.get(Revision, task.revision_id), tables.get(Revision, service.revision_id)
-        if current.meta.version > self.world.rollouts.planned_at[task.id]:
-            return  # the request came while the plan was being committed
+    def _check_new_task(self, task: Task, service: Service, read: PlannedState) -> None:
+        own, current = read.get(Revision, task.revision_id), read.get(Revision, service.revision_id)
         if (own.restart_generation == current.restart_generation) != task.canary:
             raise InvariantViolation(f"during a trial of revision {current.number}, {task} gets {own.number}")
         if task.canary:
             slots = {
                 each.slot
-                for each in tables.all(Task)
+                for each in read.all(Task)
                 if each.service_id == service.id and each.canary and each.desired_state.wants_up
             }
             if len(slots) > max(canary_count(current.spec), *(each.before for each in current.scalings), 0):

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from covey import errors
+from covey.derived.stable_revision import current_revision
 from covey.model.objects import Node, NodeDescription, Service
 from covey.model.specs import (
     ContainerSpec,
@@ -120,7 +121,7 @@ class Client:
             if not candidates:
                 return
             service = self.rng.choice(candidates)
-            spec = services.current_revision(draft, service).spec
+            spec = current_revision(draft, service).spec
             fewest = 0 if self.world.faults.affect_agents else spec.mode.replicas
             wanted = self.rng.randint(fewest, max(fewest, 5))
             mode = replace(spec.mode, replicas=wanted)

@@ -63,7 +63,7 @@ def _service_problems(world: "World", tables: Tables, service: Service) -> Itera
             yield f"is stopped, and {len(running)} of its tasks run"
         return
     if service.trial is not None:
-        yield "holds at its canaries"
+        yield "waits at its canaries"
         return
     status = service.update_status
     waiting = _pending(revision, tasks)

@@ -8,8 +8,10 @@ from msgspec.structs import replace
 from agent.session.events import ConditionsChanged
 from covey import errors
 from covey.model import conditions
-from covey.model.objects import NodeCondition
+from covey.model.objects import NodeCondition, Task
+from manager.store.view import View
 from tests.sim.profiles import ORCHESTRATION, configure_operator, configure_orchestration
+from tests.sim.rollouts import is_healthy
 
 if TYPE_CHECKING:
     from tests.sim.agent import Agent
@@ -220,6 +222,18 @@ class Faults:
         effects = (conditions.EFFECT_EXCLUDE, conditions.EFFECT_UNREACHABLE, conditions.EFFECT_RANK_LAST)
         reported = (NodeCondition("trouble", "cause", "remedy", effect=rng.choice(effects)),)
         rng.choice(self.world.agents).feed(ConditionsChanged(rng.choice((reported, reported, ()))))
+
+    def on_drain(self, node_id: str, view: View) -> None:
+        """In a run with conditions, cut off the other tasks of a service that has one on the node to be drained."""
+        if not self._has_conditions or self.world.faults_stopped:
+            return
+        running = [task for task in view.all(Task) if is_healthy(task)]
+        services = sorted({task.service_id for task in running if task.node_id == node_id})
+        chosen = self._conditions_rng.choice(services) if services else ""
+        others = {task.node_id for task in running if task.service_id == chosen} - {node_id}
+        reported = (NodeCondition("trouble", "cause", "remedy", effect=conditions.EFFECT_UNREACHABLE),)
+        for agent in self.world.agents:
+            agent.feed(ConditionsChanged(reported if agent.name in others else ()))
 
     def _restart_after(self, pauses_ms: tuple[int, ...], agent: "Agent") -> None:
         self.world.clock.after(

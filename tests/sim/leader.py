@@ -106,7 +106,7 @@ class SimulatedLeader:
                 self._restart_later()
             self._schedule_wake()
 
-        self.world.rollouts.planned(effect.transaction, self.manager.tables.index)
+        self.world.rollouts.planned(effect.transaction, self.manager.tables)
         self.manager.commit(effect.transaction, outcome)
 
     def _restart_later(self) -> None:

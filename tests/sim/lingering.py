@@ -2,22 +2,21 @@
 
 * A healthy task that lingers gets no stop signal.
 * It lingers for its whole time, unless at some moment it or all other tasks of its service did not serve, or the
-  service was removed. Previews do not serve: they get none of the service's traffic.
+  service was removed. Previews do not serve, nor do tasks on nodes that are down or unreachable.
 """
 
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from agent.tasks.lifecycle import Goal
-from covey.model.canaries import preview_name
 from covey.model.lingering import linger_of
-from covey.model.objects import Node, Revision, Service, Task
-from covey.model.states import HealthState, NodeState, TaskState
+from covey.model.objects import Service, Task
+from covey.model.states import HealthState, TaskState
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
 from tests.sim.checkers import InvariantViolation
-from tests.sim.rollouts import is_healthy
+from tests.sim.rollouts import is_on_reachable_node, is_reached
 
 if TYPE_CHECKING:
     from tests.sim.world import World
@@ -58,21 +57,9 @@ class LingerChecker:
 
 def _must_linger(task: Task, tables: Tables) -> bool:
     service = tables.get(Service, task.service_id)
-    if service is None or service.pending_delete or not _is_up(task, tables):
+    if service is None or service.pending_delete or not is_on_reachable_node(task, tables):
         return False
     if task.status.state is not TaskState.RUNNING or task.status.health is HealthState.UNHEALTHY:
         return False
     others = tables.find(Task, BY_SERVICE, service.id)
-    return any(
-        is_healthy(other) and _is_up(other, tables) and not _is_preview(other, tables) for other in others
-    )
-
-
-def _is_preview(task: Task, tables: Tables) -> bool:
-    revision = tables.get(Revision, task.revision_id)
-    return revision is not None and bool(preview_name(revision.spec, task))
-
-
-def _is_up(task: Task, tables: Tables) -> bool:
-    node = tables.get(Node, task.node_id)
-    return node is not None and node.status.state is not NodeState.DOWN
+    return any(is_reached(other, tables) for other in others)

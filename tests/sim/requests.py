@@ -345,6 +345,8 @@ def change_availability(client: "Client") -> None:
             wanted = Availability.ACTIVE
         put(draft, node, wanted, expected)
         drained[:] = [node.id] * (wanted is Availability.DRAIN)
+        if drained:
+            client.world.faults.on_drain(node.id, draft)
 
     def put(draft: Draft, node: Node, wanted: Availability, expected: list[Expectation]) -> None:
         deadline_ns = rng.choice((0, 2 * _S, 10 * _S))

@@ -1,7 +1,7 @@
 """Invariants of the planners, checked at every commit: which tasks are stopped, when, and how many at a time.
 
 A task is *taken down* if it is told to stop although it is healthy, its node is up and may keep it, its slot and its
-service remain, and no other healthy task is in its slot. The slot is then *down* until it has a healthy task again, or
+service remain, and no task that is as good is in its slot. The slot is then *down* until it has a healthy task again, or
 until a replacement exits, loses its node or misses the start deadline: from then on the planners are not to blame.
 
 * Stop-first: a rollout has at most `parallelism` slots down at once (0: no limit). So of R replicas at least R -
@@ -12,21 +12,25 @@ until a replacement exits, loses its node or misses the start deadline: from the
   ready (start-first: healthy). If a rollout takes it down earlier, that counts towards the rollout's limit. A
   replacement that waits for its data is not waited for. The same holds, without a deadline, for a node whose tasks
   cannot be reached.
-* A plan is checked against the state that it was made from, not against changes committed while it was in flight.
+* Nor does a drain take down the last task that clients reach, while another slot has a task that may come to serve.
 * Scaling down leaves as many slots as desired.
 * The commit that tells a task to stop also deactivates its endpoints.
 * A job creates no task in a slot that has completed in the same iteration, nor beyond its total. A task that is
   reported as complete did exit with code 0.
 * No task is told to start while its service waits for a dependency.
+
+A plan is judged by the state that it has read (`plans`).
 """
 
 import math
 from collections import defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from covey.model.canaries import preview_name
 from covey.model.conditions import excluding, is_unreachable
 from covey.model.constraint import parse_all
 from covey.model.objects import Endpoint, Node, Revision, Service, Task
@@ -37,14 +41,17 @@ from covey.model.states import (
     HealthState,
     NodeState,
     ServiceModeKind,
+    SilenceState,
     TaskState,
     UpdateOrder,
 )
+from covey.model.stored_objects import StoredObjects
 from manager.store.tables import Tables
 from manager.store.transaction import Commit, Transaction
 from manager.store.view import BY_SERVICE, BY_TASK
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import SlotKey, iteration_of, slot_key
+from tests.sim.plans import PlannedState, Plans
 
 if TYPE_CHECKING:
     from tests.sim.world import World
@@ -61,70 +68,51 @@ class RolloutChecker:
     drained_ms: dict[str, float] = field(default_factory=dict)
     # The log index at which each slot of a job completed.
     completed: dict[tuple[SlotKey, int], int] = field(default_factory=dict)
-    # By task: the log index from which its last plan was made.
-    planned_at: dict[str, int] = field(default_factory=dict)
-    # By service or node: the log index at which its last rollout, drain or outage ended.
-    ended_at: dict[str, int] = field(default_factory=dict)
-    # By service: the log index at which it was last stopped, and the indexes of its last stop that has ended.
-    stopped_at: dict[str, int] = field(default_factory=dict)
-    was_stopped: dict[str, range] = field(default_factory=dict)
     # Tasks that were planned while a task on a drained or unreachable node was in their slot.
     replacements: set[str] = field(default_factory=set)
+    plans: Plans = field(default_factory=Plans)
 
-    def planned(self, transaction: Transaction, index: int) -> None:
-        """Record the log index from which a proposed plan was made."""
-        for task in transaction.put:
-            if isinstance(task, Task):
-                self.planned_at[task.id] = index
+    def planned(self, transaction: Transaction, tables: Tables) -> None:
+        """Record the state from which a proposed plan was made."""
+        if any(isinstance(each, Task) for each in transaction.put):
+            self.plans.add(transaction, self._state(tables, transaction))
 
-    def _planned_before_end(self, id: str, task: Task) -> bool:
-        """Whether a task's change was planned before the rollout, drain or outage of service or node `id` ended."""
-        return task.id in self.planned_at and self.ended_at.get(id, 0) > self.planned_at[task.id]
+    def _state(self, tables: Tables, transaction: Transaction) -> PlannedState:
+        now_ms = self.world.clock.now_ms
+        return PlannedState(
+            tables, transaction, {id: now_ms - since for id, since in self.drained_ms.items()}
+        )
 
-    def _planned_while_stopped(self, task: Task) -> bool:
-        """Whether a task's change carries out a stop of its service, which the user has started again since."""
-        return self.planned_at.get(task.id, -1) in self.was_stopped.get(task.service_id, ())
-
-    def committed(self, commit: Commit, tables: Tables) -> None:
-        """Check a commit that the tables have applied."""
+    def committed(self, commit: Commit, tables: Tables) -> PlannedState:
+        """Check a commit that the tables have applied, and return the state by which it is judged."""
+        read = self.plans.take(commit) or self._state(tables, Transaction())
         stopped: dict[str, list[Task]] = defaultdict(list)
         for change in commit.changes:
             before, after = change.before, change.after
             if isinstance(after, Node):
-                self._on_node_change(before if isinstance(before, Node) else Node(), after, tables.index)
+                self._on_node_change(before if isinstance(before, Node) else Node(), after)
             elif isinstance(after, Task):
                 was = before if isinstance(before, Task) else None
-                self._check_job(was, after, tables)
+                self._check_job(was, after, tables, read)
                 self._check_dependencies(was, after, tables)
                 if was is None and any(
-                    self._is_leaving(other, tables) or self._planned_before_end(other.node_id, after)
-                    for other in self._others_in_slot(after, tables)
+                    self._is_leaving(each, read) for each in self._others_in_slot(after, read)
                 ):
                     self.replacements.add(after.id)
                 if was is not None and was.desired_state.wants_up and not after.desired_state.wants_up:
                     self._check_endpoints(was, tables)
-                    if is_healthy(was) and not self._planned_while_stopped(was):
+                    if is_healthy(was):
                         # A canary that this commit also promotes is in another slot now, as its replacement is.
                         stopped[after.service_id].append(replace(was, canary=after.canary, slot=after.slot))
-            elif isinstance(before, Service):
-                self._on_service_change(before, after, tables.index)
+            elif isinstance(before, Service) and (after is None or after.stopped):
+                self.down.pop(before.id, None)
         for id in {t.service_id for c in commit.changes for t in (c.before, c.after) if isinstance(t, Task)}:
-            service = tables.get(Service, id)
-            if service is not None:
-                self._clear_recovered_slots(service, tables)
-                self._check_stops(service, stopped.get(id, []), tables)
+            self._clear_recovered_slots(id, tables)
+            if (service := read.get(Service, id)) is not None:
+                self._check_stops(service, stopped.get(id, []), read)
+        return read
 
-    def _on_service_change(self, before: Service, after: Service | None, index: int) -> None:
-        if before.update_status.state.in_progress:
-            self.ended_at[before.id] = index
-        if after is None:
-            self.down.pop(before.id, None)
-        elif after.stopped:
-            self.stopped_at.setdefault(after.id, index)
-        elif after.id in self.stopped_at:
-            self.was_stopped[after.id] = range(self.stopped_at.pop(after.id), index)
-
-    def _on_node_change(self, before: Node, after: Node, index: int) -> None:
+    def _on_node_change(self, before: Node, after: Node) -> None:
         is_up = after.spec.availability is Availability.ACTIVE and after.status.state is NodeState.READY
         if not is_up or excluding(after) is not None:
             for down in self.down.values():  # a global service has no slot there for now
@@ -133,12 +121,8 @@ class RolloutChecker:
         draining = after.spec.availability is Availability.DRAIN
         if draining and before.spec.availability is not Availability.DRAIN:
             self.drained_ms[after.id] = self.world.clock.now_ms
-        elif not draining and self.drained_ms.pop(after.id, None) is not None:
-            self.ended_at[after.id] = index
-        if is_unreachable(before) and not is_unreachable(after):
-            self.ended_at[after.id] = index
-        if before.status.state is NodeState.DOWN and after.status.state is not NodeState.DOWN:
-            self.ended_at[after.id] = index
+        elif not draining:
+            self.drained_ms.pop(after.id, None)
 
     def _check_dependencies(self, before: Task | None, after: Task, tables: Tables) -> None:
         service = tables.get(Service, after.service_id)
@@ -157,11 +141,11 @@ class RolloutChecker:
                     f"task {task.id} is told to stop, and its endpoint {endpoint.id} stays active"
                 )
 
-    def _clear_recovered_slots(self, service: Service, tables: Tables) -> None:
-        down = self.down.get(service.id)
+    def _clear_recovered_slots(self, service_id: str, tables: Tables) -> None:
+        down = self.down.get(service_id)
         if not down:
             return
-        tasks = self._by_slot(service, tables)
+        tasks = self._by_slot(tables.find(Task, BY_SERVICE, service_id))
         for slot, before in list(down.items()):
             here = tasks.get(slot, [])
             overdue = any(self._overdue(task) for task in here)
@@ -175,38 +159,24 @@ class RolloutChecker:
         waited_ms = self.world.clock.now_ms - self.world.history.created_ms[task.id]
         return task.desired_state.wants_up and 0 < deadline_ns / 1e6 <= waited_ms
 
-    def _by_slot(self, service: Service, tables: Tables) -> dict[SlotKey, list[Task]]:
+    def _by_slot(self, tasks: Iterable[Task]) -> dict[SlotKey, list[Task]]:
         slots: dict[SlotKey, list[Task]] = defaultdict(list)
-        for task in tables.find(Task, BY_SERVICE, service.id):
+        for task in tasks:
             if task.desired_state is not TaskState.REMOVE:
                 slots[slot_key(task, self._revision(task))].append(task)
         return slots
 
-    def _others_in_slot(self, task: Task, tables: Tables) -> list[Task]:
+    def _others_in_slot(self, task: Task, read: PlannedState) -> list[Task]:
         """Return the other live tasks in a task's slot."""
         slot = slot_key(task, self._revision(task))
         return [
             other
-            for other in tables.find(Task, BY_SERVICE, task.service_id)
-            if other.id != task.id
-            and other.desired_state.wants_up
-            and not other.status.state.terminal
-            and slot_key(other, self._revision(other)) == slot
+            for other in read.tasks_of(task.service_id)
+            if other.id != task.id and _is_live(other) and slot_key(other, self._revision(other)) == slot
         ]
 
-    def _just_ended(self, task: Task, tables: Tables) -> bool:
-        """Whether another task of the slot ended after this task's stop was planned."""
-        slot, planned_at = slot_key(task, self._revision(task)), self.planned_at.get(task.id, tables.index)
-        return any(
-            other.id != task.id
-            and other.status.state in _EXITED_OR_LOST
-            and other.meta.version > planned_at
-            and slot_key(other, self._revision(other)) == slot
-            for other in tables.find(Task, BY_SERVICE, task.service_id)
-        )
-
-    def _is_leaving(self, task: Task, tables: Tables) -> bool:
-        node = tables.get(Node, task.node_id)
+    def _is_leaving(self, task: Task, read: PlannedState) -> bool:
+        node = read.get(Node, task.node_id)
         return node is not None and _hands_over(node)
 
     def _ended(self, tasks: list[Task]) -> set[str]:
@@ -214,116 +184,111 @@ class RolloutChecker:
         lost_tasks = self.world.history.lost_tasks
         return {task.id for task in tasks if task.status.state in _EXITED_OR_LOST or task.id in lost_tasks}
 
-    def _check_stops(self, service: Service, stopped: list[Task], tables: Tables) -> None:
-        revision = tables.get(Revision, service.revision_id)
+    def _check_stops(self, service: Service, stopped: list[Task], read: PlannedState) -> None:
+        revision = read.get(Revision, service.revision_id)
         if revision is None or service.pending_delete or service.stopped or revision.spec.mode.kind.job:
             self.down.pop(service.id, None)
             return
         if stopped and revision.spec.mode.kind is ServiceModeKind.REPLICATED:
-            self._check_scale_down(service, revision, stopped, tables)
-        # A rollout during a hold is that of the stable revision, and goes by the settings of that.
-        own = (service.trial and tables.get(Revision, service.trial.settings_revision_id)) or revision
+            self._check_scale_down(service, revision, stopped, read)
+        # A rollout during a trial is that of the stable revision, and goes by the settings of that.
+        own = (service.trial and read.get(Revision, service.trial.settings_revision_id)) or revision
         config = own.spec.rollback if service.update_status.state.rollback else own.spec.update
-        taken_down = [task for task in stopped if self._taken_down(task, service, revision, config, tables)]
+        taken_down = [task for task in stopped if self._taken_down(task, service, revision, config, read)]
         if not taken_down:
             return
-        down, here = self.down[service.id], self._by_slot(service, tables)
+        down, here = self.down[service.id], self._by_slot(read.tasks_of(service.id))
         for slot in (slot_key(task, self._revision(task)) for task in taken_down):
             down.setdefault(slot, self._ended(here[slot]))
-        before = tables.get(Revision, service.previous_revision_id) or revision
-        earlier = before.spec.update, before.spec.rollback
-        planned_at = self.planned_at.get(taken_down[0].id, tables.index)
-        in_flight = planned_at < service.meta.version < tables.index  # planned with the old configuration
-        stops_first = in_flight and any(each.order is UpdateOrder.STOP_FIRST for each in earlier)
-        stops_first = stops_first or all(self._makes_room(task, tables) for task in taken_down)
-        if config.order is UpdateOrder.START_FIRST and not stops_first:
+        makes_room = all(self._makes_room(task, read) for task in taken_down)
+        if config.order is UpdateOrder.START_FIRST and not makes_room:
             raise InvariantViolation(
                 f"task {taken_down[0].id} of {service.name} is told to stop, and nothing runs in its slot, though its "
                 "service starts first"
             )
-        limit = config.parallelism
         if not service.update_status.state.in_progress:
-            if not self._planned_before_end(service.id, taken_down[0]):
-                raise InvariantViolation(
-                    f"task {taken_down[0].id} of {service.name} is healthy, and is told to stop for no reason"
-                )
-            in_flight = True
-        if in_flight:
-            known = [each.parallelism for each in (config, *earlier)]
-            limit = max(known) if all(known) else 0
-        if limit and len(down) > limit:
             raise InvariantViolation(
-                f"{len(down)} slots of {service.name} are down at once, and {limit} may be; the "
+                f"task {taken_down[0].id} of {service.name} is healthy, and is told to stop for no reason"
+            )
+        if 0 < config.parallelism < len(down):
+            raise InvariantViolation(
+                f"{len(down)} slots of {service.name} are down at once, and {config.parallelism} may be; the "
                 f"last is {taken_down[-1].slot} ({taken_down[-1].id})"
             )
 
-    def _makes_room(self, task: Task, tables: Tables) -> bool:
+    def _makes_room(self, task: Task, read: PlannedState) -> bool:
         """Whether a task has a volume, and its replacement has found no room beside it."""
-        was_pending = self.world.history.unplaced.intersection(
-            t.id for t in self._others_in_slot(task, tables)
-        )
+        was_pending = self.world.history.unplaced.intersection(t.id for t in self._others_in_slot(task, read))
         return bool(self._revision(task).spec.task.container.mounts and was_pending)
 
     def _taken_down(
-        self, task: Task, service: Service, revision: Revision, config: UpdateConfig, tables: Tables
+        self, task: Task, service: Service, revision: Revision, config: UpdateConfig, read: PlannedState
     ) -> bool:
         """Whether a rollout took this task down. Raises if it was stopped too early on a drained node."""
-        now = tables.get(Task, task.id)
-        node = tables.get(Node, task.node_id)
+        now, node = read.get(Task, task.id), read.get(Node, task.node_id)
         if now is None or now.desired_state is TaskState.REMOVE:
             return False
         if node is None or node.status.state is NodeState.DOWN or not self._may_stay(node, revision):
             return False
-        others = self._others_in_slot(task, tables)
-        if any(is_healthy(other) for other in others) or self._just_ended(task, tables):
+        others, was_reached = self._others_in_slot(task, read), is_reached(task, read)
+        if any(is_reached(other, read) if was_reached else is_healthy(other) for other in others):
             return False
         prepared = (
             o for o in others if o.move and o.move.task_id == task.id and o.status.state >= TaskState.READY
         )
         if any(self._revision(other).spec.update.order is UpdateOrder.STOP_FIRST for other in prepared):
             return False
-        if _hands_over(node) or self._planned_before_end(node.id, task):
-            return not revision.spec.mode.kind.everywhere and self._left_early(
-                task, node, others, service, config
-            )
+        if _hands_over(node):
+            is_global = revision.spec.mode.kind.everywhere
+            return not is_global and self._left_early(task, others, service, config, read)
         return True
 
     def _left_early(
-        self, task: Task, node: Node, others: list[Task], service: Service, config: UpdateConfig
+        self, task: Task, others: list[Task], service: Service, config: UpdateConfig, read: PlannedState
     ) -> bool:
         """Whether a task leaves a drained node before the deadline, with no replacement ready.
 
         Only a rollout may do that, and a slot that waits for its data on that node.
         """
+        node = read.get(Node, task.node_id)
         endless = is_unreachable(node) and node.spec.availability is Availability.ACTIVE
         deadline_ms = math.inf if endless else node.spec.drain_deadline_ns / 1e6
-        waited_ms = self.world.clock.now_ms - self.drained_ms.get(node.id, 0.0)
-        enough = TaskState.RUNNING if config.order is UpdateOrder.START_FIRST else TaskState.READY
-        if waited_ms >= deadline_ms or any(other.status.state >= enough for other in others):
-            return False
+        waited_ms = read.drained_ms.get(node.id, 0.0) + 1  # the leader's clock has whole milliseconds
         awaited = (other.missing_data for other in others if other.id in self.world.history.unplaced)
-        if any(data and data.node_id == node.id for data in awaited):
+        if waited_ms >= deadline_ms or any(data and data.node_id == node.id for data in awaited):
             return False
-        if not service.update_status.state.in_progress:
-            raise InvariantViolation(
-                f"task {task.id} on the drained node {node.id} is told to stop after {waited_ms:.0f} ms of "
-                f"{deadline_ms:.0f}, and nothing is ready in its slot"
-            )
-        return True
+        enough = TaskState.RUNNING if config.order is UpdateOrder.START_FIRST else TaskState.READY
+        is_ready = any(other.status.state >= enough for other in others)
+        if service.update_status.state.in_progress:
+            return not is_ready
+        told = f"task {task.id} is told to leave the drained node {node.id} after {waited_ms:.0f} ms of {deadline_ms:.0f}"
+        if not is_ready:
+            raise InvariantViolation(f"{told}, and nothing is ready in its slot")
+        if self._was_last_reached(task, others, read):
+            raise InvariantViolation(f"{told}, and it was the last that clients reach")
+        return False
+
+    def _was_last_reached(self, task: Task, in_slot: list[Task], read: PlannedState) -> bool:
+        """Whether clients reach no task any more, although another slot has one that they could have waited for."""
+        left = [each for each in read.tasks_of(task.service_id) if _is_live(each) and not each.canary]
+        may_come = any(each not in in_slot and each.silence is not SilenceState.REPLACEABLE for each in left)
+        waits_for_data = any(each.missing_data for each in left)  # the task before it has had to stop at once
+        is_served = any(is_reached(each, read) for each in left)
+        return is_reached(task, read) and may_come and not (is_served or waits_for_data)
 
     def _may_stay(self, node: Node, revision: Revision) -> bool:
         return all(c.holds(node) for c in parse_all(revision.spec.task.placement.constraints))
 
     def _check_scale_down(
-        self, service: Service, revision: Revision, stopped: list[Task], tables: Tables
+        self, service: Service, revision: Revision, stopped: list[Task], read: PlannedState
     ) -> None:
         """Check that scaling down left enough slots, for the current or the previous revision."""
-        present = [tables.get(Task, task.id) for task in stopped]
+        present = [read.get(Task, task.id) for task in stopped]
         if not any(task is not None and task.desired_state is TaskState.REMOVE for task in present):
             return
-        before = tables.get(Revision, service.previous_revision_id) or revision
+        before = read.get(Revision, service.previous_revision_id) or revision
         wanted = min(revision.spec.mode.replicas, before.spec.mode.replicas)
-        left = len(self._by_slot(service, tables))
+        left = len(self._by_slot(read.tasks_of(service.id)))
         if left < wanted:
             raise InvariantViolation(f"{left} slots of {service.name} are left of {wanted}")
 
@@ -332,7 +297,7 @@ class RolloutChecker:
 
     # --- jobs ---
 
-    def _check_job(self, before: Task | None, after: Task, tables: Tables) -> None:
+    def _check_job(self, before: Task | None, after: Task, tables: Tables, read: PlannedState) -> None:
         revision = self._revision(after)
         mode = revision.spec.mode
         if not mode.kind.job:
@@ -347,7 +312,7 @@ class RolloutChecker:
         if after.status.state is TaskState.COMPLETE and after.id not in self.world.containers.exited_ok:
             raise InvariantViolation(f"task {after.id} is reported as complete, but did not exit with code 0")
         known = self.completed.get((slot, iteration))
-        if before is None and known is not None and known <= self.planned_at[after.id]:
+        if before is None and known is not None and known <= read.index:
             raise InvariantViolation(f"task {after.id} is created for slot {slot[1:]}, which has completed")
         if after.status.state is TaskState.COMPLETE and not (slot[2] and tables.get(Node, slot[2]) is None):
             self.completed.setdefault((slot, iteration), tables.index)
@@ -361,6 +326,22 @@ def is_healthy(task: Task) -> bool:
         and task.status.health is not HealthState.UNHEALTHY
         and not task.silence
     )
+
+
+def is_reached(task: Task, state: StoredObjects) -> bool:
+    """Whether a task is healthy, and gets the service's requests."""
+    revision = state.get(Revision, task.revision_id)
+    is_preview = revision is not None and preview_name(revision.spec, task)
+    return is_healthy(task) and is_on_reachable_node(task, state) and not is_preview
+
+
+def is_on_reachable_node(task: Task, state: StoredObjects) -> bool:
+    node = state.get(Node, task.node_id)
+    return node is not None and node.status.state is not NodeState.DOWN and not is_unreachable(node)
+
+
+def _is_live(task: Task) -> bool:
+    return task.desired_state.wants_up and not task.status.state.terminal
 
 
 def _hands_over(node: Node) -> bool:

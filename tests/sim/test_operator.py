@@ -46,7 +46,7 @@ def forget_rejected_canaries(patch: pytest.MonkeyPatch) -> None:
 
 def publish_the_ports_of_canaries(patch: pytest.MonkeyPatch) -> None:
     """The ports and routes of a candidate count before its promotion."""
-    patch.setattr("covey.model.canaries.settings_revision_id", lambda service: service.revision_id)
+    patch.setattr("covey.derived.stable_revision.settings_revision_id", lambda service: service.revision_id)
 
 
 def roll_back_limits(patch: pytest.MonkeyPatch) -> None:
@@ -62,7 +62,7 @@ def limit_at_the_promotion(patch: pytest.MonkeyPatch) -> None:
 def trust_the_backup(patch: pytest.MonkeyPatch) -> None:
     """After a restore, slots return to the copies that the backup knows."""
     patch.setattr(
-        "manager.group.bootstrap.content.with_doubts", lambda cluster, objects, _: (cluster, objects)
+        "manager.group.bootstrap.content.mark_restored", lambda cluster, objects, _: (cluster, objects)
     )
     await_no_backups(patch)  # or that wait would hide it
 
@@ -103,8 +103,8 @@ def advise_a_backup_before_a_restore(patch: pytest.MonkeyPatch) -> None:
 
 def overlook_restores(patch: pytest.MonkeyPatch) -> None:
     """The last backup before a restore expires like any other."""
-    patch.setattr(planner, "generation_of", lambda view, feed: "")
-    patch.setattr("manager.backups.sources.generation_of", lambda view, feed: "")
+    patch.setattr(planner, "generation_of", lambda view, item: "")
+    patch.setattr("manager.backups.sources.generation_of", lambda view, item: "")
 
 
 def overlook_shrinking(patch: pytest.MonkeyPatch) -> None:
@@ -119,12 +119,12 @@ def order_backups_by_time(patch: pytest.MonkeyPatch) -> None:
 
 def end_attempts_of_former_series(patch: pytest.MonkeyPatch) -> None:
     """An attempt records its end in a series that was ended and begun anew meanwhile, and so counts attempts anew."""
-    patch.setattr(planner, "_series_of", lambda view, attempt: view.get(BackupSeries, attempt.series.id))
+    patch.setattr(planner, "_current_series", lambda view, attempt: view.get(BackupSeries, attempt.series.id))
 
 
 def leave_the_series_to_spare_copies(patch: pytest.MonkeyPatch) -> None:
     """A copy that was restored as a rehearsal goes on with the series, if the task ever falls back to it."""
-    patch.setattr(planner, "_unmark_other_copies", lambda draft, feed: None)
+    patch.setattr(planner, "_clear_lineage_of_unused", lambda draft, item: None)
     patch.setattr("manager.backups.restore_target.RestoreTarget.nodes_in_use", lambda target, view: [])
 
 
@@ -136,7 +136,7 @@ def name_series_by_slot(patch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("plant", "expected"),
     [
-        (publish_the_ports_of_canaries, "is reached while it holds"),
+        (publish_the_ports_of_canaries, "is reached during its trial"),
         (limit_at_the_promotion, "which its allow list excludes|has the login"),
         pytest.param(roll_back_limits, "nothing loosens the limits", marks=pytest.mark.campaign),
         (trust_the_backup, "starts on an (old|empty) copy"),

@@ -1,5 +1,6 @@
 """Planted bugs in orchestration, scheduling and the agent. Each check of the simulation must detect at least one."""
 
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ from agent.tasks.draining import DrainProgress
 from agent.tasks.lifecycle import DrainPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
+from covey.derived.serving import is_healthy
 from covey.model.jobs import extent
 from covey.model.lingering import Linger, linger_of
 from covey.model.objects import Revision, Service, Task
@@ -16,7 +18,7 @@ from covey.model.specs import ServiceMode, UpdateConfig
 from covey.model.states import EndpointState, TaskState, UpdateOrder
 from manager.control.files import changes
 from manager.dispatcher.sessions import Sessions
-from manager.orchestrator import drain, eviction, jobs, restart, revisions, rollout
+from manager.orchestrator import drain, eviction, hand_over, jobs, restart, revisions, rollout
 from manager.orchestrator.orchestrator import Orchestrator
 from manager.orchestrator.service_context import ServiceContext
 from manager.orchestrator.slots import Slot
@@ -68,7 +70,12 @@ def linger_briefly(patch: pytest.MonkeyPatch) -> None:
 
 def drain_at_once(patch: pytest.MonkeyPatch) -> None:
     """A drained node's tasks stop before others can take over."""
-    patch.setattr(drain, "is_ready", lambda ctx, replacement: True)
+    patch.setattr(drain, "hand_over", SimpleNamespace(may_stop=lambda *args, last_waits: True))
+
+
+def count_on_unreachable_tasks(patch: pytest.MonkeyPatch) -> None:
+    """A drain takes a task on an unreachable or silent node for one that serves."""
+    patch.setattr(hand_over, "_can_stand_in", lambda ctx, other, old: is_healthy(other))
 
 
 def drain_forever(patch: pytest.MonkeyPatch) -> None:
@@ -178,7 +185,7 @@ def ignore_dependencies(patch: pytest.MonkeyPatch) -> None:
     """New tasks start though their service waits for a dependency."""
 
     def create(self: ServiceContext, slot: Slot, revision: Revision, desired: TaskState, *how: Any) -> Task:
-        task = self.plan.create(revision, *slot.key, desired, *how)
+        task = self.plan.create(revision, slot.key, desired, *how)
         slot.put(task)
         return task
 
@@ -222,6 +229,7 @@ PLANTS: list[tuple[Plant, str, str]] = [
     (tell_agents_while_tasks_linger, "rollout", "while it lingers"),
     (linger_briefly, "rollout", "ms early"),
     (drain_at_once, "drain", "nothing is ready in its slot"),
+    (count_on_unreachable_tasks, "drain", "the last that clients reach"),
     (drain_forever, "drain", "is drained and still runs"),
     (run_jobs_again, "jobs", "has completed"),
     (leave_jobs_short, "jobs", "has completed"),

@@ -17,11 +17,11 @@ from random import Random
 import pytest
 
 from covey import errors
+from covey.derived.stable_revision import current_revision
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Network, Node, NodeDescription, NodeStatus, Revision, Service
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
-from manager.control import services
 from manager.group.roles import quorum
 from manager.group.roles.admission import next_step
 from manager.leader.invariants import validate
@@ -254,7 +254,7 @@ class World:
             return problem or "; ".join(validate(leader.tables))
         wanted = 0
         for service in leader.tables.all(Service):
-            wanted += services.current_revision(leader.tables, service).spec.mode.replicas
+            wanted += current_revision(leader.tables, service).spec.mode.replicas
         if self.profile in WITH_AGENTS and len(self.containers.running) != wanted:
             return f"{len(self.containers.running)} tasks run, and {wanted} are wanted"
         return "; ".join(validate(leader.tables))
@@ -265,10 +265,10 @@ class World:
             if isinstance(change.after, Revision) and change.after.restores:
                 self.acknowledged.record_rollback(change.after)
         if self.profile in WITH_AGENTS and self.history.committed(commit, tables, self.clock.now_ms):
-            self.rollouts.committed(commit, tables)
+            read = self.rollouts.committed(commit, tables)
             self.lingering.committed(commit, tables)
             self.autoscaling.committed(commit)
             self.schedules.committed(commit, tables)
-            self.canaries.committed(commit, tables)
+            self.canaries.committed(commit, read)
             self.rebalancing.committed(commit, tables)
             self.volumes.on_commit(commit)

@@ -1,4 +1,11 @@
-"""Implements `NodeVolumes` with directories and mounts of this node."""
+"""Implements `NodeVolumes` with directories and mounts of this node.
+
+A volume without options is a directory on the node's disk. A volume with options is mounted, often from a file server.
+
+To replace a volume's files, the new files are first put into a *stage*: a directory on the same file system. Then the
+old and the new files are *exchanged* by renaming (`io/volume_files.py`). The old files may be set aside
+(`set_aside.py`).
+"""
 
 # shell: runs the programs that read and write volumes
 
@@ -55,7 +62,7 @@ class StoredVolumes:
         self._records = records
         self._mounts = mounts
         self._aside = SetAsideFiles(volumes)
-        self._busy = dict[str, str]()
+        self._busy = dict[str, str]()  # what is being done to a volume, by its name: "restored"
         self._deleting = set[asyncio.Task[None]]()
         self._making_room = asyncio.Lock()
         self.changed = asyncio.Event()
@@ -75,19 +82,21 @@ class StoredVolumes:
         await self._remove_expired()
 
     async def _resume_restore(self, name: str) -> None:
+        """Complete the restore of a volume, if the previous agent was interrupted in one, and remove its stage."""
         volume, directory = self._records.read(name), self._volumes.named(name)
         if volume is not None and volume.options and volume.restoring:
             try:
                 async with self._mounted(volume) as mounted:
                     await self._tidy(name, mounted, mounted / STAGE)
-            except CoveyError:  # It is tried only now: later, tasks will have written newer files.
+            except CoveyError:
+                # Give the restore up. A later attempt would replace files that tasks have written meanwhile.
                 await self._change(partial(self._records.end_restore, name, completed=False))
                 raise
         elif volume is not None and (volume.restoring or self._aside.stage(name).exists()):
             await self._tidy(name, directory, self._aside.stage(name))
 
     async def close(self) -> None:
-        """Stop deleting files. The next agent goes on."""
+        """Stop the deletions that run in the background. The next agent resumes them."""
         await cancel_and_wait(*self._deleting)
 
     async def report(self) -> VolumeReport:
@@ -102,7 +111,7 @@ class StoredVolumes:
         return await self._change(partial(self._records.use, container))
 
     async def _change(self, work: Callable[[], T]) -> T:
-        """Do what may write records, and tell if it has."""
+        """Run `work` in a thread, to its end even if the caller is cancelled. Sets `changed` if a record was written."""
 
         async def change() -> T:
             before = self._records.changes
@@ -112,7 +121,7 @@ class StoredVolumes:
                 if self._records.changes != before:
                     self.changed.set()
 
-        return await _to_the_end(change())
+        return await _uncancelled(change())
 
     async def list(self) -> Sequence[VolumeRecord]:
         """See `NodeVolumes.list`."""
@@ -147,10 +156,12 @@ class StoredVolumes:
 
     async def remove(self, name: str, uses: int) -> None:
         """See `NodeVolumes.remove`. The files are deleted in the background."""
-        with self._alone(name, "removed"), self._records.closed(name, uses), _disk_errors(name, "removed"):
+        with self._as_busy(name, "removed"), self._records.closed(name, uses), _disk_errors(name, "removed"):
             self._delete(await self._change(partial(self._records.hide, name)))
 
     def _delete(self, directory: Path) -> None:
+        """Delete a directory in the background."""
+
         async def work() -> None:
             try:
                 await work_on_files("delete", directory)
@@ -172,12 +183,14 @@ class StoredVolumes:
     async def _read(
         self, name: str, what: str, read: Callable[[Path], AsyncGenerator[T, None]]
     ) -> AsyncGenerator[T, None]:
-        with self._alone(name, what):
+        """Yield what `read` makes of the volume's directory. `what` names the operation in errors: "backed up"."""
+        with self._as_busy(name, what):
             volume = await asyncio.to_thread(self._records.read, name)
             if volume is None:
                 raise NotFound(f"there is no volume {name} on this node")
             if not volume.options and await self._make_directory(name):
-                # The managers do not know it yet, and would take an empty archive for a backup of the data.
+                # The directory had vanished. The managers do not know that yet, and would take an empty archive for a
+                # backup of the data.
                 raise Unavailable(
                     f"the files of volume {name} have vanished from the node's disk; restore a backup of it"
                 )
@@ -198,29 +211,30 @@ class StoredVolumes:
         keep: bool = True,
     ) -> Sequence[str]:
         """See `NodeVolumes.restore`."""
-        with self._alone(name, "restored"):
+        with self._as_busy(name, "restored"):
             known = await asyncio.to_thread(self._records.read, name)
-            archive = await _begun(archive)
+            archive = await _after_first_piece(archive)
             volume = known or await self.create(VolumeRecord(name))
             restored = False
             try:
                 fill = partial(self._unpack, volume, archive)
                 warnings = await self._replace_files(volume, fill, uses, cause if keep else None)
                 restored = True
-                if keep and cause != IMPORT:  # to which any warning means that the copy differs
+                # An import gets no warning about space: it takes any warning to mean that the files differ.
+                if keep and cause != IMPORT:
                     warnings = [*warnings, *await self._space_warnings(name)]
                 for warning in warnings:
                     _log.warning("volume %s: %s", name, warning)
                 return warnings
             finally:
-                if known is None and not restored:
+                if known is None and not restored:  # the volume was created only for this restore
                     self._delete(await self._change(partial(self._records.hide, name)))
 
     async def receive(
         self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]
     ) -> Sequence[str]:
         """See `NodeVolumes.receive`."""
-        with self._alone(name, "copied"):
+        with self._as_busy(name, "copied"):
             volume = check_receives(name, await asyncio.to_thread(self._records.read, name))
             fill = partial(self._unpack, volume, archive)
             warnings = await self._replace_files(volume, fill, uses, "move", is_backup=False)
@@ -241,7 +255,7 @@ class StoredVolumes:
                     ) from None
             return ()
 
-        with self._alone(name, "reverted"):
+        with self._as_busy(name, "reverted"):
             volume = await asyncio.to_thread(self._records.read, name)
             if volume is None:
                 raise NotFound(f"there is no volume {name} on this node")
@@ -253,7 +267,7 @@ class StoredVolumes:
     async def _unpack(
         self, volume: VolumeRecord, archive: AsyncIterator[bytes], stage: Path
     ) -> Sequence[str]:
-        if volume.options:  # its files are elsewhere
+        if volume.options:  # its files are not on the disk of the volumes, so making room would not help
             return await unpack(stage, archive)
         async with aclosing(self.with_room(archive)) as pieces:
             return await unpack(stage, pieces)
@@ -267,10 +281,14 @@ class StoredVolumes:
         *,
         is_backup: bool = True,
     ) -> Sequence[str]:
-        """Give a volume the files that `fill` puts in a stage. Its old ones are set aside if there is a `cause`."""
+        """Replace a volume's files by those that `fill` puts into the stage. Returns the warnings of `fill`.
+
+        The old files are set aside if there is a `cause` and the volume has no options. With `is_backup`, the record of
+        the volume notes a restore; the target of a move gets no such note.
+        """
         name = volume.name
         async with self._mounted(volume) as directory:
-            # On the same file system, so that the files can be renamed.
+            # The stage is on the volume's file system, so that the files can be renamed.
             stage = directory / STAGE if volume.options else self._aside.stage(name)
             if (left := await self._tidy(name, directory, stage)) and not volume.options:
                 raise Unavailable(f"volume {name} stays as it was: {left}; check the disk of the node")
@@ -282,17 +300,18 @@ class StoredVolumes:
                             await self._change(partial(self._aside.plan_to_keep, name, cause))
                         if is_backup:
                             await self._change(partial(self._records.begin_restore, name))
-                    await _to_the_end(work_on_files("exchange", directory, stage))
+                    await _uncancelled(work_on_files("exchange", directory, stage))
                 return warnings
             except VolumeFault as error:
                 raise InvalidArgument(f"volume {name} stays as it was: {error}") from error
             finally:
-                await _to_the_end(self._tidy(name, directory, stage))
+                await _uncancelled(self._tidy(name, directory, stage))
 
     async def _tidy(self, name: str, directory: Path, stage: Path) -> str:
-        """Complete an exchange that was interrupted, note how it has ended, and only then remove its stage.
+        """Complete an interrupted exchange, note its result in the volume's record, and then remove the stage.
 
-        Returns why the stage is still there, or nothing.
+        The order matters, because only the stage shows how the exchange has ended. Returns why the stage could not be
+        removed; empty if it is gone.
         """
         volume = await asyncio.to_thread(self._records.read, name)
         if volume is not None and volume.restoring:
@@ -315,9 +334,12 @@ class StoredVolumes:
         return ""
 
     async def _rescue(self, name: str, directory: Path, stage: Path) -> None:
-        """Set aside what the stage has to be kept, and let only the oldest and the newest copy stay."""
-        if (stage / "ready").exists():
-            with suppress(VolumeFault):  # `rescue` sees how it has ended
+        """Before the stage is deleted, set aside the files in it that must be kept.
+
+        Of all that is set aside for the volume then, only the oldest and the newest files stay.
+        """
+        if (stage / "ready").exists():  # an exchange was interrupted
+            with suppress(VolumeFault):  # `rescue` sees from the stage whether the exchange has succeeded
                 await work_on_files("confirm", directory, stage)
         await self._change(partial(self._aside.rescue, name))
         for copy in (await self.set_aside([name]))[1:-1]:
@@ -339,6 +361,8 @@ class StoredVolumes:
         return await self._discard(copy, "somebody asked for it")
 
     async def _discard(self, copy: SetAside, reason: str) -> bool:
+        """Delete files that were set aside, in the background. Returns whether they were still there."""
+
         async def discard() -> bool:
             with _disk_errors(copy.volume, "rid of what was set aside"):
                 hidden = await asyncio.to_thread(self._aside.hide, copy)
@@ -349,7 +373,7 @@ class StoredVolumes:
                 )
             return hidden is not None
 
-        return await _to_the_end(discard())
+        return await _uncancelled(discard())
 
     async def collect_set_aside(self) -> bool:
         """See `NodeVolumes.collect_set_aside`."""
@@ -375,19 +399,22 @@ class StoredVolumes:
             return ()
 
     async def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-        """See `NodeVolumes.with_room`. A stream cannot be read again, so the disk must not become full at all."""
+        """See `NodeVolumes.with_room`.
+
+        Room is made before each write, not after a write has failed, because the stream cannot be read again.
+        """
         may_help = True
         async for piece in pieces:
             has_room = partial(self._records.has_room, len(piece))
             if may_help and not has_room():
                 await self._make_room(has_room, "a restore needs their room")
-                may_help = (
-                    has_room()
-                )  # else no copy is left, and all volumes would be searched for each piece
+                # If there is still no room, nothing is left to delete. Stop trying, or each further piece would search
+                # all volumes again.
+                may_help = has_room()
             yield piece
 
     async def _make_room(self, is_enough: Callable[[], bool], reason: str) -> bool:
-        """Delete the oldest copies until there is enough room. Returns whether any has gone."""
+        """Delete what is set aside, the oldest first, until `is_enough`. Returns whether anything was deleted."""
 
         async def lacks_room() -> bool:
             while self._deleting and not is_enough():  # what is being deleted may suffice
@@ -403,12 +430,13 @@ class StoredVolumes:
                     if await self._discard(copy, reason):
                         removed = True
                         self.space_policy.tell(copy, reason)
-                        await lacks_room()
+                        await lacks_room()  # waits until the deletion has freed the space
                 except (Unavailable, OSError) as error:
                     _log.warning("no room is made now: %s", error)
         return removed
 
     async def _space_warnings(self, name: str) -> Sequence[str]:
+        """Warn if the disk is so full that the files which are set aside for this volume will soon be deleted."""
         used, most = await asyncio.to_thread(self._records.used_percent), self.space_policy.high_percent
         if used <= most or not (copies := await self.set_aside([name])):
             return ()
@@ -418,8 +446,8 @@ class StoredVolumes:
         ]
 
     @contextmanager
-    def _alone(self, name: str, what: str) -> Iterator[None]:
-        """Refuse to do two things with one volume at the same time."""
+    def _as_busy(self, name: str, what: str) -> Iterator[None]:
+        """Mark a volume as busy during the block, or refuse if it is already. `what` names the operation in errors."""
         if name in self._busy:
             raise FailedPrecondition(
                 f"volume {name} is being {self._busy[name]}; try again when that is done"
@@ -431,6 +459,7 @@ class StoredVolumes:
             del self._busy[name]
 
     async def _make_directory(self, name: str) -> bool:
+        """See `VolumeRecords.make_directory`: returns whether the directory had vanished."""
         with _disk_errors(name, "opened"):
             return await self._change(partial(self._records.make_directory, name))
 
@@ -442,6 +471,7 @@ class StoredVolumes:
             yield self._volumes.named(volume.name)
             return
         mount = _mount_of(volume)
+        # Volumes are mounted on behalf of containers, so make one up.
         user = Container(id=f"volume-{uuid4().hex}", layers=(), args=(), mounts=(mount,))
         directory = self._mounts.data(user.id, 0, mount)
         if mounted_type(volume.options) == "tmpfs" and not is_mounted(directory):
@@ -452,11 +482,14 @@ class StoredVolumes:
         try:
             yield directory
         finally:
-            await _to_the_end(asyncio.to_thread(self._mounts.release, user.id))
+            await _uncancelled(asyncio.to_thread(self._mounts.release, user.id))
 
 
 async def _measure(directories: Mapping[str, T]) -> Mapping[T, int]:
-    """Return the bytes that directories take, each by what it stands for. If that takes too long, none is known."""
+    """Measure the directories that are the keys of `directories`. Returns the bytes of each, keyed by its value there.
+
+    The result is empty if measuring takes too long.
+    """
     if not directories:
         return {}
     program = require_program("du", "coreutils")
@@ -470,11 +503,11 @@ async def _measure(directories: Mapping[str, T]) -> Mapping[T, int]:
     return {directories[path]: int(size) for size, _, path in lines}
 
 
-async def _begun(archive: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Wait for an archive's first piece.
+async def _after_first_piece(archive: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Wait until the first piece of an archive has arrived, and return the archive, including that piece.
 
-    Whoever copies a volume to another node runs backup and restore at the same time. The backup would find two volumes
-    if the restore had made its own by then.
+    A user who copies a volume to another node pipes a backup into a restore, so both start at the same time. The backup
+    looks the volume up by name. It would find two volumes if the restore had already created its own.
     """
     first = await anext(archive, b"")
 
@@ -498,8 +531,8 @@ def _disk_errors(name: str, what: str) -> Iterator[None]:
         raise Unavailable(f"volume {name} cannot be {what}: {error}; check the disk of the node") from error
 
 
-async def _to_the_end(work: Coroutine[Any, Any, T]) -> T:
-    """Do what must not stop halfway, even if the caller is cancelled meanwhile."""
+async def _uncancelled(work: Coroutine[Any, Any, T]) -> T:
+    """Run `work`, which must not stop halfway, to its end. If the caller is cancelled, that is raised only afterwards."""
     task = asyncio.create_task(work)
     try:
         return await call_errors.shielded("a call about a volume", task)

@@ -1,7 +1,8 @@
-"""What is known of the volumes of a node: `STATE/volumes/NAME/volume.json`, beside the files of the volume (`data`).
+"""The records of a node's volumes: `STATE/volumes/NAME/volume.json`, beside the volume's files in `NAME/data`.
 
-Volumes of earlier releases have no such file, and thus no labels and no options. A volume comes and goes as a whole, by
-renaming its directory. Names that begin with a dot are those of volumes that are being made or deleted.
+Volumes of earlier releases have no such file, and thus no labels and no options. A volume is created and removed
+atomically, by renaming its directory. A directory whose name begins with a dot is a volume that is being created or
+deleted.
 """
 
 # shell: notes when volumes were made, and gives directories that are renamed later random names
@@ -35,13 +36,13 @@ from .mounts import file_system_of, mount_table, mounted_types
 from .volumes import UNFILLED, Volumes
 
 _FILE = "volume.json"
-_MARGIN_BYTES = 256 * 1024 * 1024  # of `has_room`
-_MARGIN_SHARE = 16  # or this part of a small disk
+_MARGIN_BYTES = 256 * 1024 * 1024  # the space that `has_room` keeps free
+_MARGIN_SHARE = 16  # on a small disk, it keeps only 1/16 of the disk free
 _log = logging.getLogger(__name__)
 
 
 class VolumeRecords:
-    """The records of one node. Safe to use from several threads. `changes` counts what was written."""
+    """The records of one node. Safe to use from several threads. `changes` rises with each write or removal."""
 
     def __init__(self, volumes: Volumes, directory: Path) -> None:
         self._volumes = volumes
@@ -53,7 +54,7 @@ class VolumeRecords:
         self.changes = 0
 
     def names(self) -> Sequence[str]:
-        """The names of all volumes, in order. `lost+found`, for example, is none."""
+        """The names of all volumes, sorted. Other directories, such as `lost+found`, are skipped."""
         with os.scandir(self._directory) as entries:
             return sorted(each.name for each in entries if is_volume_name(each.name) and each.is_dir())
 
@@ -78,6 +79,7 @@ class VolumeRecords:
             problems.add(
                 f"the managers know only {most} of this node's volumes; remove some: covey volume prune"
             )
+            # Report named volumes rather than anonymous ones, and then used volumes rather than unused ones.
             found.sort(key=lambda each: (each[0], not each[1].used))
         for problem in sorted(problems - self._warned):
             _log.warning("%s", problem)
@@ -86,11 +88,10 @@ class VolumeRecords:
         return VolumeReport(tuple(sorted(volumes, key=lambda v: v.name)), tuple(unreadable)[:most], truncated)
 
     def _reported(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> ReportedVolume:
-        kind, directory = (
-            mounted_type(volume.options),
-            None if volume.options else self._volumes.named(name),
-        )
-        if kind == "none":
+        """Describe a volume for the managers. `types` has the type of file system at each mount point."""
+        kind = mounted_type(volume.options)
+        directory = None if volume.options else self._volumes.named(name)
+        if kind == "none":  # a bind mount of a directory of the host
             directory = Path(volume.options.get("device", "/"))
             kind = file_system_of(str(directory), types)
         if kind == "autofs":
@@ -98,26 +99,29 @@ class VolumeRecords:
         if volume.used or volume.restoring:
             used = bool(volume.used)
         elif directory is None or is_shared(kind):
-            used = volume.used is None  # its files cannot be seen from here
+            # The files cannot be looked at from here. If an earlier release made the volume (None), assume data.
+            used = volume.used is None
         else:
             used = self._volumes.has_own_files(name, directory, without=STAGE)
         return ReportedVolume(name, used, is_shared(kind), volume.restored_ns, volume.emptied_ns)
 
     def _note_vanished(self, name: str, volume: VolumeRecord) -> VolumeRecord:
-        """Note it, once, if the directory of a volume has vanished. This comes before all that makes it anew.
+        """If the data directory of a volume has vanished, record that it is empty now. Returns the current record.
 
-        It does not depend on `used`: a volume that was moved here has data without that.
+        Each loss is recorded once. Call this before anything that creates the directory again, or the loss goes
+        unnoticed. Volumes that are not `used` are checked too: a volume that was moved here has data, but is not marked
+        as used.
         """
         if volume.options or not self._volumes.has_vanished(name):
             return volume
         emptied = replace(volume, used=False, emptied_ns=max(time.time_ns(), volume.emptied_ns + 1))
-        self._write(self._place(name), emptied)
-        (self._place(name) / UNFILLED).touch()
+        self._write(self._directory_of(name), emptied)
+        (self._directory_of(name) / UNFILLED).touch()
         _log.warning("volume %s is empty now: %s has vanished", name, self._volumes.named(name))
         return emptied
 
     def make_directory(self, name: str) -> bool:
-        """See to it that a volume without options has its directory. Returns whether that was found to have vanished."""
+        """Create the data directory of a volume without options, if it is missing. Returns whether it had vanished."""
         with self._lock:
             volume, data = self.read(name), self._volumes.named(name)
             vanished = volume is not None and self._note_vanished(name, volume) != volume
@@ -126,54 +130,57 @@ class VolumeRecords:
             return vanished
 
     def begin_restore(self, name: str) -> None:
-        """Note that the files of a volume are about to be exchanged. Until `end_restore`, they say nothing of it."""
+        """Note that the files of a volume are about to be exchanged.
+
+        Until `end_restore`, the files do not show whether the volume is used. So that is determined now, and recorded.
+        """
         with self._lock:
             if (volume := self.read(name)) is not None:
                 used = volume.used
-                with suppress(Unavailable):  # it is mounted on demand
+                with suppress(Unavailable):  # the directory is mounted on demand (autofs), and not now
                     used = self._reported(name, volume, mounted_types()).used
-                self._write(self._place(name), replace(volume, used=used, restoring=True))
+                self._write(self._directory_of(name), replace(volume, used=used, restoring=True))
 
     def end_restore(self, name: str, *, completed: bool) -> None:
-        """Note whether a volume has the files of the backup now, or those that it had."""
+        """Note the end of a restore. If it was not `completed`, the volume still has its old files."""
         with self._lock:
             if (volume := self.read(name)) is not None:
                 if completed:
                     volume = replace(
                         volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
                     )
-                self._write(self._place(name), replace(volume, restoring=False))
+                self._write(self._directory_of(name), replace(volume, restoring=False))
 
     def set_labels(self, name: str, labels: Mapping[str, str]) -> None:
         """Replace the labels of a volume."""
         with self._lock:
             if (volume := self.read(name)) is not None and volume.labels != labels:
-                self._write(self._place(name), replace(volume, labels=dict(labels)))
+                self._write(self._directory_of(name), replace(volume, labels=dict(labels)))
 
     def free_bytes(self) -> int:
         """The space that is left for volumes without options."""
         return shutil.disk_usage(self._directory).free
 
     def used_percent(self) -> int:
-        """How full their disk is, as it is counted for images."""
+        """How full the disk of the volumes is, computed as for the disk of the images."""
         disk = shutil.disk_usage(self._directory)
         return 100 - disk.free * 100 // disk.total if disk.total else 0
 
     def has_room(self, size: int) -> bool:
-        """Whether so many bytes can be written there, with a margin for what is on its way and for other writers."""
+        """Whether `size` bytes fit on the disk of the volumes, with a margin for data in flight and for other writers."""
         disk = shutil.disk_usage(self._directory)
         return not disk.total or disk.free - size >= min(_MARGIN_BYTES, disk.total // _MARGIN_SHARE)
 
     def read(self, name: str) -> VolumeRecord | None:
         """The record of a volume; None if there is no such volume."""
-        place = self._place(name)
+        directory = self._directory_of(name)
         try:
-            return msgspec.json.decode((place / _FILE).read_bytes(), type=VolumeRecord)
+            return msgspec.json.decode((directory / _FILE).read_bytes(), type=VolumeRecord)
         except msgspec.DecodeError as error:
-            raise Unavailable(f"{place / _FILE} is damaged ({error}); correct or delete it") from error
+            raise Unavailable(f"{directory / _FILE} is damaged ({error}); correct or delete it") from error
         except FileNotFoundError:
             with suppress(FileNotFoundError):
-                return VolumeRecord(name, created_ns=place.stat().st_mtime_ns)
+                return VolumeRecord(name, created_ns=directory.stat().st_mtime_ns)
         return None
 
     def create(self, volume: VolumeRecord) -> VolumeRecord:
@@ -195,25 +202,26 @@ class VolumeRecords:
         """
         try:
             with self._lock:
-                mounts = tuple(self._used(each) if is_named(each) else each for each in container.mounts)
+                mounts = tuple(self._use_mount(each) if is_named(each) else each for each in container.mounts)
         except OSError as error:
             raise Unavailable(f"a volume cannot be created: {error}; check the disk of the node") from error
         return replace(container, mounts=mounts)
 
-    def _used(self, mount: Mount) -> Mount:
+    def _use_mount(self, mount: Mount) -> Mount:
+        """Record that a container gets a volume, and create the volume if needed. Returns the mount with its options."""
         name, options = mount.source, mount.volume_options
         if name in self._closed:
             raise Unavailable(f"volume {name} is being restored or removed")
         self._uses[name] += 1
         found = self.read(name)
         if found is None:
-            # Without `data`: a container's first files appear there all at once (`Volumes.fill`).
+            # `Volumes.fill` creates `data` later, so that the files from the image appear there atomically.
             self._make(VolumeRecord(name, mount.labels, options, used=not mount.read_only), with_data=False)
             return mount
         found = self._note_vanished(name, found)
         now = replace(found, options=options or found.options, used=found.used if mount.read_only else True)
         if now != found:
-            self._write(self._place(name), now)
+            self._write(self._directory_of(name), now)
         return replace(mount, volume_options=now.options)
 
     def uses(self, name: str) -> int:
@@ -222,7 +230,11 @@ class VolumeRecords:
 
     @contextmanager
     def closed(self, name: str, uses: int | None) -> Iterator[None]:
-        """Give the volume to no other container meanwhile. Raises `Conflict` if one has got it since `uses`."""
+        """Give the volume to no further container during the block.
+
+        `uses` is an earlier result of the method `uses`. Raises `Conflict` if a container has got the volume since
+        then; None skips that check.
+        """
         with self._lock:
             if uses not in (None, self._uses[name]):
                 raise Conflict(f"a task has just begun to use volume {name}; try again")
@@ -233,23 +245,26 @@ class VolumeRecords:
             self._closed.discard(name)
 
     def hide(self, name: str) -> Path:
-        """Take a volume away; returns the directory that is to be deleted. Raises `NotFound`."""
-        place = self._place(name)
+        """Remove a volume by renaming its directory. Raises `NotFound`.
+
+        Returns the renamed directory, which the caller has to delete.
+        """
+        directory = self._directory_of(name)
         volume = self.read(name)
         if volume is None:
             raise NotFound(f"there is no volume {name} on this node")
-        data = place / "data"
+        data = directory / "data"
         if volume.options and data.exists() and any(data.iterdir()):
             raise FailedPrecondition(
                 f"volume {name} has {_described(volume.options)}, but also files of its own in {data}, from before "
                 "it had options; move or delete them first"
             )
-        below = [point for point, _ in mount_table() if point.startswith(f"{place.resolve()}/")]
+        below = [point for point, _ in mount_table() if point.startswith(f"{directory.resolve()}/")]
         if below:
             raise FailedPrecondition(f"something is mounted at {below[0]}; unmount it first")
         hidden = self._directory / f".removed-{uuid4().hex}"
         with self._lock:  # or a report could take it for a volume whose directory has vanished
-            place.rename(hidden)
+            directory.rename(hidden)
         self.changes += 1
         sync_directory(self._directory)
         return hidden
@@ -258,7 +273,7 @@ class VolumeRecords:
         """The directories of volumes that were being made or deleted when the agent ended."""
         return [each for each in self._directory.iterdir() if each.name.startswith(".")]
 
-    def _place(self, name: str) -> Path:
+    def _directory_of(self, name: str) -> Path:
         return self._volumes.named(name).parent
 
     def _make(self, volume: VolumeRecord, *, with_data: bool) -> VolumeRecord:
@@ -271,12 +286,13 @@ class VolumeRecords:
         elif not volume.options:
             (fresh / UNFILLED).touch()
         self._write(fresh, made)
-        os.rename(fresh, self._place(made.name))
+        os.rename(fresh, self._directory_of(made.name))
         sync_directory(self._directory)
         return made
 
-    def _write(self, place: Path, volume: VolumeRecord) -> None:
-        write_atomic(place / _FILE, msgspec.json.encode(volume))  # options may hold passwords
+    def _write(self, directory: Path, volume: VolumeRecord) -> None:
+        # The file must keep the private mode that `write_atomic` gives it, because options may have passwords.
+        write_atomic(directory / _FILE, msgspec.json.encode(volume))
         self.changes += 1
 
 
@@ -291,7 +307,10 @@ class _ContainerMounts(msgspec.Struct):
 
 
 def volumes_of(bundle: Bundle, directory: Path) -> tuple[str, ...]:
-    """The volumes below `directory` that a container uses. Earlier releases did not record their names."""
+    """The names of the volumes below `directory` that a container uses, read from its OCI configuration.
+
+    This is for containers of earlier releases, whose records do not have the names.
+    """
     try:
         found = msgspec.json.decode(bundle.config.read_bytes(), type=_ContainerMounts)
     except (FileNotFoundError, msgspec.DecodeError):
@@ -301,7 +320,7 @@ def volumes_of(bundle: Bundle, directory: Path) -> tuple[str, ...]:
 
 
 def _described(options: dict[str, str]) -> str:
-    """Name the options that are no secrets."""
+    """Describe a volume's options for a message. Only type and device are shown, as the others may have passwords."""
     if not options:
         return "no options"
     return f"type={options.get('type', '')} and device={options.get('device', '')}"

@@ -1,7 +1,11 @@
-"""The series of a destination, their keys and their whole backups. It knows nothing of a cluster.
+"""The series of a destination, their keys and their whole backups. This module knows nothing of a cluster.
 
-A series is the repository `NAME`. Damage is never repaired in place: the series goes on in `NAME.1`, and so on, and the
-backups in the earlier repositories are listed, restored and removed like the others.
+The catalog is the restic repository `catalog`. Each of its snapshots is an *entry*: the tags describe a series, and the
+only file has the key of that series. To change an entry, a new one is appended; the newest entry of a series counts.
+
+The backups of a series are in the repository `NAME`. A damaged repository is never repaired: the series continues in
+`NAME.1`, then `NAME.2`, and so on. Backups in the earlier repositories are listed, restored and removed like the
+others.
 """
 
 import asyncio
@@ -29,36 +33,41 @@ CATALOG = "catalog"
 _KEY_FILE = "key"
 _ID_CHARS = 8  # as restic shows them
 _LISTED_AT_ONCE = 3  # each restic takes a processor and 60 MB to derive its key
-_REPOSITORIES_MAX = 1_000  # of a series, whatever its entry says
+_REPOSITORIES_MAX = 1_000  # of one series; a larger number in its entry is cut down to this
 
 
 class SeriesContents(NamedTuple):
-    """A series with its backups. The rest is of its present repository: the snapshots, and what is wrong with it."""
+    """A series with all its backups. `snapshots` and `damage` are those of its current repository only."""
 
     series: SeriesEntry
     snapshots: Sequence[ResticSnapshot]
     damage: str
 
     def newest_has(self, tag: str) -> bool:
-        """Tell whether the newest backup is in the present repository, and has a tag."""
+        """Tell whether the newest backup is in the current repository, and has this tag."""
         ids = {each.id[:_ID_CHARS] for each in self.snapshots if tag in (each.tags or ())}
         return any(each.id in ids for each in self.series.backups[-1:])
 
     @property
     def unfinished(self) -> list[str]:
-        """The snapshots that are not whole. Storage that deletes nothing keeps each whole one without its tags, too."""
+        """The ids of the snapshots that never became whole backups.
+
+        To tag a snapshot as whole, restic writes a new snapshot and deletes the original. On append-only storage the
+        original stays, without tags. It is not counted here: the tag `saved-as` of the whole backup names it.
+        """
         tagged = {each.facts.get("saved-as") for each in self.snapshots}
         return [e.id for e in self.snapshots if WHOLE not in e.facts and e.id[:_ID_CHARS] not in tagged]
 
 
 class _DamagedCatalog(Unavailable):
-    """It is no `Corrupt`, which would be taken for damage of a series."""
+    """The catalog itself is damaged. This is not a `Corrupt`, because callers take that for damage of a series."""
 
 
 class Catalog:
-    """One destination. It remembers the keys that it has read. Callers do one thing at a time with a series.
+    """The catalog of one destination. It caches the keys that it has read.
 
-    `damage` says why series may have been missing when they were last listed.
+    Callers must not run two operations on the same series at once. If `damage` is set, the last listing may have missed
+    series, and the text says why.
     """
 
     def __init__(self, destination: Repository) -> None:
@@ -67,16 +76,16 @@ class Catalog:
         self._restic = Restic(destination.below(CATALOG))
         self._keys = dict[str, str]()
 
-    async def open(self, *, create: bool, hands_off: bool = False) -> bool:
-        """Check that the password opens the catalog, and tell whether there was one.
+    async def open(self, *, create: bool, read_only: bool = False) -> bool:
+        """Check that the password opens the catalog. Returns whether the catalog existed.
 
-        With `create`, one is made. One that exists is written to then, as a check, unless it is `hands_off`.
+        With `create`, a missing catalog is created. An existing one is then tested for write access, unless
+        `read_only`.
         """
         restic = Restic(self.destination.below(CATALOG), limits.backup_check_timeout_s)
         try:
-            await (
-                restic.keys() if create and not hands_off else restic.snapshots()
-            )  # the first takes a lock, and so tries to write
+            # Listing the keys takes a lock, and so shows that writing works.
+            await (restic.keys() if create and not read_only else restic.snapshots())
         except NotFound:
             if create:
                 await self._create()
@@ -88,17 +97,20 @@ class Catalog:
         return True
 
     async def _create(self) -> None:
-        """Create the catalog. The server has answered, so it gets its time: an interrupted `init` leaves a key behind."""
+        """Create the catalog.
+
+        This has the normal timeout, not the short one of `open`: the server is known to answer by now, and an
+        interrupted `restic init` leaves a key behind.
+        """
         try:
             await self._restic.create()
-            await (
-                self._restic.snapshots()
-            )  # restic 0.14 creates one beside such a key, and then cannot open it
+            # Check the result. If an earlier `init` has left a key, restic 0.14 creates a repository that it cannot open.
+            await self._restic.snapshots()
         except Corrupt as error:
             raise _damaged_catalog(error) from None
 
     async def require(self) -> None:
-        """Check, without writing, that there are backups which the password opens."""
+        """Check, without writing, that the catalog exists and that the password opens it."""
         if not await self.open(create=False):
             raise NotFound(f"there are no backups at {self.destination.shown}; check RESTIC_REPOSITORY")
 
@@ -127,12 +139,18 @@ class Catalog:
         return {each.facts["series"]: each for each in snapshots if "series" in each.facts}
 
     async def series(self, *, removed: bool = False) -> list[SeriesEntry]:
-        """List the series by name, without their backups. Those that were `removed` still have a repository."""
+        """List the series in the order of their names, without their backups.
+
+        With `removed`, include the series that were removed; their repositories still exist.
+        """
         entries = await self._entries()
         return [_entry(each) for _, each in sorted(entries.items()) if removed or "removed" not in each.facts]
 
     async def listed(self, names: Collection[str], *, beside: bool = False) -> list[SeriesEntry]:
-        """Read the series that these names mean, or all, with their backups; also those saved `beside` their dumps."""
+        """Read the series that the names mean, with their backups; all series if there are no names.
+
+        With `beside`, also read the series of the volumes that were saved beside the dumps among them.
+        """
         present = await self.series()
         found = await self._with_backups(series_meant(present, names) if names else present)
         others = {name for each in found for backup in each.backups for name in backup.beside if beside}
@@ -140,13 +158,13 @@ class Catalog:
         return found + await self._with_backups(each for each in present if each.name in others)
 
     async def _with_backups(self, some: Iterable[SeriesEntry]) -> list[SeriesEntry]:
-        turns = asyncio.Semaphore(_LISTED_AT_ONCE)
+        semaphore = asyncio.Semaphore(_LISTED_AT_ONCE)
 
-        async def of(series: SeriesEntry) -> SeriesEntry:
-            async with turns:
+        async def read(series: SeriesEntry) -> SeriesEntry:
+            async with semaphore:
                 return (await self.contents(series)).series
 
-        listings = [asyncio.ensure_future(of(each)) for each in some]
+        listings = [asyncio.ensure_future(read(each)) for each in some]
         try:
             return list(await asyncio.gather(*listings))
         finally:
@@ -167,15 +185,21 @@ class Catalog:
                 if WHOLE in each.facts
             ]
             backups += whole
+            # Damage in an earlier repository cannot hide the newest backup once a later repository has a backup.
             unreadable = found.damage or ("" if whole else unreadable)
         series = replace(series, backups=tuple(in_order(backups)), unreadable=unreadable)
         return SeriesContents(series, *found)
 
     async def _snapshots(self, series: SeriesEntry, number: int) -> SnapshotList:
+        """List the snapshots in one repository of a series.
+
+        A repository that is missing, damaged or opened by no key raises nothing: the result's `damage` says so.
+        """
         try:
             try:
                 return await Restic(self.destination.below(_directory(series, number))).snapshots()
-            except Unauthenticated:  # a change of the password is under way, or the owner's key is lost
+            except Unauthenticated:
+                # The password is being changed, or this repository has lost the owner's key. Try the key of the series.
                 return await Restic(await self.repository(series, number)).snapshots()
         except NotFound:
             return SnapshotList([], "its repository is gone, or was never completed")
@@ -185,7 +209,10 @@ class Catalog:
             return SnapshotList([], str(error))
 
     async def repository(self, series: SeriesEntry, number: int | None = None) -> Repository:
-        """Return the present repository of a series, or another, with its own key, which is all that a node may have."""
+        """Return the repository `number` of a series, by default the current one.
+
+        Its password is the key of the series, not the owner's password, so the result may be sent to a node.
+        """
         name = series.name
         if name not in self._keys:
             if (entry := (await self._entries()).get(name)) is None:
@@ -200,20 +227,22 @@ class Catalog:
         return self.destination.below(_directory(series, number), self._keys[name])
 
     async def begin(self, series: SeriesEntry, *, has_backups: bool = False) -> SeriesEntry:
-        """Make a series ready for backups, and return it as the catalog has it. It completes what is left undone.
+        """Make a series ready for backups: give it an entry, a key and a repository. Returns it as the catalog has it.
 
-        Nothing is created over the remains of a repository that `has_backups`, and nothing in a damaged one:
-        `contents` then says what is wrong.
+        Only the missing steps are done, so this also completes a call that was interrupted.
+
+        If the series `has_backups`, a missing repository is not created, since parts of the old one may still be there.
+        A damaged repository is left as it is. In both cases `contents` then says what is wrong.
         """
-        entry = (await self._entries()).get(series.name)
+        entry, key = (await self._entries()).get(series.name), ""
         self._keys.pop(series.name, None)
-        series, key = await self._with_all_repositories(series) if entry is None else _entry(entry), ""
+        series = await self._with_all_repositories(series) if entry is None else _entry(entry)
         if entry is not None:
-            with suppress(_DamagedCatalog):  # the owner's password lets a new key in
+            # A lost key is replaced: `_make_ready` adds the new key to the repositories, using the owner's password.
+            with suppress(_DamagedCatalog):
                 key = (await self.repository(series)).password
-        if (
-            entry is None or not key or "removed" in entry.facts
-        ):  # first, so that no repository is ever unknown
+        # The catalog is written first, so that it lists every repository, even after an interruption.
+        if entry is None or not key or "removed" in entry.facts:
             await self._append(series, key or secrets.token_urlsafe(32), entry)
         for number in range(series.damaged_repositories + 1):
             await self._make_ready(
@@ -222,7 +251,7 @@ class Catalog:
         return series
 
     async def _with_all_repositories(self, series: SeriesEntry) -> SeriesEntry:
-        """Look for the repositories that a series had before its entry was lost."""
+        """Set `damaged_repositories` of a series whose entry may have been lost, by probing for `NAME.1` and so on."""
         while True:
             later = replace(series, damaged_repositories=series.damaged_repositories + 1)
             try:
@@ -233,6 +262,11 @@ class Catalog:
             series = later
 
     async def _make_ready(self, series: SeriesEntry, number: int, *, may_create: bool) -> None:
+        """See to it that the key of a series opens its repository `number`.
+
+        With `may_create`, a missing repository is created. Damage, and a repository that no password opens, raise
+        nothing here: `contents` reports them.
+        """
         own = await self.repository(series, number)
         owner = Restic(self.destination.below(_directory(series, number)))
         with suppress(Corrupt, Unauthenticated):
@@ -245,8 +279,8 @@ class Catalog:
             except Unauthenticated:
                 await owner.add_key(own.password)
 
-    async def leave_damaged(self, series: SeriesEntry) -> SeriesEntry:
-        """Go on with a series in a new repository, so that no later backup shares data with a damaged one."""
+    async def move_to_new_repository(self, series: SeriesEntry) -> SeriesEntry:
+        """Continue a series in a new repository, so that no later backup shares data with the damaged repository."""
         series = replace(series, damaged_repositories=series.damaged_repositories + 1)
         await self._make_ready(series, series.damaged_repositories, may_create=True)
         key = (await self.repository(series)).password
@@ -254,7 +288,7 @@ class Catalog:
         return series
 
     async def renew_lost_keys(self) -> bool:
-        """Give a new key to each series whose own cannot be read. Tells whether the catalog has damage."""
+        """Check the catalog. If it is damaged, replace the keys of series that cannot be read, and return True."""
         try:
             await self._restic.check(limits.backup_data_read_bytes)
         except Corrupt:
@@ -264,10 +298,12 @@ class Catalog:
         return False
 
     async def _append(self, series: SeriesEntry, key: str, before: ResticSnapshot | None, *tags: str) -> None:
+        """Write a new entry for a series, which supersedes the entry `before`."""
+
         async def data() -> AsyncIterator[bytes]:
             yield key.encode()
 
-        # The newest counts, whatever the clock.
+        # The newest entry counts, so this one must be later than `before`, even if a clock was wrong.
         at_ns = max(time.time_ns(), before.at_ns + 10**9 if before else 0)
         try:
             await self._restic.save(_KEY_FILE, data(), at_ns, (*_tags(series), *tags))
@@ -276,7 +312,10 @@ class Catalog:
         self._keys[series.name] = key
 
     async def commit(self, series: SeriesEntry, made: Backup) -> tuple[Backup, SeriesContents]:
-        """Mark the snapshot `made.id` as whole, now that its producer has succeeded. That gives it another id."""
+        """Tag the snapshot `made.id` as a whole backup. Call this only once all its data has been written.
+
+        Tagging changes the id of a snapshot. Returns the backup with its new id, and the new contents of the series.
+        """
         mark = f"saved-as={made.id[:_ID_CHARS]}"
         await Restic(await self.repository(series)).add_tags(made.id, (*tags_of(made), mark))
         contents = await self.contents(series)
@@ -290,26 +329,33 @@ class Catalog:
     async def forget(
         self, contents: SeriesContents, backups: Collection[Backup], *, prune: bool = False
     ) -> None:
-        """Remove these backups, and the snapshots that are not whole. With `prune`, also the data of failed attempts."""
-        series, present = contents.series, contents.series.damaged_repositories
-        ids = [*(each.id for each in backups if each.repository == present), *contents.unfinished]
+        """Remove these backups and the unfinished snapshots, and prune the data that only they needed.
+
+        With `prune`, the current repository is pruned even if no snapshot is removed from it: failed attempts leave
+        data.
+        """
+        series, current = contents.series, contents.series.damaged_repositories
+        ids = [*(each.id for each in backups if each.repository == current), *contents.unfinished]
         if ids or prune:
             await Restic(await self.repository(series)).forget(ids)
-        for number in {each.repository for each in backups} - {present}:
+        for number in {each.repository for each in backups} - {current}:
             ids = [each.id for each in backups if each.repository == number]
             restic = Restic(await self.repository(series, number))
-            await restic.forget(ids, prune=False)  # restic prunes no damaged data that a snapshot needs
+            # This repository is damaged, and restic refuses to prune while a snapshot needs damaged data.
+            await restic.forget(ids, prune=False)
             if all(each.id in ids for each in series.backups if each.repository == number):
-                with suppress(Corrupt):  # only its owner can delete what restic cannot read
+                # Its last backup is gone, so remove all other snapshots, and prune. If restic cannot do that because of
+                # the damage, the files stay until the user deletes the directory.
+                with suppress(Corrupt):
                     await restic.forget([each.id for each in (await restic.snapshots()).snapshots])
 
     async def remove(self, series: SeriesEntry, ids: Collection[str] = ()) -> None:
-        """Remove these backups of a series, or else all, and the series from the list."""
+        """Remove the backups with these ids. Without ids, remove all backups, and mark the series as removed."""
         contents = await self.contents(series)
         going = [each for each in contents.series.backups if not ids or each.id in ids]
         try:
             await self.forget(contents, going, prune=not contents.damage)
-        except Corrupt:  # it has forgotten them, and then cannot prune
+        except Corrupt:  # no failure if restic has removed the backups, and only the pruning has failed
             if {each.id for each in going} & {e.id for e in (await self.contents(series)).series.backups}:
                 raise
         if not ids:
@@ -317,9 +363,12 @@ class Catalog:
             await self._append(series, key, (await self._entries()).get(series.name), "removed")
 
     async def set_password_of(self, series: SeriesEntry, password: str) -> None:
-        """Leave a series with its own key, and one for this password. It works whatever password it had."""
+        """Make `password` the owner's password of a series, and remove all other keys but the key of the series.
+
+        The repositories are opened by the key of the series, so this works whichever password they had before.
+        """
         for number in range(series.damaged_repositories + 1):
-            with suppress(NotFound, Corrupt):  # nobody can open it
+            with suppress(NotFound, Corrupt):  # a missing or damaged repository opens with no password anyway
                 await self._set_password_of(series, number, password)
 
     async def _set_password_of(self, series: SeriesEntry, number: int, password: str) -> None:
@@ -336,11 +385,15 @@ class Catalog:
                 await restic.remove_key(key.id)
 
     async def set_password(self, password: str) -> None:
-        """Change the password of the catalog itself, after that of all series. This object is of no use afterwards."""
+        """Change the password of the catalog itself. Call `set_password_of` for all series first.
+
+        This object still has the old password, so it cannot be used afterwards.
+        """
         await self._restic.change_password(password)
 
 
 def _directory(series: SeriesEntry, number: int | None = None) -> str:
+    """Name the directory of the repository `number` of a series, by default of the current one."""
     number = series.damaged_repositories if number is None else number
     return f"{series.name}.{number}" if number else series.name
 

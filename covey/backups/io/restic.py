@@ -1,8 +1,11 @@
 """Runs restic (0.14 or newer) on one repository.
 
-Its errors become `Unauthenticated` (the password), `NotFound` (no repository), `Conflict` (locked), `Corrupt`
-(damage) or `Unavailable`. Version 0.14 has one exit code for them all, so they are told apart by restic's words.
-All versions exit with 0 when they could not list a snapshot, and some when they could not remove one.
+restic's errors are raised as `Unauthenticated` (wrong password), `NotFound` (no repository), `Conflict` (locked),
+`Corrupt` (damage) or `Unavailable`. Version 0.14 has the same exit code for all of these, so they are told apart by the
+text on its standard error.
+
+That text is read after exit code 0 too. All versions exit with 0 when they could not list a snapshot, and some versions
+when they could not remove a snapshot.
 """
 
 import asyncio
@@ -27,8 +30,10 @@ from covey.io.piped_process import PipedProcess
 from covey.io.process import find_program, require_program
 from covey.io.syscalls import memfd_create
 
-HOST = "covey"  # of all snapshots, so that plain `restic forget` sees one group, wherever the volume has been
-_UNLOCK_S = 3.0  # for a restic that is interrupted to remove its lock
+# The host name in all snapshots. `restic forget` groups snapshots by host. With a single name, a user who runs it
+# directly gets one group for a series, whichever nodes the volume has been on.
+HOST = "covey"
+_UNLOCK_S = 3.0  # the time that restic gets after SIGINT to remove its lock
 _IDS_PER_CALL = 1_000
 _FULL = re.compile(r"no space left|quota|insufficient storage|storage ?full|minimum free", re.IGNORECASE)
 _MISSING = re.compile(r"no such file or directory|does not exist", re.IGNORECASE)
@@ -38,7 +43,8 @@ _DAMAGE = re.compile(
     r"|Unmarshal: |nonce is invalid|slice bounds out of range"
     r"|already contains (keys|snapshots)|Load\(<data/.*(no such file|does not exist)"
 )
-# A server that fails in the middle of a check makes restic miss all the files that it has not listed yet.
+# If the server fails in the middle of a check, restic reports all files that it has not listed yet as missing. So
+# output that matches this pattern never counts as damage.
 _SERVER_TROUBLE = re.compile(
     r"connection (refused|reset|lost|closed)|timeout|timed out|no route to host|unreachable|no such host|broken pipe"
     r"|unexpected EOF|: EOF|ssh command exited|(HTTP|server) response|response (code|status)|List\(\w+\) returned error"
@@ -47,7 +53,7 @@ _SERVER_TROUBLE = re.compile(
 )
 _NOT_LISTED = re.compile(r"^(could not load snapshot|Ignoring ).*", re.MULTILINE)
 _NOT_REMOVED = re.compile(r"^unable to remove .*", re.MULTILINE)
-_SAID_BYTES_MAX = 1024 * 1024
+_STDERR_BYTES_MAX = 1024 * 1024
 _PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
 
 
@@ -70,7 +76,7 @@ class ResticSnapshot(Struct, frozen=True):
 
 
 class SnapshotList(NamedTuple):
-    """The snapshots that can be read, the oldest first, and what is wrong with any others."""
+    """The snapshots that can be read, the oldest first. If there are others, `damage` says what is wrong with them."""
 
     snapshots: list[ResticSnapshot]
     damage: str = ""
@@ -82,7 +88,7 @@ class _Printed(NamedTuple):
 
 
 class RepositoryKey(Struct, frozen=True):
-    """A key of a repository. The `current` one has opened it."""
+    """A key of a repository. It is `current` if restic has opened the repository with it."""
 
     id: str
     current: bool = False
@@ -93,11 +99,14 @@ class _Summary(Struct):
 
 
 class _LockedExclusively(Conflict):
-    """Somebody may be deleting data."""
+    """Another restic has the exclusive lock. It may be deleting data, so its lock must not be removed by force."""
 
 
 class Restic:
-    """One repository. A command that is not about the data may take `timeout_s`."""
+    """Runs restic on one repository.
+
+    `timeout_s` limits each command, except those that save, read, check or remove data: they have limits of their own.
+    """
 
     def __init__(self, repository: Repository, timeout_s: float = limits.backup_command_timeout_s) -> None:
         self._repository = repository
@@ -114,15 +123,18 @@ class Restic:
         for line in (each[0] for each in _NOT_LISTED.finditer(errors)):
             if _DAMAGE.search(line):
                 damage = f"a snapshot cannot be read ({self._reason(line)})"
-            elif (
-                not _MISSING.search(line) or "snapshots:" in line
-            ):  # one that has just been removed is no loss
+            elif not _MISSING.search(line) or "snapshots:" in line:
+                # Any other failure makes the list incomplete. Only a single missing snapshot file is ignored: that
+                # snapshot has just been removed.
                 raise self._unavailable(line)
         found = msgspec.json.decode(text, type=list[ResticSnapshot] | None) or ()
         return SnapshotList(sorted(found, key=lambda each: each.time), damage)
 
     async def check(self, read_bytes: int = 0) -> None:
-        """Check the structure, and read some data. Raises `Corrupt`. It takes no lock: nobody may write meanwhile."""
+        """Check the structure of the repository, and read `read_bytes` of its data. Raises `Corrupt`.
+
+        This takes no lock, so the caller must see to it that nobody writes meanwhile.
+        """
         data = [f"--read-data-subset={read_bytes // 1024}K"] if read_bytes else []
         await self._run(
             "check", "--no-lock", "--quiet", *data, timeout_s=limits.backup_series_check_timeout_s
@@ -133,9 +145,9 @@ class Restic:
         at = datetime.fromtimestamp(at_ns // 10**9, UTC).strftime("%Y-%m-%d %H:%M:%S")
         argv = ["backup", "--stdin", "--stdin-filename", name, "--host", HOST, "--time", at, "--force"]
         async with self._started([*argv, "--json", "--quiet", *(f"--tag={tag}" for tag in tags)]) as restic:
-            with suppress(BrokenPipeError):  # it has failed, and `_finish` says why
+            with suppress(BrokenPipeError):  # restic has failed, and `_finish` raises its error
                 async for piece in data:
-                    async with self._answering(restic, limits.backup_stall_s):
+                    async with self._time_limit(restic, limits.backup_stall_s):
                         await restic.write(piece)
             output, _ = await self._finish(restic, limits.backup_stall_s)
         with suppress(msgspec.DecodeError, IndexError):
@@ -144,10 +156,10 @@ class Restic:
         raise Unavailable("restic has not said which snapshot it made; install version 0.14 or newer")
 
     async def read(self, snapshot_id: str, name: str) -> AsyncGenerator[bytes, None]:
-        """Yield a file of a snapshot. The last piece is followed by an error unless it has come whole."""
+        """Yield a file of a snapshot in pieces. If the file was incomplete, an error is raised after the last piece."""
         async with self._started(["dump", "--no-lock", snapshot_id, f"/{name}"]) as restic:
             while True:
-                async with self._answering(restic, limits.backup_stall_s):
+                async with self._time_limit(restic, limits.backup_stall_s):
                     piece = await restic.read()
                 if not piece:
                     break
@@ -161,10 +173,10 @@ class Restic:
 
     async def add_tags(self, snapshot_id: str, tags: Iterable[str]) -> None:
         """Tag a snapshot, which gives it another id."""
-        await self._run_alone("tag", "--add", ",".join(tags), snapshot_id)
+        await self._run_exclusive("tag", "--add", ",".join(tags), snapshot_id)
 
     async def forget(self, snapshot_ids: Sequence[str], *, prune: bool = True) -> None:
-        """Remove snapshots, and then, with `prune`, the data that no other needs."""
+        """Remove snapshots. With `prune`, then delete the data that no snapshot needs, even if no ids are given."""
         for at in range(0, len(snapshot_ids), _IDS_PER_CALL):
             ids = snapshot_ids[at : at + _IDS_PER_CALL]
             await self._remove(
@@ -174,7 +186,7 @@ class Restic:
             await self._remove("prune")
 
     async def _remove(self, *argv: str) -> None:
-        _, errors = await self._run_alone(*argv, timeout_s=limits.backup_prune_timeout_s)
+        _, errors = await self._run_exclusive(*argv, timeout_s=limits.backup_prune_timeout_s)
         if refusal := _NOT_REMOVED.search(errors):
             raise self._unavailable(refusal[0])
 
@@ -189,18 +201,22 @@ class Restic:
 
     async def remove_key(self, key_id: str) -> None:
         """Remove a key other than the current one."""
-        await self._run_alone("key", "remove", key_id)
+        await self._run_exclusive("key", "remove", key_id)
 
     async def change_password(self, password: str) -> None:
         """Replace the current key."""
-        await self._run_alone("key", "passwd", new_password=password)
+        await self._run_exclusive("key", "passwd", new_password=password)
 
     async def unlock(self) -> None:
         """Remove the locks of this host's dead processes, and all that were not renewed for 30 minutes."""
         await self._run("unlock")
 
-    async def _run_alone(self, *argv: str, timeout_s: float = 0, new_password: str = "") -> _Printed:
-        """Run what needs the exclusive lock. A shared one is removed: a node that was lost in a backup has left it."""
+    async def _run_exclusive(self, *argv: str, timeout_s: float = 0, new_password: str = "") -> _Printed:
+        """Run a command that needs the exclusive lock, and remove the locks that are in its way.
+
+        The first retry removes stale locks. The second removes all locks, but only if the lock in the way is a shared
+        one: a node that was lost during a backup has left that. Raises `Conflict` if the repository stays locked.
+        """
         unlocks = [("unlock",), ("unlock", "--remove-all")]
         while True:
             try:
@@ -221,7 +237,8 @@ class Restic:
             options = ["--no-cache", *_storage_options(repository, files, is_init=argv[0] == "init")]
             if new_password:
                 options += ["--new-password-file", _in_memory(new_password, files)]
-            # It must not outlive us, with the keys and a lock. And tasks and Raft need the processor more.
+            # `--pdeathsig`: restic has the credentials and a lock, so it must not outlive this process. `nice`: tasks
+            # and Raft need the processor more urgently.
             wrapper = [require_program("setpriv", "util-linux"), "--pdeathsig", "INT", "nice"]
             command = [*wrapper, _find_restic(), *argv, *options]
             restic = PipedProcess(
@@ -236,48 +253,49 @@ class Restic:
         """End the input, and return the rest of the output. Raises restic's error."""
         restic.end_input()
         output = bytearray()
-        async with self._answering(restic, timeout_s):
+        async with self._time_limit(restic, timeout_s):
             while piece := await restic.read():
                 output += piece
             code = await restic.wait()
-        errors = restic.errors(_SAID_BYTES_MAX)
+        errors = restic.errors(_STDERR_BYTES_MAX)
         if code != 0:
             raise self._error(errors or f"restic ended with code {code}")
         return _Printed(bytes(output), errors)
 
     @asynccontextmanager
-    async def _answering(self, restic: PipedProcess, timeout_s: float) -> AsyncIterator[None]:
+    async def _time_limit(self, restic: PipedProcess, timeout_s: float) -> AsyncIterator[None]:
+        """Raise `Unavailable`, with what restic has written to standard error, if the block takes too long."""
         try:
             async with asyncio.timeout(timeout_s):
                 yield
         except TimeoutError:
             raise self._unavailable(restic.errors() or f"no answer within {timeout_s:g} s") from None
 
-    def _error(self, said: str) -> CoveyError:
+    def _error(self, stderr: str) -> CoveyError:
         where = self._repository.shown
-        if "wrong password or no key found" in said:
+        if "wrong password or no key found" in stderr:
             return Unauthenticated(
                 f"the password does not open {where}; `covey backup password` sets that of all series"
             )
-        if "repository is already locked" in said:
-            holder = re.search(r"by PID \d+ on (\S+)", said)
-            return (_LockedExclusively if "locked exclusively" in said else Conflict)(
+        if "repository is already locked" in stderr:
+            holder = re.search(r"by PID \d+ on (\S+)", stderr)
+            return (_LockedExclusively if "locked exclusively" in stderr else Conflict)(
                 f"{where} is locked by a restic on {holder[1] if holder else 'another host'}; if that has died, its lock "
                 "ends within 30 minutes, or by `restic unlock --remove-all`"
             )
-        if "unable to open config file" in said and _MISSING.search(said):
+        if "unable to open config file" in stderr and _MISSING.search(stderr):
             return NotFound(f"there is no repository at {where}; check that all hosts reach the same storage")
-        if (damage := _DAMAGE.search(said)) and not _SERVER_TROUBLE.search(said.replace(where, "")):
-            line = said[said.rfind("\n", 0, damage.start()) + 1 :].partition("\n")[0]
+        if (damage := _DAMAGE.search(stderr)) and not _SERVER_TROUBLE.search(stderr.replace(where, "")):
+            line = stderr[stderr.rfind("\n", 0, damage.start()) + 1 :].partition("\n")[0]
             return Corrupt(f"{where} is damaged ({self._reason(line)})")
-        return self._unavailable(said)
+        return self._unavailable(stderr)
 
-    def _reason(self, said: str) -> str:
-        return _telling_line(self._repository.redacted(said))
+    def _reason(self, stderr: str) -> str:
+        return _most_useful_line(self._repository.redacted(stderr))
 
-    def _unavailable(self, said: str) -> Unavailable:
-        where, reason = self._repository.shown, self._reason(said)
-        if _FULL.search(said):
+    def _unavailable(self, stderr: str) -> Unavailable:
+        where, reason = self._repository.shown, self._reason(stderr)
+        if _FULL.search(stderr):
             return Unavailable(
                 f"there is no space left for {where} ({reason}); make room there, or keep fewer backups"
             )
@@ -288,20 +306,25 @@ class Restic:
 
 
 def _find_restic() -> str:
-    if (path := find_program("restic")) is None:  # it may be a node that lacks it, or the leader
+    # The error names the host, because this runs on nodes and on the leader.
+    if (path := find_program("restic")) is None:
         raise Unavailable(
             f"restic is not installed on host {socket.gethostname()}; install the package restic there"
         )
     return path
 
 
-def _telling_line(said: str) -> str:
-    """Choose the line that says most. restic ends with hints and stack traces, and ssh speaks before it."""
-    lines = [line.strip() for line in said.splitlines() if line.strip()]
-    # ssh frames its warnings with @, and the first line in the frame says enough.
+def _most_useful_line(stderr: str) -> str:
+    """Choose the line of restic's standard error that best explains a failure: ssh's first, else restic's `Fatal:`.
+
+    The last line is of no use, as restic ends with hints and stack traces. If ssh has failed, its lines come before
+    restic's own, and have the cause.
+    """
+    lines = [line.strip() for line in stderr.splitlines() if line.strip()]
+    # ssh draws a box of @ around its warnings. Skip the box's border; the first line inside says enough.
     of_ssh = [line for line in lines if line.startswith("subprocess ") and not line.endswith("@@")]
-    telling = of_ssh or [line for line in lines if line.startswith("Fatal:")]
-    return (telling or lines)[0].removeprefix("Fatal: ")[: limits.backup_reason_chars_max]
+    useful = of_ssh or [line for line in lines if line.startswith("Fatal:")]
+    return (useful or lines)[0].removeprefix("Fatal: ")[: limits.backup_reason_chars_max]
 
 
 def _env(repository: Repository) -> Mapping[str, str]:
@@ -314,6 +337,7 @@ def _proxy_env() -> dict[str, str]:
 
 
 def _storage_options(repository: Repository, files: ExitStack, *, is_init: bool) -> list[str]:
+    """Return restic's options for HTTPS or SFTP. The files that they name exist until `files` is closed."""
     if (server := sftp_server(repository.address)) is None:
         return ["--cacert", _in_memory(repository.ca_pem, files)] if repository.ca_pem else []
     user, host, port = server
@@ -330,15 +354,19 @@ def _storage_options(repository: Repository, files: ExitStack, *, is_init: bool)
     }
     ssh = [require_program("ssh", "openssh-client"), "-F", os.devnull, "-p", port, "-l", user]
     ssh += [f"-o{name}={value}" for name, value in settings.items()]
-    if (
-        is_init
-    ):  # some servers send no exit status, and restic 0.14 creates nothing unless ssh has ended with 0
-        ssh = ["/bin/sh", "-c", "$0 $@ || :", *ssh]  # restic takes no double quotes, and no word has a space
+    # Some servers send no exit status, and restic 0.14 creates nothing unless ssh has ended with 0.
+    if is_init:
+        # `$0 $@` is not quoted, because restic takes no double quotes here. That is safe: no argument has a space.
+        ssh = ["/bin/sh", "-c", "$0 $@ || :", *ssh]
     return ["--option", f"sftp.command={shlex.join([*ssh, host, '-s', 'sftp'])}"]
 
 
 def _in_memory(text: str, files: ExitStack) -> str:
-    """Return the path of a file that only root can read. It leads to this process, since ssh closes what it inherits."""
+    """Put `text` into a file in memory that only root can read, and return a path to it.
+
+    The path names this process by its id, not as `/proc/self`, because ssh closes the file descriptors that it
+    inherits.
+    """
     fd = memfd_create("restic")
     files.callback(os.close, fd)
     os.fchmod(fd, 0o600)

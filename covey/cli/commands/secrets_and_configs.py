@@ -236,7 +236,7 @@ def _update(kind: FileKind, noun: str) -> click.Command:
     @click.option(
         "--revoke",
         is_flag=True,
-        help="Delete all earlier versions, because they have leaked. All tasks are replaced, without holding at "
+        help="Delete all earlier versions, because they have leaked. All tasks are replaced, without a trial of "
         "canaries; it fails if some keep the old data. Rollbacks then use the newest version.",
     )
     @click.option(

@@ -6,11 +6,12 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.client.views import Progress
+from covey.derived.serving import is_healthy
 from covey.model.canaries import canary_count
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
 from covey.model.quantity import counted
-from covey.model.states import HealthState, SilenceState, TaskState, UpdateState
+from covey.model.states import SilenceState, TaskState, UpdateState
 from covey.wording.tasks import is_global
 from covey.wording.text import enum_text, short
 
@@ -70,7 +71,7 @@ def assess_service(progress: Progress, goal: ConvergeGoal, revision_before: int 
 
 
 def _assess_trial(progress: Progress, goal: ConvergeGoal) -> Convergence:
-    """Assess a service that holds at its canaries. That is all there is to wait for, unless it promotes them itself.
+    """Assess a service that waits at its canaries. That is all there is to wait for, unless it promotes them itself.
 
     After a scale, the stable side must have its number too.
     """
@@ -81,16 +82,22 @@ def _assess_trial(progress: Progress, goal: ConvergeGoal) -> Convergence:
     failure = (
         removal_text(detail) or allocation_text(detail) or (status.message if status.state.paused else "")
     )
-    holds = service.trial is not None and service.trial.ready and canary is not None and not canary.promote_ns
+    is_done = (
+        service.trial is not None and service.trial.ready and canary is not None and not canary.promote_ns
+    )
     if service.hold or not detail.desired:
-        holds = True  # no canary is to start
+        is_done = True  # no canary is to start
     if goal is ConvergeGoal.TASKS and detail.running != detail.desired:
         stable = replace(progress, tasks=tuple(task for task in progress.tasks if not task.canary))
         slots = _slots_with_task(stable, "")
         return Convergence(slots, detail.desired, False, failure or _problem(stable, slots, goal, 0))
-    holds = holds and (goal is ConvergeGoal.TASKS or not _has_stopping_tasks(progress))
+    is_done = is_done and (goal is ConvergeGoal.TASKS or not _has_stopping_tasks(progress))
     return Convergence(
-        _slots_with_task(own, ""), canary_count(detail.revision.spec), holds, failure, summary=status.message
+        _slots_with_task(own, ""),
+        canary_count(detail.revision.spec),
+        is_done,
+        failure,
+        summary=status.message,
     )
 
 
@@ -318,7 +325,7 @@ def _slot(
 
 
 def _healthy(task: Task) -> bool:
-    return counted_state(task) is TaskState.RUNNING and task.status.health is not HealthState.UNHEALTHY
+    return is_healthy(task) and not task.silence
 
 
 def _failures(progress: Progress, per_node: bool) -> dict[tuple[str, str], str]:

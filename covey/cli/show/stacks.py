@@ -65,9 +65,8 @@ def _step_lines(step: StackStep, services: Mapping[str, ServiceSpec]) -> Iterato
     spec = services.get(step.name) if step.kind == "service" else None
     image = f" ({spec.task.container.image})" if spec and step.action is StackAction.CREATE else ""
     yield f"{_PLANNED[step.action]} {step.kind} {step.name}{image}"
-    own = (
-        change for change in step.changes if change.path != f"label {IMAGE_LABEL}"
-    )  # the image says the same
+    # The change of the image says the same as that of its label.
+    own = (change for change in step.changes if change.path != f"label {IMAGE_LABEL}")
     yield from (f"    {line}" for line in changes_text(own))
     if spec is not None:
         yield from (f"    {line}" for line in task_lines(step.tasks, step.name, spec.mode.kind))
@@ -87,15 +86,17 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
     lines = [table(("SERVICE", "REPLICAS", "ANSWERS ON"), rows)]
     if stopped := " ".join(item.service.name for item in services if item.service.stopped):
         lines.append(f"Stopped before this, and still so; to start them: covey service start {stopped}")
-    held = [
+    waiting = [
         item.service
         for item in services
         if (item.service.trial is not None or item.awaited_promotions) and item.service.name not in missing
     ]
-    lines += [f"{each.name} {'' if each.hold else 'holds: '}{each.update_status.message}" for each in held]
+    lines += [
+        f"{each.name} {'' if each.hold else 'is on trial: '}{each.update_status.message}" for each in waiting
+    ]
     if missing:
         lines.append(f"{len(missing)} of {len(rows)} services of stack {name} are not as they should be:")
         lines += [f"  {service}: {why}" for service, why in missing.items()]
-    elif not held:
+    elif not waiting:
         lines.append(f"Stack {name} is complete.")
     return "\n".join(lines)

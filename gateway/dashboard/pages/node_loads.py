@@ -4,12 +4,12 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from covey.model.canaries import stable_revision
+from covey.derived.stable_revision import stable_revision
 from covey.model.names import node_name, place_name
 from covey.model.objects import Revision, Task
 from covey.model.states import TaskState
 
-from ...read_model import StateTables
+from ...read_model import StateTables, TablesView
 from .states import Tone, task_tone
 
 
@@ -50,7 +50,7 @@ class CountedRevisions:
         self._kept = tables.revision
         own = (each for each in tables.revision.values() if service_id in ("", each.service_id))
         on_trial = (each for each in tables.service.values() if each.trial is not None)
-        stable = (stable_revision(each, tables.revision.__getitem__) for each in on_trial)
+        stable = (stable_revision(TablesView(tables), each) for each in on_trial)
         self._newest = {
             (each.service_id, each.restart_generation): each
             for each in (*sorted(own, key=lambda each: each.number), *stable)

@@ -1,51 +1,16 @@
 """The cluster's problems, as pages get them. Pure."""
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
 
 from covey.feature_level import PROBLEMS
 from covey.model.names import node_name
-from covey.model.objects import Cluster, ClusterImage, Network, Node, Revision, Service, Task
 from covey.model.problem import ClusterProblem, ProblemSeverity
-from covey.model.stored_objects import T
 from covey.problems.facts import ProblemFacts
 from covey.problems.listing import ADVICE_FINDERS, FINDERS, find_problems
 
-from ...read_model import StateTables
+from ...read_model import StateTables, TablesView
 from ..page import Visit
-
-
-class TablesView:
-    """The dashboard's tables, as `covey.problems` reads them. Of the kinds that the change feed lacks, it has none."""
-
-    def __init__(self, tables: StateTables) -> None:
-        self._tables = tables
-        self._rows: Mapping[type, Mapping[str, Any]] = {
-            Cluster: tables.cluster,
-            Node: tables.node,
-            Service: tables.service,
-            Revision: tables.revision,
-            Task: tables.task,
-            Network: tables.network,
-        }
-
-    def get(self, kind: type[T], id: str) -> T | None:
-        """See `ClusterView`."""
-        found: T | None = self._rows.get(kind, {}).get(id)
-        return found
-
-    def all(self, kind: type[T]) -> Iterable[T]:
-        """See `ClusterView`."""
-        return self._rows.get(kind, {}).values()
-
-    def tasks_of(self, service_id: str) -> Collection[Task]:
-        """See `ClusterView`."""
-        return self._tables.tasks_of.get(service_id, {}).values()
-
-    def images_in_use(self) -> Iterable[ClusterImage]:
-        """See `ClusterView`."""
-        return ()
 
 
 def facts_of(tables: StateTables, now_ns: int) -> ProblemFacts:

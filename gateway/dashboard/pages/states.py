@@ -8,7 +8,7 @@ from collections.abc import Collection, Container, Iterable
 from typing import Literal, NamedTuple
 
 from covey.client.views import ServiceDetail
-from covey.model.canaries import stable_revision
+from covey.derived.stable_revision import stable_revision
 from covey.model.names import node_name
 from covey.model.objects import Node, Service, Task
 from covey.model.problem import ProblemKind
@@ -22,7 +22,7 @@ from covey.problems.services import ServiceCheck
 from covey.wording.tasks import wanted_completions
 from covey.wording.text import enum_text
 
-from ...read_model import StateTables
+from ...read_model import StateTables, TablesView
 from .problems import facts_of
 
 Tone = Literal["bad", "warn", "busy", "ok", "idle"]
@@ -77,7 +77,7 @@ def tasks_of(tables: StateTables, service_id: str) -> Collection[Task]:
 def detail_of(tables: StateTables, service: Service) -> ServiceDetail:
     """Return a service as the API does, but for the sentences about its data."""
     revision = tables.revision[service.revision_id]
-    stable = stable_revision(service, tables.revision.__getitem__)
+    stable = stable_revision(TablesView(tables), service)
     counts = count_tasks(stable, tasks_of(tables, service.id), tables.revision)
     return ServiceDetail(service, revision, *counts, stable_revision=stable if service.trial else None)
 

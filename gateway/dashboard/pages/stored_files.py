@@ -2,10 +2,11 @@
 
 from collections import defaultdict
 
+from covey.derived.stable_revision import stable_revision
 from covey.model.access import access_revision_ids
-from covey.model.canaries import stable_revision
 from covey.model.states import FileKind
 
+from ...read_model import TablesView
 from ..page import Html, Visit
 from .states import by_name
 
@@ -15,7 +16,7 @@ def stored_files(visit: Visit) -> Html:
     tables, users = visit.tables, defaultdict[str, set[str]](set)
     secrets = {each.spec.name: id for id, each in tables.file.items() if each.spec.kind is FileKind.SECRET}
     for service in tables.service.values():
-        stable = stable_revision(service, tables.revision.__getitem__)
+        stable = stable_revision(TablesView(tables), service)
         for revision in filter(None, (stable, *map(tables.revision.get, access_revision_ids(service)))):
             container, login = revision.spec.task.container, revision.spec.endpoint.route_login
             for id in (

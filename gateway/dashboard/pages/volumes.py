@@ -5,6 +5,7 @@
 from typing import NamedTuple
 
 from covey.client.backups import BackupClient
+from covey.derived.copy_state import OLD, CopyState, copy_state
 from covey.errors import FailedPrecondition
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.backups import series_by_copy
@@ -48,7 +49,9 @@ async def volumes(visit: Visit) -> Html:
     }
     copies = (_shown(visit, each, sizes.get((each.node_id, each.name))) for each in locations)
     found = [c for c in copies if visit.wants(c.location.name, c.node, c.standing.word, *c.slots)]
-    found.sort(key=lambda each: (by_name(each.location.name), each.location.superseded, by_name(each.node)))
+    found.sort(
+        key=lambda each: (by_name(each.location.name), copy_state(each.location) in OLD, by_name(each.node))
+    )
     series = (
         await BackupClient(visit.client().channel).series() if any(each.lineage for each in locations) else []
     )
@@ -67,13 +70,13 @@ async def volumes(visit: Visit) -> Html:
 
 def _shown(visit: Visit, location: VolumeLocation, size_bytes: int | None) -> ShownCopy:
     node = visit.tables.node.get(location.node_id, Node(location.node_id))
-    if location.unconfirmed:
-        standing = Standing(
-            "bad", "Gone since the backup" if location.claims else "May be newer than the backup"
-        )
-    elif location.superseded:
+    if (state := copy_state(location)) is CopyState.GONE:
+        standing = Standing("bad", "Gone since the backup")
+    elif state is CopyState.UNCONFIRMED:
+        standing = Standing("bad", "May be newer than the backup")
+    elif state in OLD:
         standing = Standing("warn" if location.left_by else "idle", "Old copy")
-    elif location.shared:
+    elif state is CopyState.SHARED:
         standing = Standing("idle", "Not on this node's disk")
     elif node.status.state is NodeState.DOWN:
         standing = Standing("bad", "Node is down")

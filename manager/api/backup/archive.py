@@ -1,4 +1,4 @@
-"""The format of a backup file, which the package explains."""
+"""Writes and reads a backup file. The docstring of the package describes the format."""
 
 import os
 from collections.abc import Callable, Iterable, Iterator
@@ -37,7 +37,7 @@ class BackupHeader(Struct, frozen=True):
 
 
 class Archive(Struct, frozen=True):
-    """A backup file that was verified. Its chunks are read as they are used, by `open`."""
+    """A backup file that was verified. Its chunks are read only when they are used; `open` opens the decrypted file."""
 
     path: Path
     header: BackupHeader
@@ -90,7 +90,7 @@ def open_archive(path: Path, passphrase: str = "") -> Archive:
     with opened() as file:
         first = _first_line(file, path)
         if passphrase and not encrypted:
-            # Whoever expects an encrypted backup must not get one that somebody has put in its place.
+            # Whoever expects an encrypted backup must not get a plain one that somebody has swapped in.
             raise InvalidArgument(f"{path}: the backup is not encrypted; to use it, leave out the passphrase")
         _check_digest(file, path)
         file.seek(len(first))
@@ -101,7 +101,7 @@ def open_archive(path: Path, passphrase: str = "") -> Archive:
             for _ in frames:
                 pass
         except (StopIteration, msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise Corrupt(f"{path}: the header of the backup cannot be read ({error}); {_OTHER}") from error
+            raise Corrupt(f"{path}: the header of the backup cannot be read ({error}); {_REMEDY}") from error
     return Archive(path, header, opened)
 
 
@@ -121,7 +121,7 @@ def check_content(archive: Archive, objects: Iterable[Object]) -> Cluster:
     if [cluster.id for cluster in clusters] != [archive.header.cluster_id]:
         found = ", ".join(cluster.id for cluster in clusters) or "none"
         raise Corrupt(
-            f"{archive.path}: the header says cluster {archive.header.cluster_id}, but it contains {found}; {_OTHER}"
+            f"{archive.path}: the header says cluster {archive.header.cluster_id}, but it contains {found}; {_REMEDY}"
         )
     return clusters[0]
 
@@ -142,24 +142,25 @@ def _check_digest(file: BinaryIO, path: Path) -> None:
     """Read the file from its beginning and compare its sum with its last bytes."""
     left = file.seek(0, os.SEEK_END) - _DIGEST_BYTES
     if left < len(_FIRST_LINE) + 2 * _LENGTH_BYTES:
-        raise Corrupt(f"{path}: the backup is cut short; {_OTHER}")
+        raise Corrupt(f"{path}: the backup is cut short; {_REMEDY}")
     digest = sha256()
     file.seek(0)
     while left:
         data = file.read(min(left, BACKUP_READ_BYTES))
         if not data:
-            raise Corrupt(f"{path}: the backup became shorter while it was read; {_OTHER}")
+            raise Corrupt(f"{path}: the backup became shorter while it was read; {_REMEDY}")
         digest.update(data)
         left -= len(data)
     if file.read() != digest.digest():
-        raise Corrupt(f"{path}: the backup is cut short or damaged: its checksum does not fit; {_OTHER}")
+        raise Corrupt(f"{path}: the backup is cut short or damaged: its checksum does not fit; {_REMEDY}")
 
 
 def _frames(file: BinaryIO, path: Path) -> Iterator[bytes]:
+    """Yield the data of each length-prefixed frame: the header, then the chunks. A length of 0 marks the end."""
     while size := int.from_bytes(_exactly(file, _LENGTH_BYTES, path)):
         if size > limits.backup_frame_bytes_max:
             raise Corrupt(
-                f"{path}: a part of {size} bytes, and at most {limits.backup_frame_bytes_max} are written; {_OTHER}"
+                f"{path}: a part of {size} bytes, and at most {limits.backup_frame_bytes_max} are written; {_REMEDY}"
             )
         yield _exactly(file, size, path)
 
@@ -167,7 +168,7 @@ def _frames(file: BinaryIO, path: Path) -> Iterator[bytes]:
 def _exactly(file: BinaryIO, size: int, path: Path) -> bytes:
     data = file.read(size)
     if len(data) != size:
-        raise Corrupt(f"{path}: the backup is cut short; {_OTHER}")
+        raise Corrupt(f"{path}: the backup is cut short; {_REMEDY}")
     return data
 
 
@@ -176,4 +177,4 @@ def _frame(data: bytes) -> bytes:
     return len(data).to_bytes(_LENGTH_BYTES) + data
 
 
-_OTHER = "take another copy of it, or an earlier backup"
+_REMEDY = "take another copy of it, or an earlier backup"

@@ -1,4 +1,8 @@
-"""One attempt of a series, or one check: has the node write a snapshot, marks it as whole, and removes old ones."""
+"""Carries out attempts to make a backup, and checks of series for damage.
+
+An attempt has the node write a snapshot, marks the snapshot as whole, and removes the backups that have expired. For
+the cluster's own series, the leader writes the snapshot; `own` is the data then, and otherwise None.
+"""
 
 # shell: commits results, calls nodes and runs restic
 
@@ -46,7 +50,7 @@ from manager.backups.planner import (
 )
 from manager.backups.sources import dump_series, lacks_its_dump, was_replaced
 from manager.store.draft import Draft
-from manager.store.lookup import name_of_node
+from manager.store.lookup import get_cluster, name_of_node
 from manager.store.store import Store
 
 from .cluster_series import ClusterData, ClusterSeries
@@ -58,7 +62,7 @@ log = logging.getLogger(__name__)
 
 
 async def last_response(call_node: CallNode, request: NodeCallRequest) -> NodeCallResponse:
-    """Make a call to its end."""
+    """Call a node, read all its responses, and return the last one."""
     last = NodeCallResponse()
     async with aclosing(call_node(request)) as responses:
         async for each in responses:
@@ -67,7 +71,11 @@ async def last_response(call_node: CallNode, request: NodeCallRequest) -> NodeCa
 
 
 class Attempts:
-    """Works on series for the leader. Its caller has the series to itself. Whatever fails, only that work fails."""
+    """Carries out attempts and checks on the leader.
+
+    The caller sees to it that nothing else changes the series meanwhile. An error fails only that attempt or check: it
+    is recorded, not raised.
+    """
 
     def __init__(
         self, store: Store, access: DestinationAccess, call_node: CallNode, own: ClusterSeries
@@ -109,22 +117,27 @@ class Attempts:
                     await self._check(series, policy, contents.series)
             except Corrupt as error:
                 await self._leave_damaged(contents.series, str(error))
-        except Exception as error:  # noqa: BLE001  as above
+        except Exception as error:  # noqa: BLE001  only this check fails
             await self._note_unchecked(series.id, error)
 
     async def _record(self, change: Callable[[Draft], None]) -> None:
         try:
             await self._store.update(change)
-        except (Refused, Unavailable) as error:  # the planner then finds it interrupted, or the check due
+        except (Refused, Unavailable) as error:
+            # The planner then finds the attempt interrupted, or the check still due.
             log.warning("cannot record the result of a backup: %s", error)
 
     def _cluster(self) -> Cluster:
-        return next(iter(self._store.all(Cluster)))
+        return get_cluster(self._store)
 
     # --- damage ---
 
     async def _open(self, known: BackupSeries, *, is_ready: bool) -> SeriesContents:
-        """Read a series, with a repository that takes backups. Unless it `is_ready`, its entry and keys are renewed."""
+        """Read the contents of a series, and see to it that its repository can take backups.
+
+        Unless the series `is_ready` and in the catalog, its entry, repository and keys are set up where they are
+        missing. If the repository is damaged and checks are allowed, the series moves to a new one.
+        """
         catalog, checks = self._access.catalog(), may_check(self._cluster())
         if not is_ready or (series := await catalog.entry(known.id)) is None:
             new = SeriesEntry(known.id, known.source, name_of_node(self._store, known.node_id))
@@ -139,14 +152,15 @@ class Attempts:
         return contents
 
     async def _leave_damaged(self, series: SeriesEntry, damage: str) -> SeriesContents:
+        """Move a series to a new repository, record the `damage` of the old one, and read the series again."""
         log.warning("series %s goes on in a new repository: %s", series.name, damage)
         async with self._access.as_owner:
-            series = await self._access.catalog().leave_damaged(series)
+            series = await self._access.catalog().move_to_new_repository(series)
         await self._record(partial(record_damage, name=series.name, text=damage, now_ns=time.time_ns()))
         return await self._access.catalog().contents(series)
 
     async def _check(self, known: BackupSeries, policy: BackupPolicy, series: SeriesEntry) -> None:
-        """Have restic check the present repository of a series. Raises only `Corrupt`."""
+        """Have restic check the present repository of a series. Damage raises `Corrupt`; other failures are recorded."""
         reads = reads_data(known, policy, time.time_ns())
         try:
             restic = Restic(await self._access.catalog().repository(series))
@@ -165,7 +179,10 @@ class Attempts:
     async def _save_whole(
         self, attempt: BackupAttempt, contents: SeriesContents, own: ClusterData | None
     ) -> tuple[Backup, SeriesContents]:
-        """Make a backup. If damage shows in that, or in the check after one by hand, make it again."""
+        """Make a backup. If that finds the repository damaged, make the backup again in a new repository.
+
+        Damage may show while the snapshot is written, or in the check that follows a backup by hand.
+        """
         try:
             return await self._save(attempt, contents, own)
         except Corrupt as error:
@@ -176,8 +193,10 @@ class Attempts:
     async def _save(
         self, attempt: BackupAttempt, before: SeriesContents, own: ClusterData | None
     ) -> tuple[Backup, SeriesContents]:
+        """Write a snapshot, mark it as whole, and record it. Returns the backup, and the series' contents with it."""
         catalog, series, at_ns = self._access.catalog(), before.series, time.time_ns()
         note = partial(record_success, attempt=attempt, address=catalog.destination.shown)
+        # If the newest backup has the same data, nothing is written, and that backup counts as made now.
         if own is not None and not attempt.by_hand and before.newest_has(own.tag):
             await self._store.update(partial(note, made=replace(series.backups[-1], at_ns=at_ns)))
             return series.backups[-1], before
@@ -189,14 +208,15 @@ class Attempts:
             raise Unavailable(
                 f"it exceeded its time limit of {duration_text(limit_ns)}; check the storage, or raise time-limit="
             ) from None
-        if attempt.by_hand and may_check(self._cluster()):  # before it counts, as it may share damaged data
+        # Check before the snapshot is marked as whole: restic deduplicates, so it may refer to damaged data.
+        if attempt.by_hand and may_check(self._cluster()):
             await self._check(attempt.series, attempt.policy, series)
-        dump = dump_series(self._store, attempt.feed)
+        dump = dump_series(self._store, attempt.item)
         planned = next_backup(
             self._described(attempt, Backup(saved.snapshot_id, at_ns, saved.size_bytes)),
             series.backups,
             guards_size=not attempt.policy.no_shrink_guard and series.source != IMAGES,
-            was_replaced=was_replaced(self._store, attempt.feed, attempt.generation),
+            was_replaced=was_replaced(self._store, attempt.item, attempt.generation),
             dump_has_shrunk=bool(
                 dump and dump.shrinking and dump.shrinking.at_ns > attempt.series.good_at_ns
             ),
@@ -210,16 +230,17 @@ class Attempts:
         return made, contents
 
     def _described(self, attempt: BackupAttempt, made: Backup) -> Backup:
-        feed = attempt.feed
+        """Add to a new backup what restores and the retention need to know about it."""
+        item = attempt.item
         return replace(
             made,
             by_hand=attempt.by_hand,
             generation=attempt.generation,
-            database="" if feed.source.volume else feed.spec.backup_database,
-            path=feed.path if feed.source.volume else "",
-            covers=() if feed.source.volume else attempt.policy.dump_covers,
-            partial=bool(feed.without),
-            beside=tuple(series_name(self._cluster().id, each) for each in feed.beside),
+            database="" if item.source.volume else item.spec.backup_database,
+            path=item.path if item.source.volume else "",
+            covers=() if item.source.volume else attempt.policy.dump_covers,
+            partial=bool(item.without),
+            beside=tuple(series_name(self._cluster().id, each) for each in item.beside),
         )
 
     async def _write(
@@ -232,27 +253,26 @@ class Attempts:
         write = partial(own.save, restic, at_ns) if own else partial(self._write_on_node, attempt, request)
         try:
             return await write()
-        except Conflict:  # a manager may have been killed while it pruned
+        except Conflict:  # the repository is locked, perhaps by a manager that was killed while it pruned
             await restic.unlock()
             return await write()
 
     async def _write_on_node(self, attempt: BackupAttempt, save: pb.SaveBackup) -> pb.SavedBackup:
-        feed, node = attempt.feed, name_of_node(self._store, attempt.feed.node_id)
-        request = NodeCallRequest(node_id=feed.node_id, save_backup=save)
-        if feed.source.volume:
-            request.save_backup.MergeFrom(pb.SaveBackup(volume=feed.source.volume, without=feed.without))
+        item, node = attempt.item, name_of_node(self._store, attempt.item.node_id)
+        request = NodeCallRequest(node_id=item.node_id, save_backup=save)
+        if item.source.volume:
+            request.save_backup.MergeFrom(pb.SaveBackup(volume=item.source.volume, without=item.without))
         else:
-            assert feed.slot.task is not None, "there is no obstacle"
-            request.task_id = feed.slot.task.id
-            request.save_backup.command = feed.spec.backup_command
-            request.save_backup.database = feed.spec.backup_database
+            assert item.slot.task is not None, "there is no obstacle"
+            request.task_id = item.slot.task.id
+            request.save_backup.command = item.spec.backup_command
+            request.save_backup.database = item.spec.backup_database
         try:
             saved = (await last_response(self._call_node, request)).saved_backup
         except CoveyError as error:
             raise type(error)(f"on node {node}: {error}") from None
-        if not (
-            saved.snapshot_id.isascii() and saved.snapshot_id.isalnum()
-        ):  # it becomes an argument of restic
+        # The id becomes an argument of restic, so a node must not be able to pass an option as one.
+        if not (saved.snapshot_id.isascii() and saved.snapshot_id.isalnum()):
             raise Unavailable(f"node {node} has named no snapshot; see its log")
         return saved
 
@@ -261,30 +281,36 @@ class Attempts:
     async def _remove_old(
         self, attempt: BackupAttempt, contents: SeriesContents, made: Backup, lacks: str
     ) -> str:
-        """Apply the retention, unless the series is read or its dump fails. Returns why expired backups stay."""
+        """Remove the backups that have expired. Returns the error to record if that fails; else empty.
+
+        Nothing is removed while a restore reads the series, or while the dump that it is saved with fails. Nor if the
+        new backup `lacks` something that older ones have; that text then becomes the error.
+        """
         name, policy, old = attempt.series.id, attempt.policy, None
         try:
             if lacks:
                 raise FailedPrecondition(lacks)
             old = expired(contents.series.backups, policy.keep, zone_of(policy.schedule.zone), made.id)
-            if not self._access.is_read(name) and not lacks_its_dump(self._store, attempt.feed):
+            if not self._access.is_read(name) and not lacks_its_dump(self._store, attempt.item):
                 await self._access.catalog().forget(contents, old, prune=bool(attempt.series.error))
-        except Exception as error:  # noqa: BLE001  as above
+        except Exception as error:  # noqa: BLE001  the new backup is good all the same
             log.warning("%s: %s", name, text := f"old backups could not be removed: {_text(name, error)}")
-            return "" if old == [] else text  # storage that deletes nothing is no fault while all are to stay
+            # The storage may forbid deleting. That is no error as long as no backup has expired.
+            return "" if old == [] else text
         return ""
 
     async def _remove_leftovers(self, series: SeriesEntry) -> None:
-        """Delete what a failed attempt has sent, or a command that keeps failing would fill the storage."""
+        """Delete what a failed attempt has sent. Otherwise a dump command that keeps failing would fill the storage."""
         try:
             catalog = self._access.catalog()
             if (present := await catalog.entry(series.name)) and not self._access.is_read(series.name):
                 await catalog.forget(await catalog.contents(present), (), prune=True)
-        except Exception as error:  # noqa: BLE001  the next attempt does it
+        except Exception as error:  # noqa: BLE001  the next attempt deletes the data
             log.warning("%s: the data of a failed attempt stays: %s", series.name, _text(series.name, error))
 
 
 def _text(name: str, error: Exception) -> str:
+    """Return an error's message for users. An unexpected error is reported in the log, and only its type is shown."""
     if isinstance(error, CoveyError):
         return str(error)
     call_errors.report(f"the backup of {name}", error)

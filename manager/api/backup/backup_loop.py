@@ -14,19 +14,19 @@ from covey.errors import Refused, Unavailable
 from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s, within
 from manager.backups.planner import BackupAttempt, BackupPlanner
-from manager.backups.sources import Feed
+from manager.backups.sources import BackupItem
 from manager.store.store import Store
 
 from .attempts import Attempts
 from .destination_access import DestinationAccess
 
-BACKUP_PLAN_PERIOD_S = 1.0  # requests and finished attempts do not wait for it
+BACKUP_PLAN_PERIOD_S = 1.0  # a request or a finished attempt starts the next pass at once
 
 log = logging.getLogger(__name__)
 
 
 class BackupLoop:
-    """Makes backups while this manager leads. Each term has a new one. Setting `due` has it plan at once."""
+    """Makes backups while this manager leads. Each term has a new loop. Setting the event `due` makes it plan at once."""
 
     def __init__(
         self, store: Store, access: DestinationAccess, attempts: Attempts, rng: Random, due: asyncio.Event
@@ -43,26 +43,24 @@ class BackupLoop:
             checking: asyncio.Task[None] | None = None
             while True:
                 self._due.clear()
-                if (
-                    checking is None or checking.done()
-                ) and (  # first, or frequent backups would leave it no turn
+                # Checks begin before attempts. Otherwise a series with frequent backups would always be busy.
+                if (checking is None or checking.done()) and (
                     due := self._planner.begin_check(
                         self._store, self._access.busy(), now_ms(), time.time_ns()
                     )
                 ):
                     checking = self._start(group, due[0].id, None, self._attempts.check(*due))
                 for attempt in await self._plan():
-                    if (
-                        attempt.series.id not in self._access.busy()
-                    ):  # a command may have taken it during the commit
-                        self._start(group, attempt.series.id, attempt.feed, self._back_up(attempt))
+                    # A command may have taken the series during the commit.
+                    if attempt.series.id not in self._access.busy():
+                        self._start(group, attempt.series.id, attempt.item, self._back_up(attempt))
                 await within(aligned_s(BACKUP_PLAN_PERIOD_S), self._due.wait())
 
     def _start(
-        self, group: asyncio.TaskGroup, name: str, feed: Feed | None, work: Coroutine[Any, Any, None]
+        self, group: asyncio.TaskGroup, name: str, item: BackupItem | None, work: Coroutine[Any, Any, None]
     ) -> asyncio.Task[None]:
-        task = group.create_task(work, name=f"{'backup' if feed else 'check'} of {name}")
-        self._access.attempts[name] = feed, task
+        task = group.create_task(work, name=f"{'backup' if item else 'check'} of {name}")
+        self._access.attempts[name] = item, task
         task.add_done_callback(partial(self._ended, name))
         return task
 

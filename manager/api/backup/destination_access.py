@@ -1,4 +1,4 @@
-"""A manager's access to the destination of backups, and whose turn it is with each series."""
+"""A manager's access to the destination of backups, and the locks that keep work on one series apart."""
 
 # shell: runs restic, and waits for turns
 
@@ -11,19 +11,23 @@ from covey.backups.io.catalog import Catalog
 from covey.errors import FailedPrecondition
 from covey.model.backups import SeriesEntry
 from manager.backups.destination import destination_in, destination_secret, secret_data
-from manager.backups.sources import Feed
+from manager.backups.sources import BackupItem
 from manager.store.store import Store
 
 
 class DestinationAccess:
-    """Who needs the owner's password to write, or changes it, holds `as_owner`."""
+    """Gives access to the catalog, and tracks which series are in use.
+
+    `attempts` has the running attempts and checks, by series. `as_owner` is a lock: take it to write with the owner's
+    password, or to change that password.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store
         self._catalog: Catalog | None = None
-        self._held = set[str]()  # the series that people's commands work on
-        self._read = Counter[str]()
-        self.attempts = dict[str, tuple[Feed | None, asyncio.Task[None]]]()  # a check has no feed
+        self._exclusive = set[str]()  # the series that commands have exclusive use of
+        self._readers = Counter[str]()
+        self.attempts = dict[str, tuple[BackupItem | None, asyncio.Task[None]]]()  # a check has no item
         self.as_owner = asyncio.Lock()
 
     def catalog(self) -> Catalog:
@@ -38,33 +42,33 @@ class DestinationAccess:
         """Read the series that these names mean, or all, with their backups."""
         return await self.catalog().listed(list(names))
 
-    def busy(self) -> dict[str, Feed | None]:
-        """Return the series for which no attempt may begin, with the feeds of those that have one."""
-        return dict.fromkeys(self._held) | {name: feed for name, (feed, _) in self.attempts.items()}
+    def busy(self) -> dict[str, BackupItem | None]:
+        """Return the series for which no attempt may begin, each with the item of its running attempt, or else None."""
+        return dict.fromkeys(self._exclusive) | {name: item for name, (item, _) in self.attempts.items()}
 
     def is_read(self, name: str) -> bool:
-        """Tell whether a command reads a series that it does not hold."""
-        return name in self._read
+        """Tell whether a command is `reading` a series, so that none of its backups may be removed."""
+        return name in self._readers
 
     @asynccontextmanager
     async def reading(self, names: Iterable[str]) -> AsyncIterator[None]:
-        """Let the backups of some series go on, but without removing any."""
+        """Keep the backups of some series from expiring while a command reads them. New backups are still made."""
         wanted = Counter(names)
-        self._read += wanted
+        self._readers += wanted
         try:
             yield
         finally:
-            self._read -= wanted
+            self._readers -= wanted
 
     @asynccontextmanager
     async def holding(self, names: Iterable[str]) -> AsyncIterator[None]:
         """Get exclusive use of some series. Their attempts and checks are cancelled, and made again later."""
         wanted = set(names)
-        if taken := sorted(wanted & self._held):
+        if taken := sorted(wanted & self._exclusive):
             raise FailedPrecondition(
                 f"another command works on series {taken[0]}; try again when that is done"
             )
-        self._held |= wanted
+        self._exclusive |= wanted
         try:
             if running := [task for name, (_, task) in self.attempts.items() if name in wanted]:
                 for task in running:
@@ -72,4 +76,4 @@ class DestinationAccess:
                 await asyncio.wait(running)
             yield
         finally:
-            self._held -= wanted
+            self._exclusive -= wanted

@@ -11,6 +11,7 @@ from covey.backups.databases import database_of
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup
 from covey.client.volumes import NodeVolume, volume_from
+from covey.derived.serving import is_healthy
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
@@ -27,15 +28,14 @@ from manager.backups.planner import record_restore_error
 from manager.backups.restore_plan import (
     RestoredVolume,
     RestorePlan,
-    check_apart,
+    check_no_shared_storage,
     failed_loads,
     note_loaded,
     note_written,
     replace_task,
-    set_unloaded,
+    set_awaits_dump,
     task_of,
 )
-from manager.backups.sources import is_ready
 from manager.control.services.changes import start_service
 from manager.store.store import Store
 from manager.volumes.inventory import mounted_volumes
@@ -43,12 +43,16 @@ from manager.volumes.inventory import mounted_volumes
 from .attempts import CallNode, last_response
 
 TASK_POLL_S = 0.2
-TAKEOVER_WAIT_S = 15.0  # for the node to report the volumes, and the task that waits to be given to it
+# For the node to report a restored volume, and for a waiting task to be assigned there.
+TAKEOVER_WAIT_S = 15.0
 STOP_WAIT_S = 60.0  # for tasks that were told to stop before the restore began
 
 
 class Restorer:
-    """One restore. The caller holds its series."""
+    """Carries out one restore. The caller keeps the chosen backups from being removed meanwhile (`DestinationAccess`).
+
+    `force` allows replacing data. With `keep`, the node sets the replaced files aside.
+    """
 
     def __init__(
         self,
@@ -65,9 +69,9 @@ class Restorer:
         self._call_node = call_node
         self._plan = plan
         self._force = force
-        self._failed = failed_loads(store, plan)
-        self._kept = {each.name for each in plan.volumes if keep} - self._failed
-        self._before = dict[str, NodeVolume]()  # the volumes whose files may be set aside
+        self._failed_loads = failed_loads(store, plan)
+        self._to_set_aside = {each.name for each in plan.volumes if keep} - self._failed_loads
+        self._before = dict[str, NodeVolume]()  # the volumes in `_to_set_aside`, as they were before
         self._slot = f"{plan.service}.{plan.place[:12]}"
         self._there = f"node {node_name(plan.node)}"
 
@@ -77,19 +81,19 @@ class Restorer:
         for step in await self._prepare():
             yield step
         for volume in plan.volumes:
-            yield self._writing(volume)
+            yield self._announce(volume)
             for step in await self._write(volume):
                 yield step
         if plan.service_id and plan.ends_load:
-            await self._store.update(
-                partial(set_unloaded, plan=plan, unloaded=False)
-            )  # of a dump that has failed
+            # The files replace what the failed load of a dump has left.
+            await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
         if (
             service := self._store.get(Service, self._plan.service_id)
         ) is not None and not service.pending_delete:
             yield await self._outcome(service)
 
     async def _outcome(self, service: Service) -> pb.BackupProgress:
+        """Say whether the slot uses the restored volumes, or how to switch to them. Waits a while for its task."""
         plan = self._plan
         slot, poll = self._slot, Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
         switch = f"covey volume use {plan.volumes[0].name} --node {node_name(plan.node)}"
@@ -102,11 +106,11 @@ class Restorer:
             return pb.BackupProgress(
                 note=f"{service.name} is stopped; `covey service start {service.name}` starts it.{first}"
             )
-        while (task := task_of(self._store, plan)) is not None and _has_no_node(task) and await poll.again():
+        while (task := task_of(self._store, plan)) is not None and _is_waiting(task) and await poll.again():
             pass
         if task is not None and task.node_id == plan.node.id:
             return pb.BackupProgress(note=f"{slot} starts on {self._there} now, with the restored files")
-        if task is not None and _has_no_node(task):
+        if task is not None and _is_waiting(task):
             return pb.BackupProgress(
                 warning=f"{slot} still waits; `covey service why {service.name}` says for what"
             )
@@ -117,10 +121,11 @@ class Restorer:
         plan, slot = self._plan, self._slot
         for step in await self._prepare():
             yield step
-        is_changed = await self._store.update(partial(set_unloaded, plan=plan, unloaded=True))
+        # While `is_changed` is false, the slot's data is intact, so a failure can let its clients come back.
+        is_changed = await self._store.update(partial(set_awaits_dump, plan=plan, awaits=True))
         try:
             for volume in plan.volumes:
-                yield self._writing(volume)
+                yield self._announce(volume)
                 steps, is_changed = await self._write(volume), True
                 for step in steps:
                     yield step
@@ -140,7 +145,7 @@ class Restorer:
                 await self._wait_for_task()
         except CoveyError as error:
             if not is_changed:
-                await self._store.update(partial(set_unloaded, plan=plan, unloaded=False))
+                await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
                 raise
             first, newline, said = str(error).partition("\n")
             raise FailedPrecondition(
@@ -157,7 +162,7 @@ class Restorer:
         return any(each.is_dumped for each in self._plan.volumes)
 
     async def _load_in_time(self, task: Task, dump: ChosenBackup, command: str) -> NodeCallResponse:
-        """Run the command. The node kills it when the call ends."""
+        """Have the task load the dump, within the time limit. The node kills the command when the call ends."""
         load, limit_ns = await self._load_request(dump), self._plan.load_limit_ns
         load.command, load.database = command, self._plan.database
         try:
@@ -170,6 +175,7 @@ class Restorer:
             ) from None
 
     async def _load(self, request: NodeCallRequest, chosen: ChosenBackup) -> NodeCallResponse:
+        """Send a node a request to load a backup. Damage in the series' present repository is recorded for a check."""
         try:
             return await last_response(self._call_node, request)
         except Corrupt as error:
@@ -182,29 +188,29 @@ class Restorer:
             ) from None
 
     async def _prepare(self) -> list[pb.BackupProgress]:
-        """Wait for the tasks that still have the volumes, and return the warnings that are due before any is written."""
+        """Wait until stopping tasks have released the volumes, and return the warnings to show before any is written."""
         plan, poll = self._plan, Poll(TASK_POLL_S, STOP_WAIT_S)
         names, warnings = {each.name for each in plan.volumes}, list(plan.warnings)
-        # If waiting does not help, the node refuses, and names them.
+        # If tasks still use a volume after the wait, the node refuses to write it, and names them.
         while (
             any(name in names for name, _ in mounted_volumes(self._store, plan.node)) and await poll.again()
         ):
             pass
-        if self._failed:
+        if self._failed_loads:
             warnings.append(
-                f"what the failed load has left in {listed(sorted(self._failed))} is not set aside"
+                f"what the failed load has left in {listed(sorted(self._failed_loads))} is not set aside"
             )
         if plan.of_original:  # only the node knows the options of volumes that were created by hand
             request = NodeCallRequest(node_id=plan.node.id, list_volumes=ListVolumes())
             present = (await last_response(self._call_node, request)).volumes.volumes
-            check_apart(plan, {each.name: each.options.get("device", "") for each in present})
-        for name in sorted(self._kept) if self._force else ():
-            if (found := await self._on_node(name)) is not None:
+            check_no_shared_storage(plan, {each.name: each.options.get("device", "") for each in present})
+        for name in sorted(self._to_set_aside):
+            if self._force and (found := await self._find_volume(name)) is not None:
                 self._before[name] = found
                 warnings += not_kept_warnings(found, plan.node)
         return [pb.BackupProgress(warning=each) for each in warnings]
 
-    async def _on_node(self, name: str) -> NodeVolume | None:
+    async def _find_volume(self, name: str) -> NodeVolume | None:
         request = NodeCallRequest(node_id=self._plan.node.id, list_volumes=ListVolumes(name=name))
         try:
             answer = await last_response(self._call_node, request)
@@ -212,37 +218,38 @@ class Restorer:
             return None
         return volume_from(answer.volumes.volumes[0], self._plan.node)
 
-    def _writing(self, volume: RestoredVolume) -> pb.BackupProgress:
+    def _announce(self, volume: RestoredVolume) -> pb.BackupProgress:
         if volume.chosen is None:
             return pb.BackupProgress(note=f"making an empty volume {volume.name} on {self._there}")
         made = time_text(volume.chosen.backup)
         return pb.BackupProgress(note=f"restoring volume {volume.name} on {self._there}, as it was at {made}")
 
     async def _write(self, volume: RestoredVolume) -> list[pb.BackupProgress]:
+        """Have the node restore or empty a volume, note that in the store, and return the progress to show."""
         node_id, mount = self._plan.node.id, volume.mount
         chosen = volume.chosen or self._plan.dump
         assert chosen is not None, "a volume is emptied only for a dump"
         load = await self._load_request(chosen)
-        load.only_empty, load.no_keep = volume.chosen is None, volume.name not in self._kept
+        load.only_empty, load.no_keep = volume.chosen is None, volume.name not in self._to_set_aside
         load.volume, load.overwrite = volume.name, self._force
         restored_ns = self._restored_ns(volume.name)
         try:
-            if mount is not None:  # as its task would create it
+            if mount is not None:  # create the volume with the labels and options that its task would give it
                 create = CreateVolume(name=volume.name, labels=mount.labels, options=mount.volume_options)
                 await last_response(self._call_node, NodeCallRequest(node_id=node_id, create_volume=create))
             answer = await self._load(NodeCallRequest(node_id=node_id, load_backup=load), chosen)
         except CoveyError as error:
             raise type(error)(f"on {self._there}: {error}") from None
-        # The node's report decides whether a task goes to the volume.
+        # Wait for the node to report the restored volume, since that report decides whether a task goes there.
         poll = Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
         note = partial(note_written, plan=self._plan, volume=volume, is_whole=volume.is_whole)
         await self._store.update(note)
         if self._restored_ns(volume.name) == restored_ns:
             while self._restored_ns(volume.name) == restored_ns and await poll.again():
                 pass
-            await self._store.update(note)  # the report has ended `awaits_dump`
+            await self._store.update(note)  # again, because the report has cleared `awaits_dump`
         steps = [pb.BackupProgress(warning=each) for each in answer.volumes.warnings]
-        if volume.name in self._before and (after := await self._on_node(volume.name)) is not None:
+        if volume.name in self._before and (after := await self._find_volume(volume.name)) is not None:
             steps += [
                 pb.BackupProgress(note=each) for each in set_aside_notes(self._before[volume.name], after)
             ]
@@ -259,8 +266,11 @@ class Restorer:
         return pb.LoadBackup(repository=to_message(repository, pb.Repository), snapshot_id=chosen.backup.id)
 
     async def _wait_for_task(self) -> Task:
+        """Wait until the slot has a healthy task, and return it. It must be on the node of the restored volumes."""
         slot, poll = self._slot, Poll(TASK_POLL_S, limits.backup_task_start_s)
-        while (task := task_of(self._store, self._plan)) is None or not is_ready(task) or awaited_data(task):
+        while (
+            (task := task_of(self._store, self._plan)) is None or not is_healthy(task) or awaited_data(task)
+        ):
             if not await poll.again():
                 raise Unavailable(f"{slot} has not started within {limits.backup_task_start_s:g} s")
         if task.node_id != self._plan.node.id and self._plan.volumes:
@@ -270,5 +280,6 @@ class Restorer:
         return task
 
 
-def _has_no_node(task: Task) -> bool:
+def _is_waiting(task: Task) -> bool:
+    """Tell whether the slot of a task has yet to get its node: the task has none, waits for its data, or is to stop."""
     return not task.node_id or awaited_data(task) is not None or not task.desired_state.wants_up

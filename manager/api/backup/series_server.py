@@ -1,6 +1,6 @@
-"""Serves `covey.v1.Backups`: the destination, and the series of volumes and dumps."""
+"""Handles the RPCs of `covey.v1.Backups`: the destination, and the series of volumes and dumps."""
 
-# shell: serves the requests about scheduled backups
+# shell: handles the requests about scheduled backups
 
 import asyncio
 import time
@@ -16,7 +16,7 @@ from covey.backups.selection import ChosenBackup, choose_backups, choose_removal
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import BACKUPS, RESTORE_INTO
 from covey.model.backups import IMAGES, SeriesEntry, series_name
-from covey.model.objects import BackupSeries, Cluster, StoredFile
+from covey.model.objects import BackupSeries, StoredFile
 from covey.model.quantity import counted
 from covey.model.states import FileKind
 from covey.v1 import backups_pb2 as pb
@@ -41,7 +41,7 @@ from manager.control.files.changes import check_unused, update_file
 from manager.control.paging import split_pages
 from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
-from manager.store.lookup import find_file, find_service
+from manager.store.lookup import find_file, find_service, get_cluster
 from manager.store.store import Store
 
 from .attempts import Attempts, CallNode
@@ -52,7 +52,7 @@ from .restorer import Restorer
 
 
 class SeriesServer:
-    """All but the list of the store's series is served by the leader."""
+    """Handles the RPCs about scheduled backups. All but `ListBackupSeries` need the leader."""
 
     def __init__(
         self,
@@ -71,7 +71,7 @@ class SeriesServer:
         self._due = asyncio.Event()
 
     def bindings(self) -> list[Binding]:
-        """List the methods this serves."""
+        """List the RPCs that this server handles."""
         return [
             bind(BackupsService.list_backup_series, self._list_series),
             bind(BackupsService.set_backup_destination, self._set_destination),
@@ -113,7 +113,7 @@ class SeriesServer:
 
         async with self._access.as_owner:
             catalog, paused = Catalog(destination), is_paused(self._store)
-            existed = await catalog.open(create=True, hands_off=paused)
+            existed = await catalog.open(create=True, read_only=paused)
             await self._store.update(change)
             is_damaged = existed and not paused and await catalog.renew_lost_keys()
             if not paused:
@@ -132,7 +132,7 @@ class SeriesServer:
             yield pb.BackupProgress(warning=warning)
 
     async def _enter_known_series(self, catalog: Catalog) -> None:
-        """Enter the series that have backups at this address, if its catalog has lost them."""
+        """Add to a catalog the series that it has lost, if the store knows of backups of them at its address."""
         address = catalog.destination.shown
         if known := [
             each for each in self._store.all(BackupSeries) if each.good_id and each.address == address
@@ -144,6 +144,10 @@ class SeriesServer:
     async def _change_password(
         self, request: pb.ChangeBackupPasswordRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
+        """Change the owner's password: in each series, then in the catalog, and last in the secret.
+
+        If the command is interrupted, repeating it completes the change.
+        """
         check_not_paused(self._store, "changing the password of backups")
         async with self._access.as_owner:
             secret = destination_secret(self._store)
@@ -151,10 +155,10 @@ class SeriesServer:
             old, new = self._access.catalog(), Catalog(destination_in(secret, data))
             try:
                 await old.open(create=False)
-            except FailedPrecondition:  # an earlier run may have come as far as the secret
+            except FailedPrecondition:  # an interrupted change may have done all but update the secret
                 await new.open(create=False)
                 old = new
-            all_series, cluster = await old.series(removed=True), next(iter(self._store.all(Cluster)))
+            all_series, cluster = await old.series(removed=True), get_cluster(self._store)
             if any(each.name != series_name(cluster.id, each.source) for each in await old.series()):
                 yield pb.BackupProgress(
                     warning="another cluster has series here; if it still makes backups, give it the new password: "
@@ -212,6 +216,7 @@ class SeriesServer:
             return
         force, keep, into = request.force, not request.no_keep, request.into
         plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)
+        # A restore into another service does not change the original's data, so its backups can go on.
         async with (self._access.reading if into else self._access.holding)(
             each.series.name for each in chosen
         ):
@@ -230,6 +235,7 @@ class SeriesServer:
     async def _restore_own(
         self, chosen: ChosenBackup, request: pb.RestoreBackupsRequest
     ) -> AsyncGenerator[pb.BackupProgress, None]:
+        """Restore one of the cluster's own series. Only the images can be restored in a running cluster."""
         series = chosen.series
         if series.source != IMAGES:
             raise FailedPrecondition(
@@ -263,6 +269,7 @@ class SeriesServer:
 
 
 def _weak_password(password: str) -> str:
+    """Return a warning if a password is short; else empty."""
     if len(password) >= limits.backup_password_chars_advised:
         return ""
     return (

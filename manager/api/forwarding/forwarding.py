@@ -10,9 +10,9 @@ from typing import Any
 
 from covey import limits
 from covey.errors import Bug, Interrupted, NotLeader, Unavailable, Unreachable
-from covey.model.objects import Cluster
 from covey.wire.metadata import AGE_MS, INDEX
 from covey.wire.method import Binding, Caller, ClientStream, ServedBy, ServerStream, Unary
+from manager.store.lookup import find_cluster
 from manager.store.store import Store
 
 from .leader_connection import FORWARD_PAUSE_MS, LeaderConnection
@@ -99,7 +99,7 @@ class Forwarding:
         self._on_read()
         if not caller.stale:
             await self._store.barrier()
-        if next(iter(self._store.all(Cluster)), None) is None:
+        if find_cluster(self._store) is None:
             raise Unavailable(
                 "this manager has not received the cluster's state yet; ask another one, or try again in a moment"
             )

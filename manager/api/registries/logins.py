@@ -7,8 +7,8 @@ from covey.errors import InvalidArgument, NotFound, PermissionDenied, ResourceEx
 from covey.model.objects import Cluster, RegistryLogin, Revision, Task
 from covey.model.reference import parse
 from covey.model.specs import RegistryAuth
-from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import View
 
 

@@ -13,8 +13,8 @@ from covey.model.address import is_server_name
 from covey.model.objects import ClientCertificate, Cluster
 from covey.model.quantity import duration_text
 from covey.validation.errors import check_name, invalid
-from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 
 _HOUR_NS = 3_600 * 1_000_000_000
 _OWN_DOMAIN = ".covey.internal"  # by which clients know managers

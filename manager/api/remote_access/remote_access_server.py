@@ -14,11 +14,11 @@ from covey.model.states import ClientRole
 from covey.v1 import control_pb2 as pb
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
-from manager.ca.admission import get_cluster
 from manager.ca.rotation import require_lasting_root
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 
 from .client_certificates import add_certificate, check_request, check_server_names, revoke_certificate

@@ -18,8 +18,8 @@ from covey.feature_level import (
 from covey.model.objects import Cluster
 from covey.problems.manager_facts import ManagerInfo
 from covey.wire.request_features import needed_by_request
-from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 
 from .status_server import AskStatus

@@ -11,7 +11,7 @@ from covey.client.views import Reachability
 from covey.errors import CoveyError, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.identity import NodeIdentity
-from covey.model.objects import AuditSummary, Cluster, Node
+from covey.model.objects import AuditSummary, Node
 from covey.model.problem import ClusterProblem
 from covey.problems.facts import ProblemFacts
 from covey.problems.listing import advice_texts
@@ -25,6 +25,7 @@ from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.notifications.io.delivery import lacks_apprise
+from manager.store.lookup import find_cluster
 from manager.store.store import Store
 
 from .advice import notes_on, notes_on_autolock, notes_on_ingress, notes_on_moved_manager, notes_on_root
@@ -84,7 +85,7 @@ class StatusServer:
         if not request.local and self._group is not None and not leader.leads:
             managers, audit = await self._with_others(managers, leader.address)
         facts, now_ns = self._facts(managers), time.time_ns()
-        cluster = next(iter(self._store.all(Cluster)), None)
+        cluster = find_cluster(self._store)
         stored = ProblemFacts(StoreView(self._store), now_ns, facts)
         summary = AuditSummary() if audit is None else from_message(audit, AuditSummary)
         problems = self._problems.find(facts, summary, now_ns) if request.problems else []

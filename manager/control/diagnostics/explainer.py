@@ -5,6 +5,8 @@
 from collections.abc import Sequence
 
 from covey import limits
+from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.stable_revision import stable_revision
 from covey.errors import InvalidArgument, NotFound
 from covey.model.autoscaling import scales_itself
 from covey.model.conditions import first_texts, in_effect
@@ -17,10 +19,9 @@ from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanati
 from covey.wire.codec import to_message
 from manager.certificates.status import certificate_advice
 from manager.control.services.notes import lingering_advice, lingering_text, service_notes
-from manager.orchestrator.slots import SlotKey, is_live, slot_key
+from manager.orchestrator.slots import is_live
 from manager.scheduler.feasibility import check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
-from manager.store.revisions import stable_revision
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.data_notes import left_notes
 

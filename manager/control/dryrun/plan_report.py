@@ -2,6 +2,9 @@
 
 from collections.abc import Iterator
 
+from covey.derived.serving import is_open_to_clients, serves
+from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.stable_revision import current_revision
 from covey.model.dependencies import describe_wait, held_for, waits_for
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, left_data, left_text, waits_for_ever
@@ -19,7 +22,6 @@ from covey.v1.control_pb2 import (
     PlanAction,
     PlanStep,
 )
-from manager.orchestrator.slots import SlotKey, slot_key
 from manager.store.lookup import name_of_node
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
@@ -38,16 +40,14 @@ class PlanReport:
         self._view = view
         self._service_id = service.id
         self._kind = _spec(view, service).mode.kind
-        self._held = (
-            waits_for(held_for(service)) if service.hold else ""
-        )  # its tasks may come only after that
+        self._held = waits_for(held_for(service)) if service.hold else ""  # what its new tasks wait for
         self._begun: dict[str, None] = {}  # created, or told to stop, in this order
         self._latest: dict[str, Task] = {}
         self._numbers: dict[str, int] = {}  # of the tasks' revisions, by their ids
         self._made: dict[str, str] = {}  # with the services that they wait for when they are made, as text
         self._waited: dict[SlotKey, str] = {}  # why a slot waited for its data
         self._had_node = {task.id for task in view.find(Task, BY_SERVICE, service.id) if task.node_id}
-        self._served = any(map(_serves, view.find(Task, BY_SERVICE, service.id)))
+        self._served = any(serves(view, task) for task in view.find(Task, BY_SERVICE, service.id))
         self._refilled: set[SlotKey] = set()
         self._lingered: set[str] = set()
         self._promoted: set[int] = set()  # the slots that canaries have moved into
@@ -65,9 +65,9 @@ class PlanReport:
         if before is None:
             service = self._view.get(Service, self._service_id)
             assert service is not None, "the service of a task is there as long as the task is"
-            serves = service.hold and service.hold.serving_revision_id == after.revision_id
+            is_old = service.hold and service.hold.serving_revision_id == after.revision_id
             waits = self._held or describe_wait(service, _spec(self._view, service))
-            self._made[after.id] = "of the old revision, while the update waits" if serves else waits
+            self._made[after.id] = "of the old revision, while the update waits" if is_old else waits
             self._begun[after.id] = None
             self._refilled.add(slot_key(self._kind, after))
         elif isinstance(before, Task) and _is_live(before) and not after.desired_state.wants_up:
@@ -98,9 +98,10 @@ class PlanReport:
 
     def harms(self, service: Service, *, drained_id: str = "") -> list[str]:
         """Say what people may regret: an outage, and tasks without data. Tasks on a drained node stop in the end."""
-        left = (task for task in self._latest.values() if _is_live(task) and not task.silence)
-        may_run = any(task.node_id != drained_id if task.node_id else not task.status.err for task in left)
-        is_down = self._served and not may_run and not self._kind.job
+        left = [task for task in self._latest.values() if _is_live(task)]
+        may_serve = any(task.node_id != drained_id and is_open_to_clients(self._view, task) for task in left)
+        may_get_node = any(not (task.node_id or task.status.err) for task in left)
+        is_down = self._served and not (may_serve or may_get_node or self._kind.job)
         outage = [f"{service.name} would have no running task"] * is_down
         return [*outage, *notes(service, self._on_empty_volumes()), *self._data_warnings(service)]
 
@@ -171,18 +172,12 @@ class PlanReport:
         )
 
 
-def _serves(task: Task) -> bool:
-    return task.desired_state.wants_up and task.status.state is TaskState.RUNNING and not task.silence
-
-
 def _is_live(task: Task) -> bool:
     return task.desired_state.wants_up and not task.status.state.terminal
 
 
 def _spec(view: View, service: Service) -> ServiceSpec:
-    revision = view.get(Revision, service.revision_id)
-    assert revision is not None, f"the current revision of service {service.name} is there"
-    return revision.spec
+    return current_revision(view, service).spec
 
 
 def describe_rollout(after: ServiceSpec, steps: list[PlanStep], *, back: bool = False) -> str:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.backups.destination import Repository
+from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
 from covey.model.canaries import revision_ids_in_force
@@ -37,7 +38,6 @@ from manager.orchestrator import trials
 from manager.orchestrator.revision_files import check_variables
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
-from manager.store.revisions import current_revision
 from manager.store.route_logins import check_login_change, check_login_removal
 from manager.store.view import BY_FILE, BY_NAME, BY_SERVICE, View, file_key
 

@@ -133,7 +133,7 @@ class FileServer:
         ):
             return None
         destination = destination_in(secret, data)
-        await Catalog(destination).open(create=create, hands_off=is_paused(self._store))
+        await Catalog(destination).open(create=create, read_only=is_paused(self._store))
         return destination
 
     async def _remove_file(self, request: pb.RemoveFileRequest, caller: Caller) -> pb.RemoveFileResponse:

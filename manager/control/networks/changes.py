@@ -22,6 +22,7 @@ from manager.orchestrator.deletion import (
     services_using,
 )
 from manager.store.draft import Draft
+from manager.store.lookup import find_cluster
 from manager.store.tables import name_taken
 from manager.store.view import BY_NETWORK, View
 
@@ -49,7 +50,7 @@ def create_network(draft: Draft, spec: NetworkSpec, rng: Random) -> Network:
 
 
 def _cluster(view: View) -> Cluster:
-    return next(iter(view.all(Cluster)), Cluster())
+    return find_cluster(view) or Cluster()
 
 
 def _check_alone(view: View, spec: NetworkSpec) -> None:

@@ -4,6 +4,7 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import new_id
 from covey.model.objects import Meta, Revision, Service, Task, TaskStatus
@@ -13,7 +14,6 @@ from covey.model.states import TaskState
 from manager.control.services.changes import get_service, put_service
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
-from manager.store.revisions import current_revision
 from manager.store.view import BY_SERVICE
 
 

@@ -6,10 +6,8 @@
   and `access_notes` and `backup_notes` those about its limits and its backups.
 * `service_server` serves the requests. `spec_checker` checks specs and finds the image's digest before anything changes.
 
-Every change of a service's spec makes a new revision. Stored revisions never change.
+Every change of a service's spec makes a new revision. Only autoscaling and the end of a trial change a stored one.
 """
-
-from manager.store.revisions import current_revision as current_revision
 
 from .changes import create_service as create_service
 from .changes import remove_service as remove_service

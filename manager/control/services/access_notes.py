@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
+from covey.derived.stable_revision import current_revision
 from covey.model import network_options
 from covey.model.access import ALLOW_FROM_LABEL, ROUTE_LOGIN_LABEL, Access, access_of, admitted_anew
 from covey.model.names import listed, node_name
@@ -9,14 +10,14 @@ from covey.model.objects import Cluster, Network, Node, Service
 from covey.model.routes import route_key, uses_ingress
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
-from manager.store.revisions import access_in_force, current_revision
+from manager.store.revisions import access_in_force
 from manager.store.view import BY_NAME, View
 
 
 def access_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
     """Warn if a new spec admits more clients than the one before, and of new ways around its limits."""
-    may_hold = spec.canary is not None or bool(spec.depends_on)
-    later = " (if the update holds, from when it goes on)" if may_hold else ""
+    may_wait = spec.canary is not None or bool(spec.depends_on)
+    later = " (if the update waits, from when it goes on)" if may_wait else ""
     warnings = [text + later for text in loosening_warnings(spec, before)] if before is not None else []
     known = list(_gaps(view, before)) if before is not None and access_of(before) == access_of(spec) else []
     gaps = [text for text in _gaps(view, spec) if text not in known]
@@ -124,7 +125,7 @@ def _gaps(view: View, spec: ServiceSpec) -> Iterator[str]:
 
 
 def access_notes(view: View, service: Service) -> list[str]:
-    """Say who is admitted now, and who after the update that holds."""
+    """Say who is admitted now, and who after the trial or the hold."""
     spec, access = current_revision(view, service).spec, access_in_force(view, service)
     notes = [_admitted(access)] if access != Access() else []
     if access_of(spec) != access:

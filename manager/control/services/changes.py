@@ -10,6 +10,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
 from covey.feature_level import DOCKER_WORDING, cluster_level
 from covey.ids import new_id
@@ -48,7 +49,6 @@ from manager.orchestrator.revisions import (
 )
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
-from manager.store.revisions import current_revision, stable_revision
 from manager.store.route_logins import require_login
 from manager.store.view import BY_INGRESS, BY_SERVICE, View
 
@@ -213,9 +213,8 @@ def roll_back_service(
     """
     service = _get_unchanged(draft, service_id, version)
     current = trials.with_stable_number(draft, service)
-    if service.trial and (
-        with_replicas or not number
-    ):  # older gateways name the revision before, maybe a candidate
+    # Older gateways name the revision before, maybe a candidate.
+    if service.trial and (with_replicas or not number):
         number, with_replicas = stable_revision(draft, service).number, False
     elif not number and service.hold and (serving := draft.get(Revision, service.hold.serving_revision_id)):
         number = serving.number  # those in between have never run
@@ -273,7 +272,7 @@ def roll_back_together(
 def promote_service(
     draft: Draft, service_id: str, now_ns: int, *, force: bool = False, version: int = 0
 ) -> None:
-    """Let an update go on that holds at its canaries. With a `version`, only if the service still has it."""
+    """Let an update go on that waits at its canaries. With a `version`, only if the service still has it."""
     service = _get_unchanged(draft, service_id, version) if version else get_service(draft, service_id)
     name = service.name
     if service.trial is None:

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.dependencies import with_wait
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task
@@ -19,7 +20,6 @@ from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
 from manager.orchestrator.holds import awaited_promotions
 from manager.store.lookup import name_of_node
-from manager.store.revisions import current_revision, stable_revision
 from manager.store.view import BY_SERVICE, BY_STATE, View
 from manager.timeline import with_start_of_traffic
 from manager.volumes.data_notes import awaited_notes, left_notes

@@ -64,7 +64,7 @@ def canary_note(spec: ServiceSpec) -> str:
         if canary.promote_ns
         else "they are promoted"
     )
-    return f"its updates start {canaries_text(spec)} beside the old tasks{traffic}, and hold until {until}"
+    return f"its updates start {canaries_text(spec)} beside the old tasks{traffic}, and wait until {until}"
 
 
 def lingering_text(view: View, spec: ServiceSpec) -> str:

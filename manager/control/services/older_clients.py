@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import current_revision
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Service
 from covey.model.secret_variables import follow_secret_label
@@ -24,7 +25,6 @@ from covey.parse.labelled_options import (
     ROUTE_LOGIN,
     TIME_LIMIT,
 )
-from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME, View
 
 S = TypeVar("S", bound=Struct)

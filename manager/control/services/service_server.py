@@ -9,6 +9,7 @@ from itertools import chain
 from random import Random
 
 from covey import limits
+from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import NotFound, Unavailable
 from covey.io.waiting import give_way
 from covey.model import difference
@@ -26,7 +27,6 @@ from manager.control.volumes.empty_start import start_empty
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_service
-from manager.store.revisions import current_revision, stable_revision
 from manager.store.store import Store
 from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged

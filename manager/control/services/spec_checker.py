@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.stable_revision import current_revision
 from covey.errors import CoveyError, Refused, Unavailable
 from covey.feature_level import FEATURE_LEVEL, needed_by_managers
 from covey.images.registry import ResolvedImage
@@ -23,7 +24,6 @@ from covey.validation import validate
 from covey.wire.codec import from_message
 from manager.control.files.references import variable_warnings
 from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
-from manager.store.revisions import current_revision
 from manager.store.store import Store
 
 from . import changes

@@ -8,6 +8,7 @@ from random import Random
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.feature_level import PROJECT_DATA, cluster_level
 from covey.model.autoscaling import scales_itself
@@ -41,7 +42,6 @@ from manager.control.services.changes import (
 from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings, volume_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
-from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME, View, file_key
 
 from .anonymous_volumes import anonymous_warnings, with_named_volumes

@@ -8,8 +8,8 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import stable_revision
 from covey.feature_level import HOLDS, cluster_level
-from covey.model.canaries import stable_revision
 from covey.model.dependencies import held_for, waits_for
 from covey.model.objects import ChangedDependency, Cluster, Hold, Service, Task, UpdateStatus
 from covey.model.specs import Dependency, ServiceSpec
@@ -77,15 +77,15 @@ class DeployOrder:
             self._draft.put(service)
 
     def _empty_hold(self, service: Service, before: Service | None) -> Hold:
-        """Say which revisions are held, and which one serves meanwhile."""
+        """Say which revisions are held, and which one goes on meanwhile."""
         if before is not None and before.hold:
             return before.hold
         revision = self._plan.revision(service.revision_id)
-        serves = not revision.spec.mode.kind.job and any(
+        has_run = not revision.spec.mode.kind.job and any(
             map(is_live, self._draft.find(Task, BY_SERVICE, service.id))
         )
-        serving_id = stable_revision(before, self._plan.revision).id if before and serves else ""
-        return Hold((), revision.restart_generation, serving_id)
+        old_id = stable_revision(self._draft, before).id if before and has_run else ""
+        return Hold((), revision.restart_generation, old_id)
 
     def _find_changed(self, spec: ServiceSpec, before: Service | None) -> Iterator[ChangedDependency]:
         """Find what a service has to wait for, also behind dependencies that stay as they are."""
@@ -131,7 +131,7 @@ class DeployOrder:
         before, revision = self._before.get(service.id), self._plan.revision
         if before is None:
             return not service.meta.version
-        present = revision(before.revision_id), stable_revision(before, revision)
+        present = revision(before.revision_id), stable_revision(self._draft, before)
         return revision(service.revision_id).restart_generation not in {
             each.restart_generation for each in present
         }

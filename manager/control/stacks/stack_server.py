@@ -12,6 +12,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.stable_revision import current_revision
 from covey.errors import CoveyError, FailedPrecondition, Refused
 from covey.feature_level import COMPOSE, FILES, needed_by_managers
 from covey.images.registry import ResolvedImage
@@ -34,7 +35,6 @@ from manager.control.services.spec_checker import FindImageVolumes, RequireFeatu
 from manager.images.catalog import image_meant_by
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
-from manager.store.revisions import current_revision
 from manager.store.store import Store
 
 from .anonymous_volumes import has_same_digest

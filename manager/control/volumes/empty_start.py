@@ -41,7 +41,8 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
         done = {task.slot for task in changed}
         changed += _release_stopped(draft, service, [task for task in tasks if task.slot not in done])
     unloaded = tuple(each for each in service.unloaded if slot is not None and each != str(slot))
-    if unloaded != service.unloaded:  # the load of a dump has failed, and these go on with what they have
+    if unloaded != service.unloaded:
+        # Loading a dump into these slots has failed. The user accepts the data that they have, so they serve again.
         draft.put(replace(service, unloaded=unloaded))
     elif not changed and not given_up:
         raise FailedPrecondition(_nothing_waits(service, slot, has_tasks=bool(tasks)))
@@ -52,7 +53,11 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
 
 
 def _refuse_doubt(view: View, service: Service, task: Task) -> None:
-    """Refuse a task that waits only because of a restore of the cluster: it would start on the backup's copy."""
+    """Refuse to release a task that waits only because the cluster was restored.
+
+    Either the task waits for the backup of another service, which this request does not give up. Or it would not start
+    empty, but on the copy that the cluster's backup knows.
+    """
     group = read_group(view, (service.id, task.revision_id)) if awaited_data(task) else None
     if group is None or group.volumes is None:
         return
@@ -62,7 +67,7 @@ def _refuse_doubt(view: View, service: Service, task: Task) -> None:
             f"that, or start that service empty first: covey service start --empty {awaited.service}"
         )
     data = group.volumes.find(task)
-    doubt = group.volumes.rivals_text(data) or group.volumes.unheard_text(data)
+    doubt = group.volumes.doubt_text(data) or group.volumes.unheard_text(data)
     nodes = filter(None, (view.get(Node, id) for id in data.nodes))
     has_data = not any(is_gone(copy) for copies in data.copies for copy in copies)
     if doubt and has_data and any(fits_once_stopped(group, task, each) for each in nodes):
@@ -70,7 +75,10 @@ def _refuse_doubt(view: View, service: Service, task: Task) -> None:
 
 
 def _release_stopped(view: View, service: Service, tasks: Sequence[Task]) -> list[Task]:
-    """Mark the last task of each slot that no node with its data can take. The slot's next task inherits the mark."""
+    """Return, marked as released, the last task of each slot of a stopped service that would wait for its data.
+
+    A slot would wait if no node with its data can take its task. The slot's next task inherits the mark.
+    """
     group = read_group(view, (service.id, service.revision_id))
     if group is None or group.volumes is None:
         return []

@@ -4,12 +4,13 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from covey import limits
+from covey.derived.copy_state import OLD, CopyState, copy_state
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
-from covey.model.volume_doubts import choice_text, counting, rivals
+from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import FOLDERS_LABEL, depends_on_node, is_folder, local_mounts
 from manager.store.lookup import find_node, name_of_node
@@ -17,7 +18,7 @@ from manager.store.view import BY_NAME, BY_SLOT, BY_VOLUME, View
 
 from .users import BoundSlot, Room, bound_slots, mounting_tasks
 
-_OBSTACLES_SHOWN = 5  # if no node can take a volume
+_OBSTACLES_SHOWN = 5  # how many nodes an error lists, with their reasons, if no node can take a volume
 
 
 class _Bundle(NamedTuple):
@@ -35,7 +36,10 @@ class _Bundle(NamedTuple):
 def plan_moves(
     view: View, names: Sequence[str], to_node_id: str, from_node_id: str = ""
 ) -> list[PlannedMove]:
-    """Plan the moves that bring these volumes to a node, with all others that their tasks need. They have no ids yet."""
+    """Plan the moves that bring these volumes to a node, together with the other volumes that their tasks need.
+
+    The moves have no ids yet.
+    """
     target, room = find_node(view, to_node_id), Room(view)
     sources = [_find_source(view, name, from_node_id) for name in dict.fromkeys(names)]
     for source in sources:
@@ -56,7 +60,11 @@ def plan_moves(
 
 
 def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[PlannedMove]:
-    """Plan the moves after which no task needs a node. `ruled_out` says why locations cannot be made, by their ids."""
+    """Plan the moves that take all volumes that bind tasks away from a node, and choose a target for each.
+
+    `ruled_out` has the targets that the command has found unsuitable: it maps the id that the location would have there
+    to the reason.
+    """
     node, room, slots = find_node(view, node_id), Room(view), bound_slots(view)
     binding = {
         copies[0].name: copies[0]
@@ -99,7 +107,7 @@ def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:
             f"volume {name} on node {node} is an old copy that no task uses; to make it count again: "
             f"covey volume use {name} --node {node}"
         )
-    best = counting(current) or current
+    best = copies_to_follow(current) or current
     if len(best) > 1 and not all(each.shared for each in best):
         nodes = listed(sorted(name_of_node(view, each.node_id) for each in best))
         raise InvalidArgument(f"{len(best)} nodes have a volume {name}: {nodes}; choose one with --from")
@@ -107,7 +115,7 @@ def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:
 
 
 def no_such_volume(view: View, name: str, node_id: str) -> NotFound:
-    """Return the error for a volume that a node does not have, or no node."""
+    """Return the error for a volume that is not on the given node or, if `node_id` is empty, on any node."""
     nodes = [find_node(view, node_id)] if node_id else view.all(Node)
     unknown = next(filter(None, map(too_old, nodes)), "")
     where = f" on node {name_of_node(view, node_id)}" if node_id else ""
@@ -133,7 +141,8 @@ def _bundles(
             users |= {slot.name: slot for slot in following}
             needed = _of_removed_services(view, source)
             for copies in (copies for slot in following for copies in slot.copies):
-                needed += copies if all(copy.node_id != target_id for copy in copies) else ()
+                if all(copy.node_id != target_id for copy in copies):  # the target lacks this volume
+                    needed += copies
             todo += [each for each in needed if each.node_id == source.node_id]
         if found:
             bundles.append(_Bundle(found, list(users.values())))
@@ -141,7 +150,10 @@ def _bundles(
 
 
 def _of_removed_services(view: View, source: VolumeLocation) -> list[VolumeLocation]:
-    """List the volumes that removed services had with this one. They need them together if they are deployed again."""
+    """List the volumes that slots of removed services claim together with `source`.
+
+    They must stay on one node, in case those services are deployed again.
+    """
     return [
         other
         for claim in source.claims
@@ -152,6 +164,7 @@ def _of_removed_services(view: View, source: VolumeLocation) -> list[VolumeLocat
 
 
 def _check_sources(view: View, bundle: _Bundle) -> None:
+    """Raise `FailedPrecondition` if the volumes of a bundle cannot be moved now, whatever the target is."""
     node = find_node(view, bundle.sources[0].node_id)
     for source in bundle.sources:
         name = source.name
@@ -167,7 +180,7 @@ def _check_sources(view: View, bundle: _Bundle) -> None:
             )
         check_not_moving(view, name)
         copies = view.find(VolumeLocation, BY_VOLUME, name)
-        if doubted := rivals(counting(copies), copies):
+        if doubted := copies_in_doubt(copies_to_follow(copies), copies):
             raise FailedPrecondition(choice_text(doubted, view.all(Node)))
         if node.status.state is not NodeState.READY:
             raise FailedPrecondition(
@@ -200,7 +213,7 @@ def check_not_moving(view: View, name: str) -> None:
 
 
 def check_stoppable(view: View, location: VolumeLocation) -> None:
-    """Refuse a volume that a task uses which cannot start again on another node."""
+    """Refuse a copy that a task of a job or a global service uses: such a task cannot restart on another node."""
     for user in mounting_tasks(view, location):
         kind, service = user.revision.spec.mode.kind, user.revision.spec.name
         if (kind.everywhere or kind.job) and user.may_run and user.task.desired_state < TaskState.SHUTDOWN:
@@ -226,14 +239,14 @@ def _name_conflict(view: View, bundle: _Bundle, target: Node) -> str:
             continue
         name, node = there.name, node_name(target)
         tasks = list(mounting_tasks(view, there))
-        users = [f"{each.service}.{each.slot}" for each in there.claims] or [
-            t.name for t in tasks if t.may_run
-        ]
-        if users:
+        claiming = [f"{each.service}.{each.slot}" for each in there.claims]
+        if users := claiming or [each.name for each in tasks if each.may_run]:
             return f"node {node} has a volume {name} already, which is that of {listed(users)}; choose another node"
         # Tasks of global services make no claims, so only their history tells that they have written to a leftover.
-        is_leftover = there.leftover and not any(each.revision.spec.mode.kind.everywhere for each in tasks)
-        if there.shared or (there.used and not is_leftover):
+        state, has_global = copy_state(there), any(each.revision.spec.mode.kind.everywhere for each in tasks)
+        if there.shared or (there.used and (state is not CopyState.LEFTOVER or has_global)):
             remove = f"remove it if you do not need its files: covey volume rm --force --node {node} {name}"
-            return f"node {node} has a volume {name} already{', an old copy' if there.superseded else ''}; {remove}"
+            return (
+                f"node {node} has a volume {name} already{', an old copy' if state in OLD else ''}; {remove}"
+            )
     return ""

@@ -1,11 +1,11 @@
 """The steps of a move in the store. Between them, the command copies and verifies the files.
 
-1. `begin_move` marks the sources and the targets. The planners stop the tasks, and hold their replacements.
-2. `renew_move` keeps the leader from calling it off (`manager.volumes.moves`), and says when to copy.
+1. `begin_move` marks the sources and the targets. The planners stop the tasks, and keep their replacements pending.
+2. `renew_move` keeps the leader from calling the move off (`manager.volumes.moves`), and says when to copy.
 3. `end_move` makes the targets the current copies, in one transaction, or calls the move off.
 
-Until then the sources are current. Tasks can only use them again once the marks are gone, and without its marks a move
-cannot be completed. So a copy never replaces data that is newer.
+Until step 3 the sources are the current copies. Tasks can only write to them again once the marks are gone, and without
+its marks a move cannot be completed. So the copied files never replace newer data.
 """
 
 from msgspec.structs import replace
@@ -27,10 +27,10 @@ from .users import mounting_tasks
 
 
 def begin_move(draft: Draft, move: PlannedMove) -> None:
-    """Begin a move, if all that was checked when it was planned still holds."""
+    """Begin a move, if all that was checked when it was planned is still true."""
     if not (move.id and move.volumes and move.from_node_id):
         raise InvalidArgument("a move needs an id, volumes and two nodes; have the managers plan it first")
-    if _marked(draft, move):
+    if _marked_locations(draft, move):
         return  # the answer to an earlier request was lost
     planned = plan_moves(draft, move.volumes, move.to_node_id, move.from_node_id)
     if more := sorted({name for each in planned for name in each.volumes} - set(move.volumes)):
@@ -46,9 +46,12 @@ def begin_move(draft: Draft, move: PlannedMove) -> None:
 
 
 def renew_move(draft: Draft, move: PlannedMove) -> str:
-    """Renew the lease of a move, and say what must happen before its files are copied. Raises if it cannot go on."""
+    """Renew the lease of a move. Returns what the move still waits for; empty once its files can be copied.
+
+    Raises `FailedPrecondition` if the move cannot continue.
+    """
     waits_for = _waits_for(draft, move)
-    for location in _marked(draft, move):
+    for location in _marked_locations(draft, move):
         assert location.move is not None, "it is marked"
         draft.put(replace(location, move=replace(location.move, renewals=location.move.renewals + 1)))
     return waits_for
@@ -60,7 +63,7 @@ def end_move(draft: Draft, move: PlannedMove, *, verified: bool) -> bool:
     if move.id and any(each is not None and each.moved_by == move.id for each in targets):
         return True
     if not verified:
-        for location in _marked(draft, move):
+        for location in _marked_locations(draft, move):
             call_off(draft, location)
         return False
     if waits_for := _waits_for(draft, move):
@@ -72,6 +75,7 @@ def end_move(draft: Draft, move: PlannedMove, *, verified: bool) -> bool:
 
 
 def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
+    """Make the target of a move the current copy. It gets the claims of the source, which becomes superseded."""
     source = draft.get(VolumeLocation, location_id(move.from_node_id, target.name))
     node = draft.get(Node, target.node_id)
     assert source is not None, "it is marked"
@@ -96,11 +100,11 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
         )
     )
     for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
-        if other.restored_on == source.node_id:  # the moved copy is a restored backup of this one
+        if other.restored_on == source.node_id:  # the moved copy is a restored backup of `other`
             draft.put(replace(other, restored_on=target.node_id))
 
 
-def _marked(view: View, move: PlannedMove) -> list[VolumeLocation]:
+def _marked_locations(view: View, move: PlannedMove) -> list[VolumeLocation]:
     """List the sources and targets that are still part of a move."""
     ids = (location_id(node, name) for node in (move.from_node_id, move.to_node_id) for name in move.volumes)
     found = (view.get(VolumeLocation, id) for id in ids)
@@ -108,13 +112,17 @@ def _marked(view: View, move: PlannedMove) -> list[VolumeLocation]:
 
 
 def _waits_for(view: View, move: PlannedMove) -> str:
+    """Say what a move waits for: tasks to stop, or a node to report a volume. Empty if the files can be copied.
+
+    Raises `FailedPrecondition` if one of the two nodes is removed or down, or if the move was called off.
+    """
     for node_id in (move.from_node_id, move.to_node_id):
         node = view.get(Node, node_id)
         if node is None:
             raise FailedPrecondition(f"node {node_id} was removed during the move; choose another one")
         if node.status.state is NodeState.DOWN:
             raise FailedPrecondition(f"node {node_name(node)} went down during the move; start it again")
-    marked = _marked(view, move)
+    marked = _marked_locations(view, move)
     if not marked or len(marked) != 2 * len(move.volumes):
         raise FailedPrecondition(
             f"the managers have not heard of the move for {limits.volume_move_lease_ms // 1000} s; check the "

@@ -1,10 +1,10 @@
 """Sends slots to another copy of their volume: `covey volume use`. Nothing is copied.
 
-Which slots go, for the copy that is named:
+The copy that the user names is the *target*. Unless `--from` chooses the slots, these switch to it:
 
-* If slots have left it, those return.
-* Otherwise those of the services that do not have it, provided that each of these has only one other copy.
-* With them go the services that share their present copy, unless another slot of their own service stays there.
+* If slots have left the target earlier, those slots return.
+* Otherwise, the slots of all services that do not claim the target. Each of these services must have only one other copy.
+* Other services that claim the old copy of such a slot switch too, unless another slot of the slot's service stays there.
 
 The choice also ends the doubts after a restore of the cluster (`manager.volumes.cluster_restore`).
 
@@ -17,6 +17,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from covey.derived.copy_state import CopyState, copy_state
+from covey.derived.slot_key import is_global_place, slot_number
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
 from covey.model.objects import AwaitedBackup, Node, VolumeClaim, VolumeLocation, location_id
@@ -27,7 +29,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_SLOT, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups, end_waits
-from manager.volumes.claims import accepted_on, claim_restored, taken_by, vacated
+from manager.volumes.claims import accepted_on, claim_restored, vacated, with_writer
 from manager.volumes.cluster_restore import settle
 
 from .move_plan import check_not_moving, check_stoppable, no_such_volume
@@ -46,21 +48,24 @@ class Switched(NamedTuple):
 def use_volume(
     draft: Draft, name: str, node_id: str, from_node_id: str, rng: Random, now_ns: int
 ) -> Switched:
-    """Make the copy on a node the current one. `from_node_id` chooses the slots by the copy that they have now."""
+    """Make the copy of a volume on a node the current one, and stop the tasks that have to move there.
+
+    With `from_node_id`, the slots that switch are those that claim the copy on that node.
+    """
     node = find_node(draft, node_id)
     target = draft.get(VolumeLocation, location_id(node.id, name))
     if target is None or not (target.reported or target.claims):
         raise no_such_volume(draft, name, node.id)
-    _check_copy(draft, target)
+    _check_target(draft, target)
     before = {slot.key: slot for slot in bound_slots(draft)}
     left, chosen = dict[str, VolumeLocation](), list[str]()
-    todo = [(target.id, _first_slots(draft, target, from_node_id))]
+    todo = [(target.id, _choose_slots(draft, target, from_node_id))]
     while todo:
         id, slots = todo.pop(0)
-        gone, sources = _hand_over(draft, id, slots, node)
+        switched, sources = _move_claims(draft, id, slots, node)
         left |= {each.id: each for each in sources}
         chosen.append(id)
-        for key in sorted(gone & before.keys()):
+        for key in sorted(switched & before.keys()):
             todo += [(other, {key}) for other in _other_volumes(draft, before[key], node)]
     if not left and not target.claims:
         left = {each.id: each for each in _supersede_unclaimed(draft, target)}
@@ -84,24 +89,32 @@ def use_volume(
 
 
 def _end_backup_waits(draft: Draft, target_id: str, from_node_id: str) -> None:
-    """End the waits of the slots that have the target now. One whose node was removed gets it, if no other could."""
+    """End the waits for a backup (`manager.volumes.awaited_backups`) of the slots that claim the target now.
+
+    A slot whose node was removed has no claim that could have been moved. Such slots get the target if the choice is
+    unambiguous: no slot claims the target, `--from` is not given, and all waiting slots had their data on the same
+    node.
+    """
     target = draft.get(VolumeLocation, target_id)
     assert target is not None, "it was checked"
     waiting = [
-        each for each in awaited_backups(draft) if each.volume == target.name and each.place.isdecimal()
+        each
+        for each in awaited_backups(draft)
+        if each.volume == target.name and not is_global_place(each.place)
     ]
-    slots = set(map(_slot, target.claims))
-    is_clear = not (slots or from_node_id) and len({each.node_id for each in waiting}) == 1
+    slots = set(map(_slot_name, target.claims))
+    unambiguous = not (slots or from_node_id) and len({each.node_id for each in waiting}) == 1
 
-    def has_it(each: AwaitedBackup) -> bool:
-        return each in waiting and (is_clear or (each.service, int(each.place)) in slots)
+    def gets_target(each: AwaitedBackup) -> bool:
+        return each in waiting and (unambiguous or (each.service, slot_number(each.place)) in slots)
 
-    for each in end_waits(draft, has_it, target.node_id):
-        if is_clear:
+    for each in end_waits(draft, gets_target, target.node_id):
+        if unambiguous:
             claim_restored(draft, each, draft.get(VolumeLocation, target_id) or target)
 
 
-def _check_copy(view: View, target: VolumeLocation) -> None:
+def _check_target(view: View, target: VolumeLocation) -> None:
+    """Refuse a copy that slots cannot switch to: one that is being moved, shared, gone, a leftover or empty."""
     name, node = target.name, name_of_node(view, target.node_id)
     check_not_moving(view, name)
     if target.shared:
@@ -109,12 +122,12 @@ def _check_copy(view: View, target: VolumeLocation) -> None:
             f"volume {name} is on a file server or in memory, so no node has a copy of its own; use a constraint to "
             "choose the node of a task"
         )
-    if is_gone(target):
+    if (state := copy_state(target)) is CopyState.GONE:
         raise FailedPrecondition(
             f"volume {name} has been removed from node {node} since the cluster's backup; choose another copy, or go on "
             f"without data: covey service start --empty {target.claims[0].service}"
         )
-    if target.leftover:
+    if state is CopyState.LEFTOVER:
         raise FailedPrecondition(
             f"volume {name} on node {node} is left of a move that was called off; move it again: "
             f"covey volume move {name} --to {node}"
@@ -125,7 +138,7 @@ def _check_copy(view: View, target: VolumeLocation) -> None:
         )
 
 
-def _slot(claim: VolumeClaim) -> SlotName:
+def _slot_name(claim: VolumeClaim) -> SlotName:
     return claim.service, claim.slot
 
 
@@ -133,7 +146,7 @@ def _other_copies(view: View, target: VolumeLocation) -> list[VolumeLocation]:
     return [each for each in view.find(VolumeLocation, BY_VOLUME, target.name) if each.id != target.id]
 
 
-def _first_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[SlotName]:
+def _choose_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[SlotName]:
     """Choose the slots that switch to the target, by `--from` or by the first two rules above."""
     others = _other_copies(view, target)
     if from_node_id:
@@ -143,9 +156,9 @@ def _first_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[S
                 f"--from: no task has another copy of volume {target.name} on node {name_of_node(view, from_node_id)}; "
                 "`covey volume ls` lists the copies"
             )
-        return set(map(_slot, source.claims))
+        return set(map(_slot_name, source.claims))
     if target.former_claims:
-        return set(map(_slot, target.former_claims))
+        return set(map(_slot_name, target.former_claims))
     present = {claim.service for claim in target.claims}
     claims = [(claim, each) for each in others for claim in each.claims if claim.service not in present]
     for service in sorted({claim.service for claim, _ in claims}):
@@ -157,27 +170,30 @@ def _first_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[S
                 f"service {service} has a volume {target.name} on each of {listed(nodes)}; say with --from whose task "
                 "is to use this one"
             )
-    return {_slot(claim) for claim, _ in claims}
+    return {_slot_name(claim) for claim, _ in claims}
 
 
-def _hand_over(
+def _move_claims(
     draft: Draft, target_id: str, slots: set[SlotName], node: Node
 ) -> tuple[set[SlotName], list[VolumeLocation]]:
-    """Move the claims of slots to a copy. Returns the slots that moved or had to follow, and their old copies."""
+    """Move the claims of `slots` to the target, with the claims of other services that have to follow them.
+
+    Returns all slots that have switched, and their old copies as they were before.
+    """
     target = draft.get(VolumeLocation, target_id)
     assert target is not None, "it was checked"
-    coming = {_slot(claim): claim for claim in target.former_claims if _slot(claim) in slots}
-    sources = [each for each in _other_copies(draft, target) if slots & set(map(_slot, each.claims))]
+    coming = {_slot_name(claim): claim for claim in target.former_claims if _slot_name(claim) in slots}
+    sources = [each for each in _other_copies(draft, target) if slots & set(map(_slot_name, each.claims))]
     for source in sources:
         services = {service for service, _ in slots}
-        stays = any(claim.service in services and _slot(claim) not in slots for claim in source.claims)
-        leaving = [claim for claim in source.claims if _slot(claim) in slots or not stays]
-        coming |= {_slot(claim): claim for claim in leaving}
+        stays = any(claim.service in services and _slot_name(claim) not in slots for claim in source.claims)
+        leaving = [claim for claim in source.claims if _slot_name(claim) in slots or not stays]
+        coming |= {_slot_name(claim): claim for claim in leaving}
         draft.put(replace(vacated(draft, source, leaving), restored_on=""))
     for claim in target.claims:
-        coming.pop(_slot(claim), None)
+        coming.pop(_slot_name(claim), None)
     for service, _ in coming:
-        target = taken_by(target, service)
+        target = with_writer(target, service)
     claims = (*target.claims, *(accepted_on(draft, claim, node) for claim in coming.values()))
     left_by = tuple(each for each in target.left_by if any(c.service == each for c in target.former_claims))
     current = replace(target, superseded=False, borrowed=False, unconfirmed=False, restored_on="")
@@ -186,19 +202,26 @@ def _hand_over(
 
 
 def _other_volumes(view: View, slot: BoundSlot, node: Node) -> list[str]:
-    """Find the copies on a node of the volumes that a slot still claims elsewhere, by their ids."""
+    """Return the ids of the copies on `node` of those volumes that a slot still claims on other nodes.
+
+    Raises `FailedPrecondition` if `node` has no usable copy of one of them.
+    """
     found = list[str]()
     for source in view.find(VolumeLocation, BY_SLOT, slot.key):
         if source.node_id == node.id or not slot.follows(source):
             continue
         there = view.get(VolumeLocation, location_id(node.id, source.name))
         name, to = source.name, node_name(node)
-        if there is None or there.leftover or not (there.used or there.former_claims):
+        if (
+            there is None
+            or copy_state(there) is CopyState.LEFTOVER
+            or not (there.used or there.former_claims)
+        ):
             raise FailedPrecondition(
                 f"{slot.name} also needs volume {name}, and node {to} has no copy of it; make one: covey volume backup "
                 f"--node {name_of_node(view, source.node_id)} {name} | covey volume restore --node {to} {name}"
             )
-        _check_copy(view, there)
+        _check_target(view, there)
         found.append(there.id)
     return found
 
@@ -216,10 +239,10 @@ def _supersede_unclaimed(draft: Draft, target: VolumeLocation) -> list[VolumeLoc
 
 
 def _has_to_go(slot: BoundSlot, before: BoundSlot | None, node: Node) -> bool:
-    """Tell whether the data of a slot is on a node now, and was elsewhere."""
+    """Tell whether a slot follows other copies than `before`, and one of its volumes now binds it to `node`."""
 
-    def places(each: BoundSlot | None) -> set[str]:
+    def copy_ids(each: BoundSlot | None) -> set[str]:
         return {copy.id for copies in (each.copies if each else ()) for copy in copies}
 
     is_there = any(all(copy.node_id == node.id for copy in copies) for copies in slot.copies)
-    return is_there and places(slot) != places(before)
+    return is_there and copy_ids(slot) != copy_ids(before)

@@ -21,9 +21,10 @@ from manager.volumes.service_volumes import volumes_of
 
 
 class BoundSlot(NamedTuple):
-    """A slot that has to follow some volumes. `copies` has, for each of them, the copies of which it needs one.
+    """A slot whose tasks have to run where its volumes are.
 
-    `group` is of the service's current revision. A slot that was scaled away has no `tasks`.
+    `copies` is as in `SlotData`: one entry for each volume, with the copies of which the slot needs any one. `group`
+    belongs to the service's current revision. A slot that was scaled away has no `tasks`.
     """
 
     group: TaskGroup
@@ -33,12 +34,12 @@ class BoundSlot(NamedTuple):
 
     @property
     def key(self) -> tuple[str, int]:
-        """The slot as claims name it."""
+        """The service's name and the slot's number, as in a `VolumeClaim`."""
         return self.group.service.name, self.number
 
     @property
     def name(self) -> str:
-        """The slot for people: `db.1`."""
+        """The name of the slot in messages: `db.1`."""
         return f"{self.group.service.name}.{self.number}"
 
     @property
@@ -58,21 +59,23 @@ def bound_slots(view: View) -> list[BoundSlot]:
 
 
 def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
+    """Yield the slots of a service with local volumes that have a claim, or whose tasks run or will run again."""
     group = read_group(view, (service.id, service.revision_id))
     if group is None or group.volumes is None:
         return
     by_slot = {number: list[Task]() for number in claimed_slots(view, service)}
     spec = group.revision.spec
-    goes_on = not spec.mode.kind.job or spec.schedule is not None
+    runs_again = not spec.mode.kind.job or spec.schedule is not None
     for task in view.find(Task, BY_SERVICE, service.id):
-        if task.desired_state < TaskState.REMOVE and (goes_on or is_live(task) or task.slot in by_slot):
+        if task.desired_state < TaskState.REMOVE and (runs_again or is_live(task) or task.slot in by_slot):
             by_slot.setdefault(task.slot, []).append(task)
     for number, tasks in sorted(by_slot.items()):
         any_task = Task(service_id=service.id, slot=number)
         data = group.volumes.find(any_task)
-        # Its own copy counts here even if a new constraint excludes the node, so that this can be said.
+        # A copy that the slot claims counts even if a new constraint excludes its node. `Room` can then name the
+        # constraint as the obstacle.
         copies = [*data.copies, *([each] for each in data.excluded if group.volumes.claim_of(each, any_task))]
-        for task in filter(is_live, tasks):  # during an update, it may have other mounts
+        for task in filter(is_live, tasks):  # during an update, an old task may mount other volumes
             revision = view.get(Revision, task.revision_id) if task.revision_id != group.revision.id else None
             if revision is not None and (volumes := volumes_of(view, service, revision)) is not None:
                 copies += volumes.find(task).copies
@@ -87,12 +90,12 @@ class MountingTask(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The task for people."""
+        """The name of the task in messages, without its id."""
         return task_name(self.revision.spec, self.task).removesuffix(f".{self.task.id}")
 
     @property
     def may_run(self) -> bool:
-        """Whether its node has been given it, and has not said that it has ended."""
+        """Whether the task has been assigned to its node, and the node has not reported that it has ended."""
         return TaskState.ASSIGNED <= self.task.status.state < TaskState.COMPLETE
 
 
@@ -121,6 +124,7 @@ class Room:
             detail, remedy = ReadyFilter().explain([info])
             return f"node {info.name} is {detail}; hint: {remedy}"
         coming = [slot for slot in slots if all(task.node_id != node.id for task in slot.live)]
+        # Reserve for each slot in turn, to check that they all fit together. The reservations are undone at the end.
         try:
             for slot in coming:
                 if text := self._rejection(slot, node):
@@ -132,9 +136,10 @@ class Room:
                 self._nodes.observe_reservation(slot.name, None)
 
     def _rejection(self, slot: BoundSlot, node: Node) -> str:
+        """Say which filter rejects a node for one slot, and the remedy; empty if none does."""
         for filter, infos in reject(slot.group, (self._nodes.nodes[node.id],)).items():
             if not slot.live and not isinstance(filter, ConstraintFilter | PlatformFilter):
-                continue  # there may be room by the time that it starts
+                continue  # the slot runs no task now, and the node may have room by the time it does
             detail, remedy = filter.explain(infos)
             if isinstance(filter, ConstraintFilter):
                 wanted = slot.group.placement.constraints
@@ -155,7 +160,7 @@ class Room:
                 self._nodes.observe_reservation(slot.name, reservation)
 
     def choose(self, slots: Sequence[BoundSlot], nodes: Sequence[Node]) -> Node:
-        """Choose among nodes that can take these slots, as the scheduler would for the first that runs."""
+        """Choose among `nodes`, which all fit these slots, as the scheduler would for the first slot with a live task."""
         first = next((slot for slot in slots if slot.live), slots[0])
         group = replace(first.group, data_nodes=DataNodes(frozenset(node.id for node in nodes)))
         return next((info.node for info in Placer(self._nodes).place(group, 1).nodes), nodes[0])

@@ -20,7 +20,8 @@ from manager.backups.cluster_restore import data_to_await
 from manager.store.draft import Draft
 from manager.store.entry import encode_object
 from manager.store.kinds import T
-from manager.volumes.cluster_restore import with_doubts
+from manager.store.lookup import get_cluster
+from manager.volumes.cluster_restore import mark_restored
 
 from .epoch import next_epoch
 
@@ -37,7 +38,7 @@ def sole_manager(node: Node, node_id: str) -> Node:
 
 def make_sole_manager(draft: Draft, node_id: str, epoch: int) -> bool:
     """Begin the epoch `epoch`, with the node `node_id` as the only manager; false if that was done before."""
-    cluster = next(iter(draft.all(Cluster)))
+    cluster = get_cluster(draft)
     if cluster.epoch >= epoch:
         return False
     draft.put(replace(cluster, epoch=epoch))
@@ -69,7 +70,7 @@ def restored_content(
         )
     others = [item for item in kept if not isinstance(item, Node)]
     renewed = replace(cluster, epoch=next_epoch(cluster.epoch, now_ns))
-    renewed, marked = with_doubts(renewed, [*nodes, *others], next(n for n in nodes if n.id == node_id))
+    renewed, marked = mark_restored(renewed, [*nodes, *others], next(n for n in nodes if n.id == node_id))
     renewed = replace(renewed, is_paused=True, awaited_backups=data_to_await(cluster, kept))
     renewed = storable(renewed, renewed.feature_level)
     return content_of(_without_version(renewed), [_without_version(item) for item in marked])

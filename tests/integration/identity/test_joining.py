@@ -29,8 +29,8 @@ from covey.wire.method import Caller, bind
 from covey.wire.server import Server, serve_bootstrap, serve_control
 from covey.wire.services import TOO_MANY_JOINS, BootstrapService
 from manager.ca import AuthorityServer, join_token, rotate_token
-from manager.ca.admission import get_cluster
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 from node import manager_client
 from node.new_cluster import NewCluster, cluster_spec, create_cluster

@@ -15,7 +15,7 @@ from covey.model.objects import Node
 from covey.model.states import Availability, NodeRole
 from covey.wire.server import serve_bootstrap, serve_control
 from manager.ca import AuthorityServer, join_token
-from manager.ca.admission import get_cluster
+from manager.store.lookup import get_cluster
 from node import manager_client
 from tests.integration.identity.test_joining import Authority, founded, with_authority
 from tests.support.hosts import pki

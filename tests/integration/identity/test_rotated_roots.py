@@ -24,9 +24,9 @@ from covey.wire.channel import connect_control
 from covey.wire.method import Binding, Caller
 from covey.wire.server import serve_bootstrap, serve_control, serve_unix
 from manager.ca import AuthorityServer, join_token
-from manager.ca.admission import get_cluster
 from manager.ca.rotation import advance_rotation, begin_rotation, choose_root
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 from node import manager_client
 from node.manager_operations import has_roots

@@ -65,7 +65,7 @@ class LimitsHoldAtOnce(Promise):
 
     def _before(self, told: Told) -> list[EndpointSpec | None]:
         """List what served before the holds that a service is in; None where the operator cannot know that."""
-        hold, found = self.world.service(told).hold, [told.stable] if told.holds else []
+        hold, found = self.world.service(told).hold, [told.stable] if told.is_on_trial else []
         if hold is not None and hold.serving_revision_id:
             found.append(self.world.history.revisions[hold.serving_revision_id].spec)
         return [spec and spec.endpoint for spec in found]
@@ -77,14 +77,14 @@ class LimitsHoldAtOnce(Promise):
         if not before and admitted != asked:
             yield f"refuses {sorted(asked - admitted)}, which its allow list has"
         if len(before) == 1 and before[0] is not None and _admitted(before[0]) < admitted:
-            yield "admits more clients while it holds"
+            yield "admits more clients during its trial"
 
     def _of_login(self, told: Told, name: str, logins: dict[str, str]) -> Iterator[str]:
         asked, before = told.asked.endpoint.route_login, self._before(told)
         if name != asked and (asked or not before):
             yield f"has the login {name!r}, not {asked!r}"
         if not name and any(each and each.route_login for each in before):
-            yield "loses its login while it holds"
+            yield "loses its login during its trial"
         if name:
             file = secret_named(self.world.tables, name)
             data = self.world.tables.get(FileContent, content_id(file.id, file.versions[-1].number)).data

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import stable_revision
 from covey.model import one_offs
 from covey.model.objects import Node, Revision, Service
 from covey.model.replicas import scale_spec
@@ -21,7 +22,6 @@ from manager.control.rebalancing import request_rebalance
 from manager.control.services.changes import promote_service
 from manager.control.stacks.deploy import WantedStack, deploy_stack
 from manager.store.draft import Draft
-from manager.store.revisions import stable_revision
 from manager.store.view import BY_SERVICE
 from tests.sim.operations import stack
 from tests.sim.operations.told import Typed, inspect, secret_named

@@ -99,7 +99,7 @@ class Destination:
         begun, term = list[BackupAttempt](), self._term
 
         def change(draft: Draft) -> None:
-            busy = dict.fromkeys(self._held()) | {name: each.feed for name, each in self.busy.items()}
+            busy = dict.fromkeys(self._held()) | {name: each.item for name, each in self.busy.items()}
             begun[:] = self._planner.plan(draft, busy, int(world.clock.now_ms), leader.wall_ns())
 
         def begin(result: Commit | Exception) -> None:
@@ -116,11 +116,11 @@ class Destination:
         return leader.core is not None and leader.leading is term is self._term and not self.world.restoring
 
     def _begin(self, leader: Manager, attempt: BackupAttempt) -> None:
-        world, name, feed = self.world, attempt.series.id, attempt.feed
+        world, name, item = self.world, attempt.series.id, attempt.item
         self.busy[name], snapshot = attempt, None
-        if not attempt.obstacle and world.agent(feed.node_id).running:
+        if not attempt.obstacle and world.agent(item.node_id).running:
             snapshot = self._read(attempt)
-            world.trace(f"      backup {snapshot.id} of {name} on {feed.node_id} begins")
+            world.trace(f"      backup {snapshot.id} of {name} on {item.node_id} begins")
             for promise in world.promises:
                 promise.on_backup(name, snapshot)
             self.series[name].append(snapshot)  # restic keeps what has come, whatever becomes of the producer
@@ -128,8 +128,8 @@ class Destination:
         world.clock.after(self._rng.uniform(100, self._rng.choice((1_500, 1_500, 4_000))), end)
 
     def _read(self, attempt: BackupAttempt) -> Snapshot:
-        disks, source = self.world.disks, attempt.feed.source
-        copy = attempt.feed.node_id, source.volume
+        disks, source = self.world.disks, attempt.item.source
+        copy = attempt.item.node_id, source.volume
         ahead_ms = _AHEAD_MS if self._rng.random() < self._ahead_chance else 0
         return Snapshot(
             id=f"{self._rng.getrandbits(32):08x}",
@@ -147,7 +147,7 @@ class Destination:
             return
         has_failed = not world.faults_stopped and self._rng.random() < 0.2
         made = None
-        if snapshot is not None and world.agent(attempt.feed.node_id).running and not has_failed:
+        if snapshot is not None and world.agent(attempt.item.node_id).running and not has_failed:
             made = self._commit(leader, attempt, snapshot)
 
         # The pause after a failure is left out: it can be longer than a run.
@@ -167,7 +167,7 @@ class Destination:
             replace(saved, by_hand=attempt.by_hand, generation=attempt.generation),
             self.listed(name).backups,
             guards_size=not policy.no_shrink_guard,
-            was_replaced=was_replaced(leader.tables, attempt.feed, attempt.generation),
+            was_replaced=was_replaced(leader.tables, attempt.item, attempt.generation),
         )
         snapshot.tags = tags_of(made)
         self.made[name].append(snapshot)

@@ -37,10 +37,10 @@ class NumberIsKept(Promise):
                 yield f"is {'stopped' if told.stopped else 'scaled to 0'}, and has {len(tasks)} tasks"
         elif _is_replicated(told) and not (hold and not hold.serving_revision_id):
             allowed = range(1, REPLICAS_MAX + 1) if told.replicas is None else (told.replicas,)
-            if told.replicas is None and told.holds:
+            if told.replicas is None and told.is_on_trial:
                 allowed = range(REPLICAS_MAX + 1)  # a suspension may end only with the promotion
             if _slots(tasks) not in allowed:
-                yield f"has {_slots(tasks)} replicas{' while it holds' * told.holds}, not {told.replicas}"
+                yield f"has {_slots(tasks)} replicas{' during its trial' * told.is_on_trial}, not {told.replicas}"
 
     def eventually(self, told: Told) -> Iterator[str]:
         if told.asked.mode.kind.job or told.stopped or self.world.is_stuck(told):
@@ -102,7 +102,7 @@ class EnoughTasksServe(Promise):
         specs = [each for each in (now.asked, now.stable, before.stable) if each is not None]
         configs = [config for spec in specs for config in (spec.update, spec.rollback)]
         allowed.stops_first |= any(each.order is UpdateOrder.STOP_FIRST for each in configs)
-        if not now.holds or typed.verb in ("revoke", "restart") or allowed.updating:
+        if not now.is_on_trial or typed.verb in ("revoke", "restart") or allowed.updating:
             allowed.updating = max(allowed.updating, *map(_may_be_down, configs))
         if now.replicas is not None:
             self._note_number(now.name, before.replicas, now.replicas)
@@ -134,8 +134,8 @@ class EnoughTasksServe(Promise):
         if not _is_replicated(told) or volume_of(told.asked) or now_ms - self._changed_ms < _AT_REST_MS:
             return
         tasks = [task for task in wanted_tasks(tables, told) if not task.canary]
-        busy = self.world.service(told).update_status.state.unfinished and not told.holds
-        busy = busy or (told.holds and self.world.service(told).trial.renews)
+        busy = self.world.service(told).update_status.state.unfinished and not told.is_on_trial
+        busy = busy or (told.is_on_trial and self.world.service(told).trial.renews)
         busy = busy or any(cluster.rebalance.in_progress for cluster in tables.all(Cluster))
         specs = [self.world.history.revisions[task.revision_id].spec for task in tasks]
         drained = any(self.world.availability(task.node_id) is Availability.DRAIN for task in tasks)
@@ -149,7 +149,7 @@ class EnoughTasksServe(Promise):
 
 def _counts(view: View, task: Task, told: Told) -> bool:
     """Whether a task serves, and is no canary that a rollback may take away at any moment."""
-    return serves(view, task) and not (task.canary and told.holds)
+    return serves(view, task) and not (task.canary and told.is_on_trial)
 
 
 def _may_be_down(config: UpdateConfig) -> int:
@@ -233,7 +233,7 @@ class LoadIsCarried(Promise):
                         f"autoscaling begins, and {name} drops from {began_with} to {slots}"
                     )
             elif self._was_steady(told) and slots < (needed := self._needed(name)):
-                when = " while it holds" * told.holds
+                when = " during its trial" * told.is_on_trial
                 raise InvariantViolation(f"{name} shrinks to {slots}{when}, and its load needs {needed}")
 
     def _was_steady(self, told: Told) -> bool:

@@ -36,8 +36,8 @@ AUTOMATIC = Typed("nothing")
 class Told:
     """One service.
 
-    `asked` is what `inspect` shows. While an update `holds` at its canaries, `stable` is the service; it is None if
-    the hold began amid a rollout that is not of a promoted revision (`rolls_out_promoted`).
+    `asked` is what `inspect` shows. While it `is_on_trial`, `stable` is the service; it is None if
+    the trial began amid a rollout that is not of a promoted revision (`rolls_out_promoted`).
     `replicas` is None while the autoscaler chooses. `at_promotion` is the number
     that a promotion brings. `accepted` are the images that have been the service's own.
     """
@@ -45,7 +45,7 @@ class Told:
     id: str
     asked: ServiceSpec
     revision: int = 0
-    holds: bool = False
+    is_on_trial: bool = False
     stable: ServiceSpec | None = None
     replicas: int | None = None
     at_promotion: int | None = None
@@ -60,7 +60,7 @@ class Told:
     @property
     def serving(self) -> ServiceSpec | None:
         """The spec whose ports, routes and names count."""
-        return self.stable if self.holds else self.asked
+        return self.stable if self.is_on_trial else self.asked
 
 
 def find_service(view: View, name: str) -> Service | None:
@@ -92,20 +92,20 @@ def serves(view: View, task: Task) -> bool:
 
 def after(before: Told | None, typed: Typed, view: View, service: Service) -> Told:
     """Return what the operator believes after a command, or after the leader has changed a service."""
-    revision, holds = inspect(view, service), service.trial is not None and not service.trial.promoted
+    revision, is_on_trial = inspect(view, service), service.trial is not None and not service.trial.promoted
     asked = revision.spec
     if before is None:
         number = None if asked.autoscale else asked.mode.replicas
         before = Told(service.id, asked, replicas=number)
-    rolls_out = not holds and asked.canary is not None and service.update_status.state.in_progress
+    rolls_out = not is_on_trial and asked.canary is not None and service.update_status.state.in_progress
     now = replace_told(
-        before, asked=asked, revision=revision.number, holds=holds, rolls_out_promoted=rolls_out
+        before, asked=asked, revision=revision.number, is_on_trial=is_on_trial, rolls_out_promoted=rolls_out
     )
-    if holds and not before.holds:
+    if is_on_trial and not before.is_on_trial:
         shown = view.get(Revision, service.trial.stable_revision_id).spec
         is_last = before.rolls_out_promoted or _tasks_of(shown) == _tasks_of(before.asked)
         now = replace_told(now, stable=before.asked if is_last else None, at_promotion=before.replicas)
-    if not holds:
+    if not is_on_trial:
         now = replace_told(now, stable=None, accepted=now.accepted | {image_of(asked)})
     if typed.verb in ("stop", "start") and typed.name == now.name:
         now = replace_told(now, stopped=typed.verb == "stop")
@@ -122,14 +122,14 @@ def _with_replicas(before: Told, now: Told, typed: Typed) -> Told:
         pass  # no deploy ends a suspension of autoscaling
     elif sent is not None:
         later = sent.mode.replicas
-        if not now.holds or before.replicas == 0 or _differ_in_number_only(before.asked, now.asked):
+        if not now.is_on_trial or before.replicas == 0 or _differ_in_number_only(before.asked, now.asked):
             number = later
-    elif before.holds and not now.holds and now.revision == before.revision:
+    elif before.is_on_trial and not now.is_on_trial and now.revision == before.revision:
         number = None if before.replicas is None else later  # the autoscaler's number outlasts the promotion
-    is_unknown = now.holds and now.stable is None and before.replicas is None
+    is_unknown = now.is_on_trial and now.stable is None and before.replicas is None
     if (scales_itself or is_unknown) and number != 0:
         number = None
-    elif number is None and not now.holds:
+    elif number is None and not now.is_on_trial:
         number = now.asked.mode.replicas  # where the autoscaler has left it
     return replace_told(now, replicas=number, at_promotion=later)
 

@@ -21,7 +21,7 @@ class OnlyPromotionsPromote(Promise):
         image, sent = image_of(now.asked), typed.specs.get(now.name)
         if sent is not None and image != image_of(sent):
             raise InvariantViolation(f"{typed.verb} asks for {image_of(sent)}, and {now.name} has {image}")
-        if now.holds or image in before.accepted or (sent is not None and sent != before.asked):
+        if now.is_on_trial or image in before.accepted or (sent is not None and sent != before.asked):
             return
         restores = inspect(self.world.tables, self.world.service(now)).restores
         if now.revision != before.revision and restores:
@@ -49,7 +49,7 @@ class StableIsReached(Promise):
         for agent in self.world.agents:
             for table in (each for (kind, _), each in agent.disk.items() if kind == "table"):
                 if (found := _reached_by(table, told)) != (wanted := _promised(table.network_id, spec)):
-                    when = " while it holds" * told.holds
+                    when = " during its trial" * told.is_on_trial
                     yield f"is reached{when} by {found} in {table.network_id}, not by {wanted}"
                 yield from self._strangers(table, told)
 
@@ -146,7 +146,7 @@ class AskedVersionRuns(Promise):
 
     def eventually(self, told: Told) -> Iterator[str]:
         service = self.world.service(told)
-        if told.asked.mode.kind.job or told.holds or told.stopped or self.world.is_stuck(told):
+        if told.asked.mode.kind.job or told.is_on_trial or told.stopped or self.world.is_stuck(told):
             return
         if not service.update_status.state.paused:
             for container in self.world.running(told):

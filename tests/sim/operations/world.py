@@ -440,7 +440,7 @@ class OperatorWorld(World):
         """Whether a service cannot go on, for a reason that the operator is shown and has to mend."""
         tasks = wanted_tasks(self.tables, told)
         specs = [told.asked, *(self.history.revisions[task.revision_id].spec for task in tasks)]
-        has_bad_version = any(map(is_bad, specs if told.holds else specs[:1]))
+        has_bad_version = any(map(is_bad, specs if told.is_on_trial else specs[:1]))
         nodes = self.disks.newest(volume_of(told.asked))
         if told.asked.mode.kind is ServiceModeKind.GLOBAL:
             nodes = [task.node_id for task in tasks]  # one on a paused node is not replaced

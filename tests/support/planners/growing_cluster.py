@@ -41,12 +41,12 @@ from covey.wire.codec import to_message
 from covey.wire.method import Caller, Method, Role
 from covey.wire.services import ControlService
 from manager.ca import AuthorityServer, join_token
-from manager.ca.admission import get_cluster
 from manager.control.control_server import ControlServer
 from manager.group.roles.role_manager import run_roles
 from manager.leader.leader import PLANNER_DEBOUNCE_MS, Leader
 from manager.leader.planning_loop import lead
 from manager.leader.planning_stats import PlanningStats
+from manager.store.lookup import get_cluster
 from manager.store.store import Store
 from manager.store.transaction import Commit
 from node.new_cluster import create_cluster

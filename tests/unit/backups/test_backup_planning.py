@@ -22,7 +22,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from manager.api.backup.restorer import Restorer
 from manager.api.status.current_problems import StoreView
 from manager.backups.planner import BackupAttempt, BackupPlanner, record_end, record_success, request_backups
-from manager.backups.restore_plan import RestorePlan, note_loaded, note_written, plan_restore, set_unloaded
+from manager.backups.restore_plan import RestorePlan, note_loaded, note_written, plan_restore, set_awaits_dump
 from manager.control.files.changes import create_file
 from manager.control.services import update_service
 from manager.control.volumes.empty_start import start_empty
@@ -56,7 +56,7 @@ class BackupCluster(MovingCluster):
 
     def begun(self, after_s: float = 0) -> list[BackupAttempt]:
         self.now_ms += int(after_s * 1000)
-        busy = {name: each.feed for name, each in self.running_attempts.items()}
+        busy = {name: each.item for name, each in self.running_attempts.items()}
         begun = self.call(lambda draft: self.planner.plan(draft, busy, self.now_ms, self.now_ns()))
         self.running_attempts |= {each.series.id: each for each in begun}
         return begun
@@ -77,7 +77,7 @@ class BackupCluster(MovingCluster):
         for each in begun:
             assert not each.obstacle
             self.finish(each)
-        return [(each.series.id, each.feed.node_id) for each in begun]
+        return [(each.series.id, each.item.node_id) for each in begun]
 
     def series(self) -> list[BackupSeries]:
         return list(self.tables.all(BackupSeries))
@@ -94,7 +94,7 @@ class BackupCluster(MovingCluster):
         chosen = [ChosenBackup(SeriesEntry(series.id, series.source), Backup("0123abcd"))]
         plan = plan_restore(self.tables, chosen, node, "" if series.source.volume else "psql", force=force)
         if plan.dump:
-            self.write(lambda draft: set_unloaded(draft, plan, True))
+            self.write(lambda draft: set_awaits_dump(draft, plan, True))
         (volume,) = plan.volumes
         self.volume(plan.node.id, volume.name, used=True, restored_ns=self.now_ns())
         self.write(lambda draft: note_written(draft, plan, volume, is_whole=plan.dump is None))
@@ -223,7 +223,7 @@ def test_a_canary_changes_no_backup_until_it_is_promoted(cluster: BackupCluster)
     cluster.run(8)
     assert cluster.service(id).trial is not None
     (attempt,) = cluster.begun(MINUTE_S)
-    assert (attempt.feed.spec.backup_command, attempt.feed.slot.task) == ("old", stable)
+    assert (attempt.item.spec.backup_command, attempt.item.slot.task) == ("old", stable)
 
 
 @pytest.mark.parametrize("words", ["replicas=3", "mode=global"])
@@ -248,7 +248,7 @@ def test_a_node_makes_two_at_a_time_and_reads_a_volume_once(cluster: BackupClust
     for name, volume in (("one", "data"), ("two", "data"), ("three", "more"), ("four", "yet")):
         cluster.back_up(cluster.deploy(name, "", mount(volume)))
     begun = cluster.begun(MINUTE_S)
-    assert len(begun) == len({each.feed.source.volume for each in begun}) == 2
+    assert len(begun) == len({each.item.source.volume for each in begun}) == 2
 
 
 @pytest.mark.parametrize("command", ["", "dump"])

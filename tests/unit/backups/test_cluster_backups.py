@@ -52,7 +52,7 @@ def test_state_and_images_are_series_that_no_node_writes(cluster: SavedCluster) 
     cluster.write(lambda draft: draft.put(ClusterImage("sha256:1", names=("web:1",))))
     cluster.begun()
     begun = cluster.begun(60)
-    assert {(each.series.source, each.feed.node_id, each.obstacle) for each in begun} == {
+    assert {(each.series.source, each.item.node_id, each.obstacle) for each in begun} == {
         (STATE, "", ""),
         (IMAGES, "", ""),
     }

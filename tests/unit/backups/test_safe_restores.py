@@ -22,11 +22,11 @@ from manager.backups.known_series import with_losses, without_earlier_series
 from manager.backups.planner import reads_data, record_check, record_damage, request_backups
 from manager.backups.restore_plan import (
     RestorePlan,
-    check_apart,
+    check_no_shared_storage,
     failed_loads,
     note_written,
     plan_restore,
-    set_unloaded,
+    set_awaits_dump,
 )
 from manager.backups.sources import lacks_its_dump
 from manager.control.services.backup_notes import require_able_nodes
@@ -174,8 +174,8 @@ def database(cluster: BackupCluster) -> list[ChosenBackup]:
     cluster.finish(dump)
     (files,) = cluster.begun()
     cluster.finish(files)
-    assert (list(dump.feed.beside), files.feed.source.volume, files.feed.path) == (
-        [files.feed.source],
+    assert (list(dump.item.beside), files.item.source.volume, files.item.path) == (
+        [files.item.source],
         "up",
         "/up",
     )
@@ -209,7 +209,7 @@ def test_files_keep_their_old_backups_while_their_dump_fails(cluster: BackupClus
         (dump,) = cluster.begun(MINUTE_S)
         cluster.finish(dump, error)
         (files,) = cluster.begun()
-        assert lacks_its_dump(cluster.tables, files.feed) is bool(error)
+        assert lacks_its_dump(cluster.tables, files.item) is bool(error)
         cluster.finish(files)
         (again,) = cluster.begun(11) if error else (None,)
         if again:
@@ -225,7 +225,7 @@ def test_what_a_failed_load_has_left_is_not_set_aside_and_its_series_are_remembe
     cluster.run(2)
     plan = plan_restore(cluster.tables, chosen, "", "", force=True)
     assert failed_loads(cluster.tables, plan) == set()
-    cluster.write(lambda draft: set_unloaded(draft, plan, True))
+    cluster.write(lambda draft: set_awaits_dump(draft, plan, True))
     carry_out(cluster, plan)
     if is_reverted:
         reports = [ReportedVolume("pg", used=True, restored_ns=7)]
@@ -233,7 +233,7 @@ def test_what_a_failed_load_has_left_is_not_set_aside_and_its_series_are_remembe
     assert failed_loads(cluster.tables, plan) == ({"up"} if is_reverted else {"pg", "up"})
     assert (cluster.begun(MINUTE_S), [bool(each.good_id) for each in cluster.series()]) == ([], [True, True])
     cluster.write(lambda draft: start_empty(draft, plan.service_id))
-    cluster.write(lambda draft: set_unloaded(draft, plan, True))  # weeks later, and then interrupted
+    cluster.write(lambda draft: set_awaits_dump(draft, plan, True))  # weeks later, and then interrupted
     assert failed_loads(cluster.tables, plan) == set()
 
 
@@ -259,9 +259,9 @@ def test_another_service_gets_the_volumes_by_their_paths_and_no_series(cluster: 
     plan = plan_restore(cluster.tables, chosen, "", "", force=True, into="staging.1")
     assert (written(plan), plan.service) == ({"pg2": False, "up2": True}, "staging")
     assert {each.lineage for each in plan.volumes} == {""}
-    check_apart(plan, {"up": "/srv/up", "up2": "/srv/up2"})
+    check_no_shared_storage(plan, {"up": "/srv/up", "up2": "/srv/up2"})
     with pytest.raises(FailedPrecondition, match="shares /srv/up/x with db"):
-        check_apart(plan, {"up": "/srv/up/", "up2": "/srv//up/x"})
+        check_no_shared_storage(plan, {"up": "/srv/up/", "up2": "/srv//up/x"})
 
 
 @pytest.mark.parametrize(

@@ -10,9 +10,10 @@ from covey.ids import new_id
 from covey.model.objects import Cluster, JoinSecrets, Node, RootCa
 from covey.model.specs import ClusterSpec
 from covey.model.states import Availability, NodeRole
-from manager.ca.admission import admit, get_cluster, join_token, next_identity, role_of_token, rotate_token
+from manager.ca.admission import admit, join_token, next_identity, role_of_token, rotate_token
 from manager.control.clusters import update_cluster
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.tables import Tables
 from tests.support.planners.cluster_objects import change
 

@@ -26,10 +26,11 @@ from covey.model.objects import (
 from covey.model.root_rotation import RotationPhase, phase_of, progress_text, trusted_roots, wanted_trust
 from covey.model.states import Availability, NodeRole, NodeState
 from manager.api.status.advice import notes_on_root
-from manager.ca.admission import admit, get_cluster, join_token
+from manager.ca.admission import admit, join_token
 from manager.ca.rotation import advance_rotation, begin_rotation, choose_root, require_lasting_root
 from manager.control.visible import visible
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.tables import Tables
 from node.new_cluster import cluster_spec, create_cluster
 from tests.support.hosts.pki import HOUR_NS, own_root

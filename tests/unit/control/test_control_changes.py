@@ -5,6 +5,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.model.objects import Network, Node, Revision, Service, Subnet, Task
 from covey.model.specs import (
@@ -24,7 +25,6 @@ from manager.control.networks import create_network, remove_network
 from manager.control.nodes import remove_node, update_node
 from manager.control.services import (
     create_service,
-    current_revision,
     list_revisions,
     remove_service,
     service_detail,

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from agent.session.tables import apply_delta
 from covey import limits
+from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import ClusterVersion, Network, Node, NodeStatus, Service
@@ -20,7 +21,6 @@ from manager.control import services
 from manager.dispatcher.dirty_set import DirtyRows
 from manager.dispatcher.versioned_table import VersionedTable
 from manager.store.draft import Draft
-from manager.store.revisions import current_revision
 from manager.store.view import BY_NAME
 from tests.support.planners.planner_cluster import PlannerCluster
 from tests.support.planners.problems import texts_of

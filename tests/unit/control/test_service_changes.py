@@ -7,6 +7,7 @@ from typing import TypeVar
 import pytest
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument
 from covey.model.objects import Revision, Service, Task, TaskStatus, UpdateStatus
 from covey.model.specs import (
@@ -23,7 +24,6 @@ from covey.v1.control_pb2 import ServiceDetail
 from covey.wire.method import Caller, Role
 from manager.control.services import (
     create_service,
-    current_revision,
     roll_back_service,
     service_detail,
     start_service,

@@ -6,10 +6,10 @@ from covey.errors import FailedPrecondition
 from covey.feature_level import needed_by_managers
 from covey.model.objects import Cluster, UnlockKeys
 from covey.model.specs import ClusterSpec
-from manager.ca.admission import get_cluster
 from manager.control.clusters import confirm_unlock_key, offer_unlock_key, update_cluster
 from manager.control.visible import visible
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.tables import Tables
 
 

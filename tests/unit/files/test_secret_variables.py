@@ -10,6 +10,7 @@ from covey import docker_json, limits
 from covey.cli.show.files import variable_warnings as warnings_of_update
 from covey.cli.spec.apply_options import update_spec
 from covey.client.views import ServiceDetail
+from covey.derived.stable_revision import current_revision
 from covey.docker_json.containers import DockerFileTarget, DockerSecretReference
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.errors import FailedPrecondition, InvalidArgument
@@ -28,7 +29,6 @@ from manager.control.files.changes import create_file
 from manager.control.files.references import variable_warnings
 from manager.control.services.changes import create_service, roll_back_service, update_service
 from manager.control.services.older_clients import with_unknown_fields
-from manager.store.revisions import current_revision
 from tests.support.agents.task_host import TaskHost, full, revision, task
 from tests.unit.files.test_files import DB, RNG, World
 

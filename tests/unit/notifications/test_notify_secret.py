@@ -5,12 +5,11 @@ from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.model.states import FileKind
-from manager.ca.admission import get_cluster
 from manager.control.clusters import update_cluster
 from manager.control.files.changes import remove_file
 from manager.notifications.receivers import read_receivers
 from manager.store.draft import Draft
-from manager.store.lookup import find_file
+from manager.store.lookup import find_file, get_cluster
 from tests.support.planners.notified_cluster import HEARTBEAT, HOOK, MAIL, SECRET, NotifiedCluster
 
 

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.model.conditions import EFFECT_UNREACHABLE
 from covey.model.objects import Node, NodeCondition, Task
 from covey.model.specs import (
     ContainerSpec,
@@ -398,3 +399,66 @@ def test_a_slot_gets_no_third_task_if_the_replacement_must_leave_too(
     hold(cluster, TaskState.RUNNING)
     cluster.run(2)
     assert [task.node_id for task in cluster.running(web)] == ["n2"]
+
+
+def cut_off(cluster: PlannerCluster, node: str, how: str) -> None:
+    if how == "unreachable":
+        cluster.describe(node, conditions=(NodeCondition("trouble", effect=EFFECT_UNREACHABLE),))
+    else:
+        cluster.set_node(node, NodeState.DOWN, keeps_tasks=True)
+
+
+@pytest.mark.parametrize("how", ["unreachable", "mass silence"])
+def test_a_task_that_clients_cannot_reach_does_not_let_the_last_one_go(how: str) -> None:
+    cluster, service_id = started(replicas=1)
+    cluster.scale(service_id, 2)
+    cluster.run(1)
+    (last,), (other,) = on(cluster, service_id, "n0"), on(cluster, service_id, "n1")
+    cluster.node("n2")
+    cluster.holds = lambda task, state: (
+        state is (TaskState.READY if task.slot == other.slot else TaskState.RUNNING)
+    )
+    cut_off(cluster, "n1", how)
+    drain(cluster)
+    cluster.run(10)
+    in_slot = [task.status.state for task in cluster.live(service_id) if task.slot == last.slot]
+    assert sorted(in_slot) == [TaskState.READY, TaskState.RUNNING]
+    release(cluster)
+    cluster.set_node("n1", NodeState.READY)
+    cluster.run(5)
+    assert not on(cluster, service_id, "n0")
+
+
+def test_an_update_that_starts_first_replaces_a_new_task_that_clients_cannot_reach() -> None:
+    cluster, service_id = started(replicas=1, order=UpdateOrder.START_FIRST)
+    (old,) = cluster.running(service_id)
+    cluster.set_node("n0", availability=Availability.PAUSE)
+    hold(cluster, TaskState.STARTING)
+    cluster.update(service_id, lambda spec: spec, force=True)
+    cluster.run(1)
+    (new,) = on(cluster, service_id, "n1")
+    cut_off(cluster, "n1", "unreachable")
+    cluster.report(new, TaskState.RUNNING)
+    release(cluster)
+    cluster.run(10)
+    assert [task.id for task in cluster.running(service_id)] == [old.id]
+    cluster.node("n2")
+    cluster.run(10)
+    assert [task.node_id for task in cluster.running(service_id)] == ["n2"]
+    assert cluster.service(service_id).update_status.state is UpdateState.COMPLETED
+
+
+def test_an_update_pauses_if_its_new_task_stays_where_clients_cannot_reach_it() -> None:
+    cluster, service_id = started(replicas=1, order=UpdateOrder.START_FIRST)
+    (old,) = cluster.running(service_id)
+    cluster.set_node("n0", availability=Availability.PAUSE)
+    hold(cluster, TaskState.STARTING)
+    cluster.update(service_id, lambda spec: spec, force=True)
+    cluster.run(1)
+    cluster.set_node("n1", availability=Availability.PAUSE)
+    cut_off(cluster, "n1", "unreachable")
+    release(cluster)
+    cluster.run(310, step_ms=5_000)
+    status = cluster.service(service_id).update_status
+    assert (status.state, "clients cannot reach it" in status.message) == (UpdateState.PAUSED, True)
+    assert [task.id for task in cluster.running(service_id)] == [old.id]

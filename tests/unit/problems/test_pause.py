@@ -6,10 +6,10 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster
 from covey.model.specs import ClusterSpec
 from covey.problems import pause
-from manager.ca.admission import get_cluster
 from manager.control.clusters import resume
 from manager.group.bootstrap.content import make_sole_manager, restored_content
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.tables import Tables
 from tests.support.planners.problems import texts_of
 

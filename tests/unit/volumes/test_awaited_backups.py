@@ -12,7 +12,7 @@ from covey.model.objects import KINDS, BackupSeries, BackupSettings, Cluster, St
 from covey.model.states import NodeState
 from covey.parse.backup import backup_policy
 from manager.backups.planner import BackupAttempt, BackupPlanner, request_backups
-from manager.backups.restore_plan import note_loaded, note_written, plan_restore, set_unloaded
+from manager.backups.restore_plan import note_loaded, note_written, plan_restore, set_awaits_dump
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.group.bootstrap.content import restored_content
@@ -71,7 +71,7 @@ class RecoveredCluster(MovingCluster):
         is_dump = not series.source.volume
         plan = plan_restore(self.tables, chosen, node, "psql" * is_dump, force=force)
         if is_dump:
-            self.write(lambda draft: set_unloaded(draft, plan, True))
+            self.write(lambda draft: set_awaits_dump(draft, plan, True))
         for volume in plan.volumes:
             self.volume(plan.node.id, volume.name, used=True, restored_ns=self.now_ns())
             self.write(lambda draft, volume=volume: note_written(draft, plan, volume, is_whole=not is_dump))

@@ -25,7 +25,7 @@ from covey.model.project_data import with_label
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, marked_service
 from covey.model.states import MountKind
-from covey.model.volume_doubts import counting
+from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import FOLDERS_LABEL, folders_label
 from covey.parse.labelled_options import ALLOW_FROM
 
@@ -144,7 +144,9 @@ async def _with_its_data(host: Host, spec: ServiceSpec) -> ServiceSpec:
     if not names:
         return spec
     async with connect(host) as cluster:
-        current = [each for name in names for each in counting(await cluster.list_volume_locations(name))]
+        current = [
+            each for name in names for each in copies_to_follow(await cluster.list_volume_locations(name))
+        ]
     with_data = {each.name for each in current}
     if not with_data:
         return spec

@@ -18,6 +18,7 @@ from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.volume_moves import VolumeMover
 from covey.client.volumes import NodeVolume, find_volumes, volume_from
+from covey.derived.copy_state import OLD, CopyState, copy_state
 from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, location_id
@@ -52,7 +53,9 @@ async def read_disks(channel: Channel, nodes: Iterable[Node]) -> dict[str, Disk]
         raise FailedPrecondition(f"node {node_name(node)} does not tell its volumes: {error}")
     for node, answer in found.answers:
         locations = await ClusterClient(channel).list_volume_locations(node_id=node.id)
-        with_data = set(answer.volumes.used) - {each.name for each in locations if each.leftover}
+        with_data = set(answer.volumes.used) - {
+            each.name for each in locations if copy_state(each) is CopyState.LEFTOVER
+        }
         volumes = {each.name: volume_from(each, node) for each in answer.volumes.volumes}
         disks[node.id] = Disk(node, volumes, answer.volumes.free_bytes, with_data)
     return disks
@@ -147,7 +150,9 @@ def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpe
     async def name_the_rest() -> None:
         async with connect(host) as cluster:
             found = await cluster.list_volume_locations(node_id=(await find_node(cluster, host, node)).id)
-        if rest := sorted(each.name for each in found if each.used and not (each.superseded or each.shared)):
+        if rest := sorted(
+            each.name for each in found if each.used and copy_state(each) not in (*OLD, CopyState.SHARED)
+        ):
             print_notes(
                 [f"volume {listed(rest)} binds no task and stays on {node}; `covey volume move` moves it"]
             )

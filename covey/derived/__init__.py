@@ -1,0 +1,10 @@
+"""Facts that are computed from the stored objects. Managers, the gateway and commands share these functions.
+
+The functions are pure, and are not part of the public API.
+
+* `serving`: whether a task serves, which means that it is healthy and that requests reach it.
+* `slot_key`: which slot a task is in.
+* `stable_revision`: the revision by which a service works during a trial of canaries.
+* `copy_state`: the state of a copy of a volume, which decides whether tasks use it.
+* `objects_by_id`: lets these functions read objects from dictionaries instead of the store.
+"""
