@@ -1,6 +1,6 @@
 """The data model: what people ask for, what exists, and what managers send to agents.
 
-* Specs are what people ask for. Covey never changes them.
+* Specs are what people ask for. Covey changes only the number of replicas of a service that scales itself.
 * Objects are what managers store. Each one has an `id`, a `meta` with the store index of its last change, and a
   status, which is separate from its spec.
 
@@ -8,11 +8,30 @@ All types are frozen `msgspec.Struct`s; to change one, make a copy with `msgspec
 are the same as in the protobuf messages in `proto/covey/v1`, so that one generic codec (`covey.wire.codec`)
 converts all of them.
 
-Every version of a service's spec is a `Revision`, which is stored once and never changes. A task has only the
-ids of its service and revision, and its slot or node.
+Every version of a service's spec is a `Revision`, which is stored once. A task has only the ids of its service and
+revision, and its slot or node.
 
-This package also has pure functions that managers, agents and the command line must share: `constraint`,
-`generic` (generic resources), `template`, `expansion` and `file_template` (templates, filled in for each task),
-`difference` (between revisions), `task_changes` (which changes need new tasks), `conditions` (of nodes, with their
-effects), and a module for each feature, such as `autoscaling`, `cron`, `lingering`, `log_drivers` and `node_access`.
+Begin with the first row. The other modules are pure functions and small types that several programs share.
+
+| subject | modules |
+|---|---|
+| the types | `specs`, `objects`, `states`, `assignments`, `tables`, `stored_objects` |
+| names, numbers and reasons | `names`, `quantity`, `address`, `reasons`, `released_texts` |
+| services | `replicas`, `service_counts`, `autoscaling`, `dependencies`, `stacks`, `project_data` |
+| updates | `task_changes`, `difference`, `history`, `canaries`, `lingering` |
+| jobs | `jobs`, `schedules`, `cron`, `one_offs` |
+| placement | `constraint`, `placement_rules`, `generic`, `rebalancing` |
+| containers | `capability`, `seccomp`, `signals`, `node_access`, `swarm_labels`, `timeline` |
+| templates and secrets | `template`, `expansion`, `file_template`, `secret_variables` |
+| logs | `log_drivers`, `log_limits`, `log_origin` |
+| images | `reference`, `registries`, `platforms`, `cluster_images`, `image_copies` |
+| volumes and backups | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `backups` |
+| networks | `addressing`, `network_options`, `predefined`, `tunnels`, `changes` |
+| routes | `routes`, `route_certificates`, `route_logins`, `route_faults`, `access` |
+| nodes | `node_config`, `conditions`, `address_conditions`, `node_troubles`, `refused_nodes` |
+| the cluster | `bootstrap`, `recovery`, `pause`, `store_access`, `root_rotation` |
+| diagnosis | `problem`, `audit`, `host_files` |
+
+Programs import these modules, so none is moved or renamed. A new one belongs here only if it is to be public. Others go
+beside their users, or into `covey.derived`.
 """

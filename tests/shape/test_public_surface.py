@@ -1,10 +1,12 @@
 """What a release offered is still offered: tests/compat/surface.txt has all of it, a line each."""
 
+import pkgutil
 import re
 import subprocess
 import sys
 from pathlib import Path
 
+import covey.model
 from tests.compat.surface import python_api
 from tests.compat.surface.__main__ import LIST, demands, public
 
@@ -57,3 +59,9 @@ def test_the_page_of_the_client_names_only_what_is_public() -> None:
     assert methods
     names += [f"covey.client.cluster.ClusterClient.{name}" for name in methods]
     assert {f"python {name}" for name in names} - set(LIST.read_text().splitlines()) == set()
+
+
+def test_the_description_of_the_model_lists_each_of_its_modules_once() -> None:
+    rows = (line for line in covey.model.__doc__.splitlines() if line.startswith("|"))
+    listed = [name for row in rows for name in re.findall(r"`(\w+)`", row)]
+    assert sorted(listed) == sorted(each.name for each in pkgutil.iter_modules(covey.model.__path__))
