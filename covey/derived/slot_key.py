@@ -10,7 +10,7 @@ from covey.model.objects import Task
 from covey.model.states import ServiceModeKind
 
 
-class SlotKey(Struct, frozen=True, order=True, gc=False):
+class SlotKey(Struct, frozen=True, order=True, gc=False, cache_hash=True):
     """Identifies a slot: by the `number` of a replica, or by the `node_id` in a global service.
 
     A canary has a slot of its own, with the number of a replica and `is_canary` set.

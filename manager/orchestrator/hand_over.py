@@ -29,7 +29,7 @@ def may_stop(
 
     With `last_waits`, they keep running for as long as no other task of the service can stand in for them.
     """
-    if _can_stand_in(ctx, new, old) or not any(task.status.state is TaskState.RUNNING for task in old):
+    if _can_stand_in(ctx, new, old) or TaskState.RUNNING not in [task.status.state for task in old]:
         return True
     if last_waits and is_last(ctx, old):
         return False
@@ -56,7 +56,7 @@ def _can_stand_in(ctx: ServiceContext, other: Task, old: Sequence[Task]) -> bool
     That is so if `other` serves. If none of the old tasks serves, for example because they are previews, it is enough
     that `other` is healthy and not silent.
     """
-    return ctx.serves(other) or (_is_known_healthy(other) and not any(map(ctx.serves, old)))
+    return _is_known_healthy(other) and (ctx.serves(other) or not any(map(ctx.serves, old)))
 
 
 def _is_known_healthy(task: Task) -> bool:

@@ -105,8 +105,8 @@ def _is_awaited(
     excluded_since = any(old.id == task.id for old in live.old)  # by constraints of a newer revision
     if excluded_since:
         return False
-    is_cut_off = not is_open_to_clients(ctx.plan.draft, task) and any(map(ctx.serves, live.old))
-    if task.status.state is TaskState.RUNNING and not is_cut_off:
+    runs = task.status.state is TaskState.RUNNING
+    if runs and (is_open_to_clients(ctx.plan.draft, task) or not any(map(ctx.serves, live.old))):
         return bool(live.old) or lingering.has_lingering(slot)  # until the old one stops
     if not config.start_deadline_ns:
         return True

@@ -191,7 +191,9 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
     """
     config = config_of(ctx)
     start_first, last_waits = config.order is UpdateOrder.START_FIRST, lingering.keeps_last(ctx, rollout)
-    down = sum(not any(map(ctx.serves, ctx.slots[key].live)) for key in rollout.updating if key in ctx.slots)
+    limit = config.parallelism  # without one, thousands of slots are being updated, and none need be counted
+    updating = (ctx.slots[key] for key in rollout.updating if limit and key in ctx.slots)
+    down = sum(not any(map(ctx.serves, slot.live)) for slot in updating)
     down += sum(_is_starting(ctx, id) for id in rollout.old_starting)
     for key, slot in ctx.slots.items():
         if len(slot.live) < 2:
@@ -200,8 +202,8 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
         if key in rollout.updating and new and old:
             if start_first and new[0].desired_state < TaskState.RUNNING:
                 ctx.set_desired(slot, new[:1], TaskState.RUNNING)
-            goes_down = any(map(ctx.serves, slot.live)) and not ctx.serves(new[0])
-            is_too_many = goes_down and 0 < config.parallelism <= down
+            goes_down = limit > 0 and any(map(ctx.serves, slot.live)) and not ctx.serves(new[0])
+            is_too_many = goes_down and limit <= down
             if not is_too_many and hand_over.may_stop(ctx, old, new[0], config.order, last_waits=last_waits):
                 ctx.set_desired(slot, old, TaskState.SHUTDOWN)
                 down += goes_down
@@ -228,7 +230,7 @@ def _start_next(
     if free <= 0:
         return
     for key, (new, old) in tasks.items():
-        is_late = free and new and old and not rollout.counts_against_parallelism(key)
+        is_late = free and new and old and not rollout.is_busy(key)
         if is_late and hand_over.may_stop(ctx, old, new[0], config.order, last_waits=False):
             rollout.start_slot(key, new[0].id, plan.now_ms)
             plan.wake_at(plan.now_ms)  # the next pass stops the old task
@@ -250,9 +252,7 @@ def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[S
         retry = rollout.retries.get(slot.key)
         if retry is not None and retry.at_ms > ctx.plan.now_ms:
             ctx.plan.wake_at(retry.at_ms)
-        elif not rollout.counts_against_parallelism(slot.key) and not any(
-            ctx.plan.keeps_tasks(t.node_id) for t in slot.live
-        ):
+        elif not (rollout.is_busy(slot.key) or any(ctx.plan.keeps_tasks(t.node_id) for t in slot.live)):
             drained = any(task.node_id in ctx.plan.drain_until_ms for task in slot.live)
             ranked.append((0 if retry is None else retry.attempts, slot.runs, not drained, slot))
     ranked.sort(key=lambda entry: entry[:3])

@@ -89,8 +89,8 @@ class RolloutTracker:
         if delay_ms:
             self.delayed_until_ms[key] = now_ms + delay_ms
 
-    def counts_against_parallelism(self, key: SlotKey) -> bool:
-        """Tell whether a slot is being updated, or waits out the delay after that."""
+    def is_busy(self, key: SlotKey) -> bool:
+        """Tell whether a slot is being updated, or waits out the delay after that. Both count against the parallelism."""
         return key in self.updating or key in self.delayed_until_ms
 
 
