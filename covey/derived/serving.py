@@ -23,6 +23,11 @@ def is_healthy(task: Task) -> bool:
     return task.status.state is _RUNNING and task.status.health in _GOOD and desired_on_node(task).wants_up
 
 
+def is_known_healthy(task: Task) -> bool:
+    """Tell whether a task is healthy, and is not marked as silent, which would make that report an old one."""
+    return is_healthy(task) and not task.silence
+
+
 def is_open_to_clients(view: StoredObjects, task: Task) -> bool:
     """Tell whether requests would reach a task if it were healthy.
 

@@ -16,7 +16,7 @@ from itertools import count, islice
 
 from msgspec.structs import replace
 
-from covey.derived.serving import is_healthy, is_preview
+from covey.derived.serving import is_known_healthy, is_preview
 from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import stable_revision
 from covey.model.canaries import canaries_text, canary_count, preview_name
@@ -153,9 +153,7 @@ def _check_trial(ctx: ServiceContext, settings: Canary, slots: list[Slot]) -> No
 
 def _is_ready(ctx: ServiceContext, canary: Task) -> bool:
     """Tell whether a canary serves. A preview never does, so it only has to be healthy, on a node that is not silent."""
-    return ctx.serves(canary) or (
-        is_preview(ctx.plan.draft, canary) and is_healthy(canary) and not canary.silence
-    )
+    return ctx.serves(canary) or (is_preview(ctx.plan.draft, canary) and is_known_healthy(canary))
 
 
 def _report(ctx: ServiceContext, message: str, *, ready: bool) -> None:

@@ -13,7 +13,7 @@ the whole service is down for that time. The callers differ only in when they pr
 
 from collections.abc import Sequence
 
-from covey.derived.serving import is_healthy
+from covey.derived.serving import is_known_healthy
 from covey.model.objects import Task
 from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.feasibility import fits_in_place_of
@@ -47,7 +47,7 @@ def is_last(ctx: ServiceContext, old: Sequence[Task]) -> bool:
     # The search is shorter from the end: the tasks of the first slots have often just been told to stop.
     later_first = reversed(ctx.slots.values())
     others = (task for slot in later_first for task in slot.live if not task.canary and task not in old)
-    return any(map(_is_known_healthy, old)) and not any(_can_stand_in(ctx, task, old) for task in others)
+    return any(map(is_known_healthy, old)) and not any(_can_stand_in(ctx, task, old) for task in others)
 
 
 def _can_stand_in(ctx: ServiceContext, other: Task, old: Sequence[Task]) -> bool:
@@ -56,11 +56,7 @@ def _can_stand_in(ctx: ServiceContext, other: Task, old: Sequence[Task]) -> bool
     That is so if `other` serves. If none of the old tasks serves, for example because they are previews, it is enough
     that `other` is healthy and not silent.
     """
-    return _is_known_healthy(other) and (ctx.serves(other) or not any(map(ctx.serves, old)))
-
-
-def _is_known_healthy(task: Task) -> bool:
-    return is_healthy(task) and not task.silence
+    return is_known_healthy(other) and (ctx.serves(other) or not any(map(ctx.serves, old)))
 
 
 def _must_stop_to_make_room(ctx: ServiceContext, old: Sequence[Task], new: Task, order: UpdateOrder) -> bool:

@@ -60,7 +60,7 @@ def update_awaited(ctx: ServiceContext) -> None:
 
 
 def _has_started(ctx: ServiceContext) -> bool:
-    return any(_has_run(ctx.plan, task) for slot in ctx.slots.values() for task in slot.live)
+    return any(_has_run(ctx.plan, task) for task in ctx.live_tasks())
 
 
 def _is_overdue(ctx: ServiceContext) -> bool:

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.client.views import Progress
-from covey.derived.serving import is_healthy
+from covey.derived.serving import is_known_healthy
 from covey.model.canaries import canary_count
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
@@ -316,16 +316,12 @@ def _slot(
     return SlotProgress(
         name=_name(task, per_node),
         state=state,
-        ok=_healthy(task) and only_revision in ("", task.revision_id),
+        ok=is_known_healthy(task) and only_revision in ("", task.revision_id),
         error=failure if previous else error,
         error_is_previous=previous,
         crash_loops=task.quick_ends if task.quick_ends >= limits.converge_quick_ends else 0,
         keeps_completing=keeps_completing,
     )
-
-
-def _healthy(task: Task) -> bool:
-    return is_healthy(task) and not task.silence
 
 
 def _failures(progress: Progress, per_node: bool) -> dict[tuple[str, str], str]:
