@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 
 from covey import limits
+from covey.model.names import SHORT_ID_CHARS
 from covey.model.states import EndpointMode
 from covey.model.tables import EndpointRow, ServiceRow
 
 from .codec import BadNameError, Records, reverse_wire, wire_name
 
-SHORT_ID_CHARS = 12
 NO_ADDRESSES = Records.of((), limits.dns_ttl_tasks_s)
 
 

@@ -7,11 +7,14 @@ import re
 from collections.abc import Collection, Sequence
 
 from covey import limits
+from covey.ids import is_id
 from covey.model.objects import Node, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind
 
 _NAME = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?")
+_ONE_OFF_NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]*")  # Docker's rule
+SHORT_ID_CHARS = 12
 
 
 def name_fault(name: str) -> str:
@@ -27,6 +30,38 @@ def name_fault(name: str) -> str:
         f"is not a valid name; use up to {limits.name_length_chars_max} letters, digits, - and _, "
         "starting and ending with a letter or digit"
     )
+
+
+def one_off_name_fault(name: str) -> str:
+    """Return what is wrong with the name of a one-off task, if anything."""
+    most = limits.one_off_name_chars_max
+    if len(name) <= most and _ONE_OFF_NAME.fullmatch(name):
+        return ""
+    return f"is not a valid name; use up to {most} letters, digits, dots, - and _, starting with a letter or digit"
+
+
+def service_dns_name(name: str, service_id: str) -> str:
+    """Return the name of a service in DNS: the short id for a one-off task whose name is no single label."""
+    return name if _is_dns_label(name) else service_id[:SHORT_ID_CHARS]
+
+
+def task_dns_name(spec: ServiceSpec, task: Task) -> str:
+    """Return the name of a task in DNS.
+
+    A name with dots is published here, as the names of tasks yield to services, aliases and `SERVICE.NETWORK`. One
+    in the form of `tasks.SERVICE` or of a task's name is left out: it would hide those of a client's later networks.
+    """
+    if _is_dns_label(spec.name):
+        return task_name(spec, task)
+    labels = spec.name.lower().split(".")
+    is_reserved = labels[0] == "tasks" or (len(labels) == 3 and is_id(labels[2]))
+    return (
+        spec.name if all(map(_is_dns_label, labels)) and not is_reserved else task.service_id[:SHORT_ID_CHARS]
+    )
+
+
+def _is_dns_label(text: str) -> bool:
+    return 0 < len(text) <= limits.name_length_chars_max and "." not in text
 
 
 def is_alias(text: str) -> bool:

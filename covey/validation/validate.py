@@ -6,6 +6,7 @@ import msgspec
 
 from covey import limits
 from covey.model import generic
+from covey.model.names import name_fault, one_off_name_fault
 from covey.model.specs import (
     EndpointSpec,
     GenericResource,
@@ -46,7 +47,8 @@ def check_service(
     if size > limits.spec_bytes_max:
         problem = f"bytes are more than the maximum of {limits.spec_bytes_max}; move data into the image or a volume"
         raise invalid("spec", size, problem)
-    check_name("name", spec.name)
+    if fault := (name_fault if spec.one_off is None else one_off_name_fault)(spec.name):
+        raise invalid("name", spec.name, fault)
     check_labels("labels", spec.labels)
     check_bounds(spec)
     check_mode(spec.mode)

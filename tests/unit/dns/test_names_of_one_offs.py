@@ -1,0 +1,63 @@
+"""One-off tasks can have Docker's names, which hide no service and no task in DNS."""
+
+import pytest
+
+from agent.dns.codec import wire_name
+from agent.dns.feed import Resolver, ResolverNetwork
+from agent.dns.view import DnsView
+from agent.dns.zone import Zone
+from covey.errors import InvalidArgument
+from covey.feature_level import CONTAINER_NAMES, needed_by_managers
+from covey.model.names import service_dns_name, task_dns_name
+from covey.model.objects import Task
+from covey.model.one_offs import as_one_off
+from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
+from covey.model.states import EndpointState
+from covey.model.tables import EndpointRow, NetworkTable, ServiceRow
+from covey.validation.validate import check_service
+
+
+def zone_with(name: str, digit: str) -> Zone:
+    task = Task(digit * 25, service_id=f"s{digit}", slot=1)
+    endpoint = EndpointRow(
+        endpoint_id=digit,
+        addresses=(f"10.0.0.{digit}",),
+        state=EndpointState.ACTIVE,
+        task_id=task.id,
+        task_name=task_dns_name(ServiceSpec(name), task),
+        service_id=task.service_id,
+    )
+    service = ServiceRow(service_id=task.service_id, name=service_dns_name(name, task.service_id))
+    zone = Zone()
+    assert zone.set_table(NetworkTable(endpoints=(endpoint,), services=(service,))) == ()
+    return zone
+
+
+def resolved(name: str) -> list[str]:
+    """Look up the name of a container on the first network. The second one has the service `web`."""
+    zones = {"front": zone_with(name, "1"), "back": zone_with("web", "2")}
+    view = DnsView(Resolver("t", "/ns", tuple(ResolverNetwork(each, each) for each in zones)), zones)
+    found = view.lookup(wire_name(name))
+    return [str(each) for each in found.addresses] if found else []
+
+
+@pytest.mark.parametrize(
+    "name", ["web.", "Tasks.web", "web.back", "tasks.web.back", f"web.1.{'2' * 25}", f"web.1.{'2' * 25}.back"]
+)
+def test_a_service_keeps_its_names(name: str) -> None:
+    assert resolved(name) == ["10.0.0.2"]
+
+
+def test_other_names_resolve_if_dns_allows_them() -> None:
+    assert resolved("db.example") == ["10.0.0.1"]
+    zone_with("a" * 72, "1")
+
+
+@pytest.mark.parametrize("name", ["db.example", "a" * 253, "db_"])
+def test_only_one_off_tasks_of_an_upgraded_cluster_have_such_names(name: str) -> None:
+    spec = ServiceSpec(name, task=TaskSpec(ContainerSpec("app")))
+    check_service(as_one_off(spec))
+    assert needed_by_managers(as_one_off(spec)) == CONTAINER_NAMES
+    for refused in (spec, as_one_off(ServiceSpec(f".{name}", task=spec.task))):
+        with pytest.raises(InvalidArgument, match="not a valid name"):
+            check_service(refused)
