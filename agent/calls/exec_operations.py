@@ -24,6 +24,7 @@ from .received_call import Operations, ReceivedCall
 EXEC_INPUT_WAITING_BYTES = 1024 * 1024  # of input that a command has not read; signals overtake them
 
 _DEFAULT = ("-ef",)
+_KILLED = 137  # the exit code after SIGKILL
 
 
 class ExecOperations:
@@ -42,7 +43,27 @@ class ExecOperations:
         }
 
     async def exec(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
-        """Run a command. It ends with the call, unless it is detached."""
+        """Run a command. It ends with the call, unless it is detached.
+
+        Its events name only the program: viewers read them, and arguments can have secrets.
+        """
+        events, program = self._node.events, "".join(call.request.exec.argv[:1])
+        runs = False
+        try:
+            async with aclosing(self._exec(call)) as responses:
+                async for response in responses:
+                    if not runs:
+                        events.tell(call.task_id, f"exec_create: {program}")
+                        events.tell(call.task_id, f"exec_start: {program}")
+                    runs = not response.HasField("exited")
+                    if not runs:
+                        events.tell(call.task_id, "exec_die", exitCode=str(response.exited.code))
+                    yield response
+        finally:
+            if runs and not call.request.exec.detached:
+                events.tell(call.task_id, "exec_die", exitCode=str(_KILLED))
+
+    async def _exec(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         wanted, runtime = call.request.exec, self._node.runtime
         command = command_in(self._node, self._task_id(call), wanted)
         try:

@@ -14,19 +14,21 @@ from covey.docker_json.parse import decode
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import cancel_and_wait
-from covey.v1.containers_pb2 import ContainerPhase
+from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase
 from covey.v1.exec_pb2 import Attach, Exec, ListProcesses, TerminalSize
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 
 from ..docker_request import is_set
+from ..errors import WrongState
 from ..http_answers import json_answer
 from . import one_offs
 from .exec_instances import ExecInstance, ExecInstances
-from .hijack import Hijacked, HijackedStream, hijack
-from .local_request import LocalRequest, LocalRoute, is_one_off, name_of
+from .hijack import Hijacked, HijackedStream, detach_keys, hijack
+from .local_request import LocalRequest, LocalRoute, id_of, is_one_off, list_containers, name_of
 
 _INSTANCES = ExecInstances()  # of this process: a client may use another connection for each request
-_FOLLOWED: set[asyncio.Task[None]] = set()  # detached commands
+_FOLLOWED: set[asyncio.Task[None]] = set()  # commands, which can outlast their requests
+_NO_STDIN = "containers of services have no stdin; use docker attach --no-stdin, or docker exec -i"
 
 
 class _ExecCreate(Struct):
@@ -42,6 +44,7 @@ class _ExecCreate(Struct):
     AttachStdout: bool = False
     AttachStderr: bool = False
     Privileged: bool = False
+    DetachKeys: str = ""
 
 
 class _ExecStart(Struct):
@@ -55,8 +58,8 @@ class _ExecStart(Struct):
 async def _create(request: LocalRequest) -> web.StreamResponse:
     wanted = decode(await request.body(), _ExecCreate)
     container = await request.find_container()
-    if container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
-        return json_answer(409, {"message": f"container {container.id} is not running"})
+    check_runs(container)
+    keys = detach_keys(wanted.DetachKeys)
     if not wanted.Cmd:
         raise InvalidArgument("No exec command specified")
     if wanted.Privileged:
@@ -73,51 +76,78 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
     )
     if wanted.Tty:
         command.terminal.CopyFrom(_size(wanted.ConsoleSize) or TerminalSize(rows=24, columns=80))
-    made = ExecInstance(container.id, command, stdout=wanted.AttachStdout, stderr=wanted.AttachStderr)
+    made = ExecInstance(
+        container.id,
+        command,
+        stdout=wanted.AttachStdout,
+        stderr=wanted.AttachStderr,
+        container_id=id_of(container),
+        keys=keys if wanted.Tty and wanted.AttachStdin else b"",
+    )
     _INSTANCES.add(made)
     return json_answer(201, {"Id": made.id})
+
+
+def check_runs(container: ContainerDetails, *, or_paused: bool = False) -> None:
+    """Raise `WrongState` unless a container runs."""
+    id = id_of(container)
+    if container.restarting:
+        raise WrongState(f"Container {id} is restarting, wait until the container is running")
+    if container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
+        raise WrongState(f"container {id} is not running")
+    if container.paused and not or_paused:
+        raise WrongState(f"Container {id} is paused, unpause the container before exec")
 
 
 async def _start(request: LocalRequest) -> web.StreamResponse:
     options = decode(await request.body(), _ExecStart)
     instance = _INSTANCES.find(request.wanted[0])
+    if instance.container_id != instance.task_id:  # a single container may have been paused meanwhile
+        for container in await list_containers(request.host, instance.task_id):
+            check_runs(container)
     if instance.started:
         return json_answer(409, {"message": f"exec command {instance.id} has already run"})
     instance.started = True
     if (size := _size(options.ConsoleSize)) and instance.wanted.HasField("terminal"):
         instance.wanted.terminal.CopyFrom(size)
-    if options.Detach:
-        return await _detach(request, instance)
-    async with _run(request, instance) as (call, first):
-        stream = await hijack(request.http, frames=not options.Tty)
-        await _converse(stream, call, first, instance)
-    return Hijacked()
+    instance.wanted.detached = options.Detach
+    left = asyncio.Event()
+    running = asyncio.create_task(_follow(request, instance, options, left))
+    _FOLLOWED.add(running)
+    running.add_done_callback(_FOLLOWED.discard)
+    leaving = asyncio.create_task(left.wait())
+    try:
+        await asyncio.wait([running, leaving], return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        left.set()
+        if not options.Detach and not instance.keys:
+            await cancel_and_wait(running)
+    if running.done():
+        running.result()
+    return web.Response(status=200) if options.Detach else Hijacked()
 
 
-async def _detach(request: LocalRequest, instance: ExecInstance) -> web.StreamResponse:
-    """Start a command, and answer. Its exit code is noted later."""
-    instance.wanted.detached = True
-    begun: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-
-    async def follow() -> None:
-        try:
-            async with _run(request, instance) as (call, first):
-                begun.set_result(first.exited.reason)
+async def _follow(
+    request: LocalRequest, instance: ExecInstance, options: _ExecStart, left: asyncio.Event
+) -> None:
+    """Run a command, and note its exit code. `left` is set when its client waits no longer."""
+    try:
+        async with _run(request, instance) as (call, first):
+            if options.Detach:
+                if first.exited.reason:
+                    raise InvalidArgument(first.exited.reason)
+                left.set()
                 async for response in call.responses:
                     if response.HasField("exited"):
                         instance.end(response.exited.code)
-        except Exception as error:  # noqa: BLE001  raised for the client, if it still waits
-            if not begun.done():
-                begun.set_exception(error)
-            elif call_errors.is_unexpected(error):
-                call_errors.report("a detached command", error)
-
-    task = asyncio.create_task(follow())
-    _FOLLOWED.add(task)
-    task.add_done_callback(_FOLLOWED.discard)
-    if reason := await begun:
-        raise InvalidArgument(reason)
-    return web.Response(status=200)
+            elif not left.is_set():
+                stream = await hijack(request.http, frames=not options.Tty)
+                await _converse(stream, call, first, instance, left)
+    except Exception as error:
+        if not left.is_set():
+            raise
+        if call_errors.is_unexpected(error):
+            call_errors.report("a detached command", error)
 
 
 @asynccontextmanager
@@ -125,7 +155,7 @@ async def _run(
     request: LocalRequest, instance: ExecInstance
 ) -> AsyncIterator[tuple[NodeCall, NodeCallResponse]]:
     """Run a command for as long as the block lasts. Yields its call, and the first response."""
-    wanted = NodeCallRequest(task_id=instance.container_id, exec=instance.wanted)
+    wanted = NodeCallRequest(task_id=instance.task_id, exec=instance.wanted)
     try:
         async with request.call(wanted) as call:
             first = await anext(call.responses, None)
@@ -142,12 +172,21 @@ async def _run(
 
 
 async def _converse(
-    stream: HijackedStream, call: NodeCall, first: NodeCallResponse, instance: ExecInstance
+    stream: HijackedStream,
+    call: NodeCall,
+    first: NodeCallResponse,
+    instance: ExecInstance,
+    left: asyncio.Event,
 ) -> None:
     """Pass on input and output until the command has ended. `first` may say why it did not begin."""
+
+    async def feed() -> None:
+        if await stream.feed(call, instance.keys):
+            left.set()
+
     helpers = [asyncio.create_task(stream.watch())]
     if instance.wanted.interactive:
-        helpers.append(asyncio.create_task(stream.feed(call)))
+        helpers.append(asyncio.create_task(feed()))
     try:
         if first.exited.reason:
             await stream.write(f"{first.exited.reason}\r\n".encode())
@@ -221,10 +260,9 @@ async def _attach(request: LocalRequest) -> web.StreamResponse:
     if is_one_off(container):
         return await one_offs.attach(request, container)
     query = request.query
-    if is_set(query, "stdin"):
-        raise InvalidArgument(
-            "containers of services have no stdin; use docker attach --no-stdin, or docker exec -i"
-        )
+    tty, keys = container.revision.spec.task.container.tty, detach_keys(query.get("detachKeys", ""))
+    if is_set(query, "stdin") and not tty:
+        raise InvalidArgument(_NO_STDIN)
     if container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
         # `docker start -a` attaches first, and prints no message of this request. Its start is refused with one.
         await hijack(request.http, frames=True)
@@ -232,20 +270,31 @@ async def _attach(request: LocalRequest) -> web.StreamResponse:
     wanted = NodeCallRequest(task_id=container.id, attach=Attach())
     stdout, stderr = (is_set(query, name) for name in ("stdout", "stderr"))
     async with request.call(wanted) as call:
-        stream = await hijack(request.http, frames=not container.revision.spec.task.container.tty)
-        watching = asyncio.create_task(stream.watch())
+        stream = await hijack(request.http, frames=not tty)
+        helpers = [asyncio.create_task(stream.watch())]
+        if is_set(query, "stdin"):
+            helpers.append(asyncio.create_task(_close_at_keys(stream, keys)))
         try:
             async for response in call.responses:
                 await stream.write_output(response, stdout=stdout, stderr=stderr)
         finally:
-            watching.cancel()
+            await cancel_and_wait(*helpers)
     return Hijacked()
+
+
+async def _close_at_keys(stream: HijackedStream, keys: bytes) -> None:
+    """Wait until a client detaches from the task of a service. If it types anything else, it is told once."""
+    is_told = False
+    async for _ in stream.input(keys):
+        if not is_told:
+            is_told = True
+            await stream.write(f"{_NO_STDIN}\r\n".encode())
+    stream.close()
 
 
 async def _top(request: LocalRequest) -> web.StreamResponse:
     container = await request.find_container()
-    if container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
-        return json_answer(409, {"message": f"container {container.id} is not running"})
+    check_runs(container, or_paused=True)
     options = ListProcesses(ps_options=request.query.get("ps_args", "").split())
     async with request.call(NodeCallRequest(task_id=container.id, list_processes=options)) as call:
         found = (await anext(call.responses)).processes

@@ -14,12 +14,17 @@ from covey.v1.exec_pb2 import Exec
 
 @dataclass(slots=True)
 class ExecInstance:
-    """A command in a container. `code` is its exit code once it has ended, and `call` the call that runs it."""
+    """A command in a container. `code` is its exit code once it has ended, and `call` the call that runs it.
 
-    container_id: str
+    Clients know the container by `container_id`. `keys` detach from the command; without any, nobody can.
+    """
+
+    task_id: str
     wanted: Exec
     stdout: bool = True
     stderr: bool = True
+    container_id: str = ""
+    keys: bytes = b""
     id: str = field(default_factory=lambda: secrets.token_hex(32))
     since_s: float = field(default_factory=time.monotonic)
     started: bool = False

@@ -11,11 +11,13 @@ import fcntl
 import select
 import termios
 from collections import deque
+from collections.abc import AsyncIterator
 
 from aiohttp import web
 
 from covey import limits
 from covey.client.node_calls import NodeCall
+from covey.errors import InvalidArgument
 from covey.io.waiting import Poll
 from covey.v1.node_calls_pb2 import NodeCallResponse
 
@@ -25,8 +27,23 @@ from ..http_answers import HEADERS
 EXEC_HANG_UP_CHECK_S = 1.0  # how soon a silent command ends after its client of Docker's API has gone
 HEADERS_PAUSE_S = 0.02  # at least this long between headers and output, for clients behind a proxy or TCP
 HEADERS_READ_TIMEOUT_S = 5.0  # then the output follows, even if the client has not read the headers
+DETACH_KEYS_MAX = 32
 
 RAW, FRAMES = "application/vnd.docker.raw-stream", "application/vnd.docker.multiplexed-stream"
+
+_KEYS = {f"ctrl-{chr(ord('@') + code).lower()}": code for code in range(32)} | {"DEL": 127}
+
+
+def detach_keys(text: str) -> bytes:
+    """Parse keys such as `ctrl-a,d`; nothing means Docker's default. Raises `InvalidArgument`."""
+    keys = (text or "ctrl-p,ctrl-q").split(",")
+    if len(keys) > DETACH_KEYS_MAX or not all(
+        key in _KEYS or (len(key) == 1 and key.isascii()) for key in keys
+    ):
+        raise InvalidArgument(
+            f"Invalid detach keys ({text[:100]!r}) provided; write up to {DETACH_KEYS_MAX}, like ctrl-a,d"
+        )
+    return bytes(_KEYS[key] if key in _KEYS else ord(key) for key in keys)
 
 
 class HijackedStream(asyncio.Protocol):
@@ -56,17 +73,39 @@ class HijackedStream(asyncio.Protocol):
         return data
 
     async def write(self, data: bytes, *, stderr: bool = False) -> None:
-        """Send output. Waits while the client does not read."""
+        """Send output. Waits while the client does not read; drops it if the client is gone."""
+        if self._transport.is_closing():
+            return
         if self._frames:
             self._transport.write(bytes([2 if stderr else 1, 0, 0, 0]) + len(data).to_bytes(4))
         self._transport.write(data)
         await self._writable.wait()
 
-    async def feed(self, call: NodeCall) -> None:
-        """Send all that the client sends as the input of a call."""
+    async def input(self, keys: bytes) -> AsyncIterator[bytes]:
+        """Yield what the client sends, up to the detach keys. What may be their beginning is held back."""
+        held = b""
         while data := await self.read():
+            data = held + data
+            if keys and keys in data:
+                held = data.partition(keys)[0]
+                break
+            held = next((keys[:size] for size in range(len(keys), 0, -1) if data.endswith(keys[:size])), b"")
+            if data != held:
+                yield data.removesuffix(held)
+        if held:
+            yield held
+
+    async def feed(self, call: NodeCall, keys: bytes = b"") -> bool:
+        """Send what the client sends as the input of a call. Returns True if it has detached; the input stays open then.
+
+        Pass `keys` only for a terminal. There the end of the input detaches too, as with Docker: the `docker` command
+        does not send the keys, but closes the connection when it reads them.
+        """
+        async for data in self.input(keys):
             await call.send(data, limits.archive_message_bytes)
-        await call.end_input()
+        if not keys:
+            await call.end_input()
+        return bool(keys)
 
     async def write_output(self, response: NodeCallResponse, *, stdout: bool, stderr: bool) -> None:
         """Send the output in a response of the agent, if the client wants that stream."""
@@ -75,11 +114,17 @@ class HijackedStream(asyncio.Protocol):
         elif response.error_data and stderr:
             await self.write(response.error_data, stderr=True)
 
+    def close(self) -> None:
+        """End the connection, which cancels the request's handler."""
+        self._transport.close()
+
     async def watch(self) -> None:
         """End the connection if the client is gone. After a half-close, only polling detects that."""
+        if self._transport.is_closing():
+            return
         poll = select.poll()
         poll.register(self._transport.get_extra_info("socket").fileno(), 0)  # POLLHUP always counts
-        while True:
+        while not self._transport.is_closing():
             if poll.poll(0):
                 self._transport.abort()
                 return

@@ -1,5 +1,6 @@
 """The streams of `docker exec`, through the gateway's process, from an agent whose commands answer at once."""
 
+import asyncio
 import json
 import select
 import socket
@@ -7,6 +8,7 @@ from collections.abc import AsyncGenerator, Iterator
 from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from threading import Event
 
 import pytest
 
@@ -21,8 +23,10 @@ from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.docker_api.gateway_process import gateway
 from tests.support.docker_api.unix_http import TIMEOUT_S, UnixConnection, ask
 from tests.support.runs.leftovers import prefix
+from tests.support.waiting import wait_until
 
 TASK = "t" * 25
+MAY_END = Event()
 FRAME = b"\1\0\0\0\0\0\0\5"
 
 
@@ -37,6 +41,9 @@ async def list_containers(call: ReceivedCall) -> AsyncGenerator[NodeCallResponse
 async def say_words(call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
     assert call.request.exec.keeps_background
     yield NodeCallResponse(exec_started=ExecStarted(pid=7))
+    if call.request.exec.interactive:
+        yield NodeCallResponse(data=(await anext(call.requests)).data)
+        await asyncio.to_thread(MAY_END.wait, TIMEOUT_S)
     yield NodeCallResponse(data=b"words")
     yield NodeCallResponse(exited=Exited(code=0))
 
@@ -90,3 +97,39 @@ def test_the_start_decides_whether_output_has_frames(api: Path, created: bool, s
         )
     assert output == (b"words" if started else FRAME + b"words")
     assert (b"raw-stream" if started else b"multiplexed-stream") in headers
+
+
+@pytest.mark.parametrize("sends_keys", [True, False])
+def test_a_command_goes_on_after_its_client_has_detached(api: Path, sends_keys: bool) -> None:
+    """The `docker` command does not send the keys, but closes its connection."""
+    MAY_END.clear()
+    wanted = {"Cmd": ["sh"], "AttachStdin": True, "AttachStdout": True, "Tty": True, "DetachKeys": "ctrl-a,d"}
+    id = json.loads(ask(api, f"/containers/{TASK}/exec", "POST", given=wanted)[1])["Id"]
+
+    def exit_code() -> object:
+        return json.loads(ask(api, f"/exec/{id}/json")[1])["ExitCode"]
+
+    with closing(UnixConnection(api)) as connection:
+        connection.request("POST", f"/exec/{id}/start", '{"Tty": true}')
+        stream = connection.sock
+        assert stream.recv(4096).endswith(b"\r\n\r\n")
+        stream.sendall(b"l\1s\1")
+        assert stream.recv(4096) == b"l\1s"
+        if sends_keys:
+            stream.sendall(b"d")
+            assert rest_of(stream) == b""
+    assert exit_code() is None
+    MAY_END.set()
+    wait_until("the end of the command", lambda: exit_code() is not None)
+    assert exit_code() == 0
+
+
+def test_a_command_is_started_detached(api: Path) -> None:
+    id = json.loads(ask(api, f"/containers/{TASK}/exec", "POST", given={"Cmd": ["date"]})[1])["Id"]
+    assert not ask(api, f"/exec/{id}/start", "POST", given={"Detach": True})[1]
+    wait_until("its exit code", lambda: json.loads(ask(api, f"/exec/{id}/json")[1])["ExitCode"] == 0)
+
+
+def test_unknown_detach_keys_are_refused(api: Path) -> None:
+    answer = ask(api, f"/containers/{TASK}/exec", "POST", given={"Cmd": ["sh"], "DetachKeys": "alt-x"})
+    assert "Invalid detach keys" in json.loads(answer[1])["message"]

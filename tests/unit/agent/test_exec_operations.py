@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from agent.calls.exec_operations import ExecOperations, select
+from agent.calls.node_events import NodeEvents
 from agent.calls.received_call import ReceivedCall
 from agent.runtime.runtime import Container
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
@@ -28,7 +29,8 @@ class Node:
         self.runtime = FakeRuntime(FakeHost(commands), logs)
         records = {"a": SimpleNamespace(task=Task("a", revision_id="r"))}
         tasks = SimpleNamespace(records=records, revision_of=lambda _: None)
-        parts: Any = SimpleNamespace(runtime=self.runtime, tasks=tasks)
+        self.events = NodeEvents()
+        parts: Any = SimpleNamespace(runtime=self.runtime, tasks=tasks, events=self.events)
         self.operations = ExecOperations(parts).operations()
 
     async def call(self, *requests: NodeCallRequest, task_id: str = "a") -> list[NodeCallResponse]:
@@ -100,3 +102,16 @@ def test_a_bug_in_passing_on_input_fails_the_call(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr("agent.calls.exec_operations._write", write)
     with pytest.raises(ZeroDivisionError):
         played(NodeCallRequest(exec=Exec(argv=["cat"], interactive=True)), NodeCallRequest(data=b"one"))
+
+
+def test_a_command_has_events_without_its_arguments() -> None:
+    async def main() -> None:
+        node = Node()
+        node.events.learn("a", {})
+        await node.call(NodeCallRequest(exec=Exec(argv=["say", "hunter2"])))
+        events = node.events.watch(since_ns=1)
+        found = [await anext(events) for _ in range(4)]
+        assert [each.action for each in found] == ["exec_create: say", "exec_start: say", "exec_die", ""]
+        assert found[2].attributes["exitCode"] == "3"
+
+    asyncio.run(main())
