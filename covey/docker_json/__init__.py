@@ -5,7 +5,8 @@ in Docker. `encode` turns it into JSON, in which empty fields are left out where
 does I/O. What Docker's JSON has no field for is left out.
 
 Each module has one kind of object; `node_containers` is what `docker ps` and `docker inspect` show. `parse` reads the
-bodies of requests, and `wording` lets clients read back what they sent.
+bodies of requests, and `wording` lets clients read back what they sent; for single containers, `container_wording`
+and `as_sent` do.
 """
 
 import msgspec
@@ -22,6 +23,7 @@ from .node_containers import (
     container_id,
     container_labels,
     container_name,
+    container_state,
     container_status,
     inspected_container,
     listed_container,
@@ -79,6 +81,7 @@ __all__ = [
     "container_name",
     "container_id",
     "container_labels",
+    "container_state",
     "container_status",
     "DockerService",
     "DockerServiceSpec",

@@ -1,14 +1,25 @@
 """The addresses, published ports and mounts of a container in Docker's JSON. Lists and single containers share them."""
 
-from covey.client.node_containers import ContainerStage, NodeContainer
+from collections.abc import Iterable, Mapping
+from ipaddress import ip_address
+from posixpath import normpath
+
+from msgspec.structs import replace
+
+from covey.client.node_containers import ContainerStage, MountInContainer, NodeContainer
 from covey.model import predefined
 from covey.model.addressing import is_ipv6
+from covey.model.names import SHORT_ID_CHARS, container_id
 from covey.model.objects import Endpoint, Network
+from covey.model.one_offs import follows_docker
 from covey.model.specs import PortConfig
 from covey.model.states import PublishMode
 
 from .common import DockerPart, always
+from .container_wording import ContainerWording, wording_in
 from .networks import mac_address, with_prefix
+
+_EVERYWHERE = ("0.0.0.0", "::")  # noqa: S104  only shown
 
 
 class DockerEndpointIpam(DockerPart, frozen=True):
@@ -81,38 +92,85 @@ def endpoints(container: NodeContainer) -> dict[str, DockerContainerEndpoint]:
 
     One without networks is on the node's own bridge. The others are, too, but Docker Swarm does not show that.
     """
-    kind = predefined.kind_of(container.revision.spec.task.networks)
+    spec = container.revision.spec
+    kind = predefined.kind_of(spec.task.networks)
     if kind in (predefined.HOST, predefined.NONE):
-        return {kind: DockerContainerEndpoint(NetworkID=kind)}
-    if not container.endpoints and container.gateway_addresses:
-        four, six = (
-            next((each for each in container.gateway_addresses if is_ipv6(each) is wanted), "")
-            for wanted in (False, True)
-        )
-        on_bridge = DockerContainerEndpoint(
-            NetworkID=predefined.BRIDGE, IPAddress=four, GlobalIPv6Address=six
-        )
-        return {predefined.BRIDGE: on_bridge}
+        sent = wording_in(container.revision).host.get("NetworkMode", kind)
+        is_disconnected = kind == predefined.NONE and sent != kind
+        return {} if is_disconnected else {kind: DockerContainerEndpoint(NetworkID=kind)}
     networks = {each.id: each for each in container.networks}
-    aliases = {each.target: each.aliases for each in container.revision.spec.task.networks}
-    return {
-        network.spec.name: _endpoint(each, network, aliases.get(network.id, ()), container)
-        for each in container.endpoints
-        if (network := networks.get(each.network_id)) is not None
+    aliases = {each.target: each.aliases for each in spec.task.networks}
+    present = {each.network_id: each for each in container.endpoints}
+    ids = list(present)
+    if spec.one_off is not None:  # it keeps its networks while it has no endpoints
+        ingress = [id for id in present if id in networks and networks[id].spec.ingress]
+        ids = [*aliases, *(() if follows_docker(spec) else ingress)]
+        present = present if container.phase is ContainerStage.RUNNING else {}
+    found = {
+        networks[id].spec.name: _endpoint(present.get(id), networks[id], aliases.get(id, ()), container)
+        for id in ids
+        if id in networks and id != predefined.BRIDGE
     }
+    return {predefined.BRIDGE: _on_bridge(container), **found} if _is_on_bridge(container) else found
+
+
+def _is_on_bridge(container: NodeContainer) -> bool:
+    spec = container.revision.spec
+    if spec.one_off is None:
+        return not container.endpoints and bool(container.gateway_addresses)
+    return not spec.task.networks or any(each.target == predefined.BRIDGE for each in spec.task.networks)
+
+
+def bridge_of(containers: Iterable[NodeContainer]) -> Network:
+    """Return the network `bridge`, with its subnets if the agent has sent it with one of the containers."""
+    known = (*(network for each in containers for network in each.networks), *predefined.NETWORKS)
+    return next(each for each in known if each.id == predefined.BRIDGE)
+
+
+def bridge_endpoint(container: NodeContainer) -> Endpoint | None:
+    """Describe the interface of a running container on `bridge`, for which the managers have no endpoint."""
+    addresses = container.gateway_addresses
+    if not addresses or container.phase is not ContainerStage.RUNNING or not _is_on_bridge(container):
+        return None
+    number = int(ip_address(addresses[0])) & 0xFFFF_FFFF  # the same in both families
+    return Endpoint(id=container.id, task_id=container.id, number=number, addresses=addresses)
+
+
+def _on_bridge(container: NodeContainer) -> DockerContainerEndpoint:
+    network = bridge_of([container])
+    shown = _addressed(bridge_endpoint(container), network)
+    gateways = {is_ipv6(each.gateway): each.gateway for each in network.subnets}
+    return replace(
+        shown,
+        Gateway=gateways.get(False, "") if shown.IPAddress else "",
+        IPv6Gateway=gateways.get(True, "") if shown.GlobalIPv6Address else "",
+    )
 
 
 def _endpoint(
-    endpoint: Endpoint, network: Network, aliases: tuple[str, ...], container: NodeContainer
+    endpoint: Endpoint | None, network: Network, aliases: tuple[str, ...], container: NodeContainer
 ) -> DockerContainerEndpoint:
+    spec, shown = container.revision.spec, _addressed(endpoint, network)
+    short_id = container_id(spec, container.task)[:SHORT_ID_CHARS]
+    names = (*aliases, short_id, container.hostname or short_id)
+    return replace(
+        shown,
+        IPAMConfig=None
+        if follows_docker(spec)
+        else DockerEndpointIpam(shown.IPAddress, shown.GlobalIPv6Address),
+        Aliases=tuple(dict.fromkeys(names)),
+        DNSNames=tuple(dict.fromkeys(names if spec.one_off is None else (spec.name, *names))),
+    )
+
+
+def _addressed(endpoint: Endpoint | None, network: Network) -> DockerContainerEndpoint:
+    if endpoint is None:
+        return DockerContainerEndpoint(NetworkID=network.id)
     addresses = {
         is_ipv6(each): with_prefix(each, network).partition("/") for each in reversed(endpoint.addresses)
     }
     four, six = addresses.get(False, ("", "", "")), addresses.get(True, ("", "", ""))
-    names = (container.id[:12], container.hostname) if container.hostname else (container.id[:12],)
     return DockerContainerEndpoint(
-        IPAMConfig=DockerEndpointIpam(four[0], six[0]),
-        Aliases=tuple(dict.fromkeys((*aliases, *names))),
         MacAddress=mac_address(endpoint, network),
         NetworkID=network.id,
         EndpointID=endpoint.id,
@@ -120,24 +178,34 @@ def _endpoint(
         IPPrefixLen=int(four[2] or 0),
         GlobalIPv6Address=six[0],
         GlobalIPv6PrefixLen=int(six[2] or 0),
-        DNSNames=tuple(dict.fromkeys((*aliases, *names))),
     )
 
 
 def mount_points(container: NodeContainer) -> tuple[DockerMountPoint, ...]:
-    """Return the mounts, without secrets and configs, as with Docker Swarm."""
+    """Return the mounts. As with Docker, secrets, configs and those of `--tmpfs` are not among them."""
+    sent = wording_in(container.revision).host
+    binds = (each.split(":") for each in sent.get("Binds", ()))
+    modes = {normpath(each[1]): each[2] for each in binds if len(each) > 2}
+    modes |= {
+        normpath(each["Target"]): "z" for each in sent.get("Mounts", ()) if each.get("Type") == "volume"
+    }
+    hidden = {normpath(each) for each in sent.get("Tmpfs", ())}
     return tuple(
-        DockerMountPoint(
-            Type=each.kind,
-            Name=each.name,
-            Source=each.source,
-            Destination=each.target,
-            Driver="local" if each.kind == "volume" else "",
-            Mode="z" if each.kind == "volume" else "",
-            RW=not each.read_only,
-            Propagation=each.propagation,
-        )
-        for each in container.mounts
+        _mount_point(each, modes) for each in container.mounts if normpath(each.target) not in hidden
+    )
+
+
+def _mount_point(mount: MountInContainer, modes: Mapping[str, str]) -> DockerMountPoint:
+    is_volume = mount.kind == "volume"
+    return DockerMountPoint(
+        Type=mount.kind,
+        Name=mount.name,
+        Source=mount.source,
+        Destination=mount.target,
+        Driver="local" if is_volume else "",
+        Mode=modes.get(normpath(mount.target), "z" if is_volume and not mount.anonymous else ""),
+        RW=not mount.read_only,
+        Propagation=mount.propagation,
     )
 
 
@@ -153,12 +221,19 @@ def node_ports(container: NodeContainer) -> tuple[PortConfig, ...]:
 
 def bindings(container: NodeContainer) -> PortBindings:
     """Return where the container's ports are open now, with those that its image names."""
-    found: PortBindings = dict.fromkeys(container.exposed_ports)
-    if container.phase is ContainerStage.RUNNING:
-        for port in node_ports(container):
-            opened = tuple(DockerPortBinding(each, str(port.published_port)) for each in _addresses(port))
-            found[port_name(port)] = (*(found.get(port_name(port)) or ()), *opened)
+    wording = wording_in(container.revision)
+    exposed = (*container.exposed_ports, *wording.config.get("ExposedPorts", ()))
+    found: PortBindings = dict.fromkeys(map(_with_protocol, exposed))
+    if container.phase is not ContainerStage.RUNNING:
+        return {} if follows_docker(container.revision.spec) else found
+    for port in node_ports(container):
+        opened = (DockerPortBinding(each, str(port.published_port)) for each in _addresses(port, wording))
+        found[port_name(port)] = (*(found.get(port_name(port)) or ()), *opened)
     return found
+
+
+def _with_protocol(port: str) -> str:
+    return port if "/" in port else f"{port}/tcp"
 
 
 def port_name(port: PortConfig) -> str:
@@ -182,5 +257,14 @@ def published_ports(container: NodeContainer) -> tuple[DockerPublishedPort, ...]
     return tuple(found)
 
 
-def _addresses(port: PortConfig) -> tuple[str, ...]:
-    return (port.published_address,) if port.published_address else ("0.0.0.0", "::")  # noqa: S104  as it is
+def _addresses(port: PortConfig, wording: ContainerWording) -> tuple[str, ...]:
+    """Return the addresses of a port. Of those that mean all, a client that has named one sees only that."""
+    if port.published_address:
+        return (port.published_address,)
+    named = {
+        each["HostIp"]
+        for name, sent in wording.host.get("PortBindings", {}).items()
+        for each in sent
+        if _with_protocol(name) == port_name(port) and each["HostPort"] in ("", "0", str(port.published_port))
+    }
+    return tuple(each for each in _EVERYWHERE if each in named) or _EVERYWHERE

@@ -11,7 +11,7 @@ from covey.model.specs import ContainerSpec, FileReference, HealthCheck, Mount, 
 from covey.model.states import MountKind
 
 from .common import DockerDriver, DockerPart, always
-from .container_networks import PortBindings
+from .container_networks import DockerPortBinding
 from .devices import DockerDevice, DockerDeviceRate, DockerDeviceRequest
 from .plain_fields import to_docker
 
@@ -54,6 +54,19 @@ class DockerMount(DockerPart, frozen=True):
     BindOptions: DockerBindOptions | None = None
     VolumeOptions: DockerVolumeOptions | None = None
     TmpfsOptions: DockerTmpfsOptions | None = None
+
+
+class DockerContainerBindOptions(DockerBindOptions, frozen=True):
+    """Options of a single container's bind mount."""
+
+    CreateMountpoint: bool = False
+
+
+class DockerContainerMount(DockerMount, frozen=True):
+    """A mount of a single container. `Consistency` has no effect on Linux."""
+
+    BindOptions: DockerContainerBindOptions | None = None  # pyright: ignore[reportIncompatibleVariableOverride]
+    Consistency: str = ""
 
 
 class DockerHealthCheck(DockerPart, frozen=True):
@@ -181,11 +194,11 @@ class DockerContainerRestarts(DockerPart, frozen=True):
 class DockerHostConfig(DockerPart, frozen=True):
     """What a container may do on its host."""
 
-    Binds: None = always(None)
+    Binds: tuple[str, ...] | None = always(None)
     ContainerIDFile: str = always("")
     LogConfig: DockerLogConfig = always(DockerLogConfig())
     NetworkMode: str = always("default")
-    PortBindings: PortBindings = always({})
+    PortBindings: dict[str, tuple[DockerPortBinding, ...] | None] = always({})
     RestartPolicy: DockerContainerRestarts = always(DockerContainerRestarts())
     AutoRemove: bool = always(False)
     VolumeDriver: str = always("")
@@ -230,7 +243,7 @@ class DockerHostConfig(DockerPart, frozen=True):
     CpusetMems: str = always("")
     MemoryReservation: int = always(0)
     MemorySwap: int = always(0)
-    MemorySwappiness: None = always(None)
+    MemorySwappiness: int | None = always(None)
     OomKillDisable: bool = always(False)
     PidsLimit: int | None = always(None)
     Ulimits: tuple[DockerUlimit, ...] = always(())
@@ -262,6 +275,7 @@ class DockerContainerConfig(DockerPart, frozen=True):
     Volumes: dict[str, dict[str, str]] | None = always(None)
     WorkingDir: str = always("")
     Entrypoint: tuple[str, ...] | None = always(None)
+    NetworkDisabled: bool = False
     OnBuild: None = always(None)
     Labels: dict[str, str] = always({})
     StopSignal: str = ""

@@ -22,6 +22,8 @@ class DockerDeviceRequest(DockerPart, frozen=True):
     Driver: str = always("")
     Count: int = always(0)
     DeviceIDs: tuple[str, ...] = always(())
+    Capabilities: tuple[tuple[str, ...], ...] | None = None
+    Options: dict[str, str] | None = None
 
 
 class DockerDeviceRate(DockerPart, frozen=True):

@@ -115,6 +115,17 @@ def is_called(names: Iterable[str], pattern: str) -> bool:
     )
 
 
+def with_matching_names(image: Image, patterns: Sequence[str]) -> Image:
+    """Return an image with only the names that fit the filter `reference`: scripts remove what is listed."""
+    if not patterns:
+        return image
+    found = Image()
+    found.CopyFrom(image)
+    for names in (found.tags, found.digests):
+        names[:] = [name for name in names if any(is_called([name], each) for each in patterns)]
+    return found
+
+
 def _without_tag(name: str) -> str:
     before, colon, tag = name.rpartition(":")
     return before if colon and "/" not in tag else name

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from msgspec import field
+from msgspec.structs import replace
 
 from covey.model import network_options, predefined
 from covey.model.addressing import is_ipv6, mac
@@ -12,6 +13,8 @@ from covey.model.objects import Endpoint, Network, Subnet
 from .common import NEVER, DockerDriver, DockerObject, DockerPart, always, date, remembered, stored
 
 VNI_OPTION = "com.docker.network.driver.overlay.vxlanid_list"
+AS_SENT = "covey.docker."
+"""The prefix of the labels in which an overlay keeps the `driver`, `scope` and options of a request for a bridge."""
 
 
 class DockerIpamConfig(DockerPart, frozen=True):
@@ -114,12 +117,14 @@ def network(
     Without its name by id, a task is called by its id.
     """
     spec, names = network.spec, task_names or {}
+    sent = {key.removeprefix(AS_SENT): value for key, value in spec.labels.items() if key.startswith(AS_SENT)}
+    driver, scope = sent.pop("driver", ""), sent.pop("scope", "")
     return DockerNetwork(
         Name=spec.name,
         Id=network.id,
         Created=date(network.meta.created_at_ns),
-        Scope=_scope(network),
-        Driver=_driver(network),
+        Scope=scope or _scope(network),
+        Driver=driver or _driver(network),
         EnableIPv4=spec.ipv4,
         EnableIPv6=spec.ipv6,
         IPAM=DockerIpam(
@@ -138,9 +143,14 @@ def network(
             for each in endpoints
             if each.task_id
         },
-        Options=_options(network),
-        Labels=spec.labels,
+        Options=spec.options | sent if driver else _options(network),
+        Labels={key: value for key, value in spec.labels.items() if not key.startswith(AS_SENT)},
     )
+
+
+def with_container_ids(shown: DockerNetwork, ids: Mapping[str, str]) -> DockerNetwork:
+    """List the containers of a network by their own ids. `ids` has them by the ids of their tasks."""
+    return replace(shown, Containers={ids.get(id, id): each for id, each in shown.Containers.items()})
 
 
 @remembered

@@ -4,10 +4,12 @@ from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerHealth, ContainerStage, NodeContainer
 from covey.model import names, predefined
+from covey.model.one_offs import follows_docker
 from covey.model.specs import ContainerSpec, ServiceSpec
 from covey.model.states import HealthState, RestartCondition
 from covey.model.swarm_labels import swarm_labels
 
+from .as_sent import config_as_sent, host_config_as_sent
 from .common import NEVER, DockerPart, always, date
 from .container_networks import (
     DockerContainerEndpoint,
@@ -23,6 +25,7 @@ from .container_networks import (
     port_name,
     published_ports,
 )
+from .container_wording import wording_in
 from .containers import (
     DockerContainerConfig,
     DockerContainerRestarts,
@@ -108,7 +111,7 @@ class DockerContainerState(DockerPart, frozen=True):
 
 
 class DockerNetworkSettings(DockerPart, frozen=True):
-    """The networks and published ports of a container. The fields without values are for a network of one host."""
+    """The networks and published ports of a container. The addresses are those on `bridge`."""
 
     Bridge: str = always("")
     SandboxID: str = always("")
@@ -182,7 +185,17 @@ def container_id(container: NodeContainer) -> str:
 
 def container_labels(container: NodeContainer) -> dict[str, str]:
     """Return the labels, with those by which programs find out the service."""
+    if follows_docker(container.revision.spec):
+        return container.labels
     return {**container.labels, **swarm_labels(container.revision.spec, container.task)}
+
+
+def container_state(container: NodeContainer) -> str:
+    """Return `created`, `running`, `paused`, `restarting` or `exited`."""
+    if container.restarting:
+        return "restarting"
+    is_paused = container.paused and container.phase is ContainerStage.RUNNING
+    return "paused" if is_paused else container.phase.name.lower()
 
 
 def container_status(container: NodeContainer, now_ns: int) -> str:
@@ -190,18 +203,23 @@ def container_status(container: NodeContainer, now_ns: int) -> str:
     if container.phase is ContainerStage.CREATED:
         return "Created"
     if container.phase is ContainerStage.EXITED:
-        return f"Exited ({_exit_code(container)}) {human_duration(now_ns - container.finished_ns)} ago"
+        word = container_state(container).capitalize()
+        return f"{word} ({_exit_code(container)}) {human_duration(now_ns - container.finished_ns)} ago"
     health = container.health
     words = ""
-    if health is not None:
+    if container.paused:
+        words = " (Paused)"
+    elif health is not None:
         starting = health.state is HealthState.STARTING
         words = f" ({'health: ' if starting else ''}{health.state.name.lower()})"
     return f"Up {human_duration(now_ns - container.started_ns)}{words}"
 
 
 def _exit_code(container: NodeContainer) -> int:
-    if container.phase is not ContainerStage.EXITED:
+    if container.phase is ContainerStage.RUNNING:
         return 0
+    if container.phase is ContainerStage.CREATED:
+        return container.exit_code or 0  # of a start that has failed
     return UNKNOWN_EXIT_CODE if container.exit_code is None else container.exit_code
 
 
@@ -219,10 +237,11 @@ def _network_mode(container: NodeContainer) -> str:
 
 def listed_container(container: NodeContainer, now_ns: int) -> DockerListedContainer:
     """Translate a container into the form that lists have."""
+    wording = wording_in(container.revision)
     return DockerListedContainer(
         Id=container_id(container),
         Names=(f"/{container_name(container)}",),
-        Image=image(container.revision.spec.task.container),
+        Image=wording.config.get("Image") or image(container.revision.spec.task.container),
         ImageID=_image_id(container),
         Command=" ".join(f"'{each}'" if " " in each else each for each in container.argv),
         Created=container.created_ns // 1_000_000_000,
@@ -230,9 +249,9 @@ def listed_container(container: NodeContainer, now_ns: int) -> DockerListedConta
         SizeRw=container.written_bytes,
         SizeRootFs=container.total_bytes,
         Labels=container_labels(container),
-        State=container.phase.name.lower(),
+        State=container_state(container),
         Status=container_status(container, now_ns),
-        HostConfig=DockerNetworkMode(_network_mode(container)),
+        HostConfig=DockerNetworkMode(wording.host.get("NetworkMode") or _network_mode(container)),
         NetworkSettings=DockerContainerNetworks(endpoints(container)),
         Mounts=mount_points(container),
     )
@@ -253,21 +272,41 @@ def inspected_container(container: NodeContainer) -> DockerInspectedContainer:
         Image=_image_id(container),
         LogPath=container.log_path,
         Name=f"/{container_name(container)}",
-        HostConfig=_host_config(container),
+        RestartCount=container.task.restarts,
+        HostConfig=host_config(container),
         SizeRw=container.written_bytes if container.total_bytes else None,
         SizeRootFs=container.total_bytes or None,
         Mounts=mount_points(container),
-        Config=_config(container),
-        NetworkSettings=DockerNetworkSettings(
-            SandboxKey=container.netns, Ports=bindings(container), Networks=endpoints(container)
-        ),
+        Config=config_as_sent(_config(container), container.revision),
+        NetworkSettings=_network_settings(container),
+    )
+
+
+def _network_settings(container: NodeContainer) -> DockerNetworkSettings:
+    networks = endpoints(container)
+    bridge = networks.get(predefined.BRIDGE, DockerContainerEndpoint())
+    return DockerNetworkSettings(
+        SandboxKey=container.netns,
+        Ports=bindings(container),
+        EndpointID=bridge.EndpointID,
+        Gateway=bridge.Gateway,
+        GlobalIPv6Address=bridge.GlobalIPv6Address,
+        GlobalIPv6PrefixLen=bridge.GlobalIPv6PrefixLen,
+        IPAddress=bridge.IPAddress,
+        IPPrefixLen=bridge.IPPrefixLen,
+        IPv6Gateway=bridge.IPv6Gateway,
+        MacAddress=bridge.MacAddress,
+        Networks=networks,
     )
 
 
 def _state(container: NodeContainer) -> DockerContainerState:
+    state = container_state(container)
     return DockerContainerState(
-        Status=container.phase.name.lower(),
-        Running=container.phase is ContainerStage.RUNNING,
+        Status=state,
+        Running=container.phase is ContainerStage.RUNNING or container.restarting,
+        Paused=state == "paused",
+        Restarting=container.restarting,
         OOMKilled=container.oom_killed,
         Pid=container.pid,
         ExitCode=_exit_code(container),
@@ -294,16 +333,21 @@ def _health(health: ContainerHealth) -> DockerHealth:
     )
 
 
+def host_config(container: NodeContainer) -> DockerHostConfig:
+    """Return `HostConfig`, which depends only on the container's revision."""
+    return host_config_as_sent(_host_config(container), container.revision)
+
+
 def _host_config(container: NodeContainer) -> DockerHostConfig:
     own = container.revision.spec.task.container
     spec = container_spec(own, defaults=False)
     limits = container.revision.spec.task.resources.limits
     reserved = container.revision.spec.task.resources.reservations
     dns, one_off = spec.DNSConfig, container.revision.spec.one_off
-    published: PortBindings = {
-        port_name(each): (DockerPortBinding(each.published_address, str(each.published_port)),)
-        for each in node_ports(container)
-    }
+    published: PortBindings = {}
+    for each in node_ports(container):
+        binding = DockerPortBinding(each.published_address, str(each.published_port))
+        published[port_name(each)] = (*(published.get(port_name(each)) or ()), binding)
     log = container.revision.spec.task.container.log
     return DockerHostConfig(
         **to_docker(own, DockerHostConfig),

@@ -269,7 +269,7 @@ def service(
 @remembered
 def revision_spec(revision: Revision, defaults: bool = False) -> DockerServiceSpec:
     """Translate the spec of a revision, in the words of the Docker client that sent it, if one did."""
-    if not revision.docker_wording:
+    if not revision.docker_wording or revision.spec.one_off is not None:  # that has a container's wording
         return service_spec(revision.spec, defaults)
     wording = msgspec.json.decode(revision.docker_wording, type=Wording)
     found = wording.differences

@@ -60,7 +60,9 @@ def events_of(
 
 
 def node_event(event: ContainerEvent, filters: DockerFilters) -> DockerEvent | None:
-    """Return an event of this node, unless the filters exclude it."""
+    """Return an event of this node, unless the filters exclude it or it is only for Covey's own use."""
+    if event.kind == "task":
+        return None
     attributes = dict(event.attributes)
     older = ("", "", "")
     if event.kind in ("container", "image"):

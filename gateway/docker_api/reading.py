@@ -9,11 +9,12 @@ import msgspec
 from covey import docker_json
 from covey.client.views import ServiceDetail
 from covey.derived.stable_revision import stable_revision
+from covey.docker_json.networks import with_container_ids
 from covey.errors import NotFound
 from covey.model import predefined
 from covey.model.canaries import preview_name
 from covey.model.history import previous_revision
-from covey.model.names import node_name, task_name
+from covey.model.names import container_id, container_name, node_name, task_name
 from covey.model.objects import Network, Node, Revision, Service, StoredFile, Task
 from covey.model.service_counts import count_tasks
 from covey.model.states import FileKind, TaskState
@@ -212,16 +213,22 @@ def _network(request: DockerRequest, wanted: str) -> object:
     """Return a network with the containers on it, wherever they are."""
     tables, network = request.tables, request.find_network(wanted)
     endpoints = [each for each in tables.endpoint.values() if each.network_id == network.id]
-    names = dict[str, str]()
+    names, ids, idle = dict[str, str](), dict[str, str](), set[str]()
     for each in endpoints:
         task = tables.task.get(each.task_id)
         revision = tables.revision.get(task.revision_id) if task else None
         if task and revision:
-            names[task.id] = task_name(revision.spec, task)
+            names[task.id], ids[task.id] = (
+                container_name(revision.spec, task),
+                container_id(revision.spec, task),
+            )
+            if revision.spec.one_off and task.status.state not in (TaskState.STARTING, TaskState.RUNNING):
+                idle.add(task.id)
+    endpoints = [each for each in endpoints if each.task_id not in idle]
     shown = docker_json.network(network, endpoints, names)
-    if not request.wants("verbose"):
-        return shown
-    return docker_json.with_details(shown, network, endpoints, tables.service, tables.node)
+    if request.wants("verbose"):
+        shown = docker_json.with_details(shown, network, endpoints, tables.service, tables.node)
+    return with_container_ids(shown, ids)
 
 
 # --- secrets and configs ---------------------------------------------------------------------------

@@ -7,17 +7,21 @@ from typing import Any, get_args, get_origin
 
 import msgspec
 
+from covey.client.node_containers import NodeContainer
+from covey.docker_json import inspected_container
 from covey.docker_json.nodes import DockerNodeSpec
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.files import DockerFileSpec, file_spec
 from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
+from covey.docker_json.parse.one_off_updates import updated
+from covey.docker_json.parse.one_off_wording import image_defaults, one_off_wording
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.docker_json.parse.registry import DockerAuth, registry_auth
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.parse.swarm import DockerSwarmInit, cluster_spec, updated_node_spec
 from covey.docker_json.services import DockerServiceSpec, service_spec
 from covey.errors import InvalidArgument
-from covey.model.objects import Node
+from covey.model.objects import Node, Revision
 from covey.model.specs import ClusterSpec, ServiceSpec
 from covey.model.states import FileKind
 from covey.parse.labelled_options import LABELLED_OPTIONS
@@ -59,7 +63,11 @@ def service(body: bytes) -> None:
 def container(body: bytes) -> None:
     wanted = decode(body, DockerContainerCreate)
     check_honoured(body, wanted)
-    checked(one_off_spec(wanted, "once", ("80/tcp",)))
+    spec = one_off_spec(wanted, "once", ("80/tcp",), as_docker=True)
+    checked(spec)
+    revision = Revision(spec=spec, docker_wording=one_off_wording(body, wanted, image_defaults(b"")))
+    inspected_container(NodeContainer(revision=revision))
+    checked(updated(revision, body)[0])
 
 
 def login(body: bytes) -> object:

@@ -1,5 +1,6 @@
 """Reads JSON as Go does, because that is what Docker's clients rely on."""
 
+import json
 from collections.abc import Mapping
 from functools import cache
 from types import UnionType
@@ -25,6 +26,11 @@ def decode(body: bytes, kind: type[T]) -> T:
         raise InvalidArgument(f"invalid JSON in the request: {error}") from error
     except RecursionError:
         raise InvalidArgument("invalid JSON in the request: it is nested too deeply") from None
+
+
+def decode_part(value: object, kind: type[T]) -> T:
+    """Decode a value of a map, whose keys `decode` leaves as they are."""
+    return decode(json.dumps(value or {}).encode(), kind)
 
 
 def _with_names(value: Any, kind: Any) -> Any:

@@ -1,17 +1,15 @@
-"""The body of `POST /containers/create`, which `docker run` sends, as the spec of a one-off task.
+"""The body of `POST /containers/create`, which `docker run` sends, as the spec of a one-off task."""
 
-Clients send every field, most of them without a value. A field that Covey does not know is refused if it has one.
-"""
-
-import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from msgspec import field
-from msgspec.structs import fields, replace
+from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import InvalidArgument
 from covey.model import predefined
+from covey.model.expansion import variable_fault
 from covey.model.one_offs import as_one_off
 from covey.model.specs import (
     ContainerSpec,
@@ -24,9 +22,11 @@ from covey.model.specs import (
     PortConfig,
     ResourceRequirements,
     Resources,
+    RestartPolicy,
     ServiceSpec,
     TaskSpec,
 )
+from covey.model.states import MountKind
 from covey.parse import addresses, mounts, ports
 from covey.parse.container import restart_policy
 from covey.parse.devices import device_of, namespace_mode
@@ -34,21 +34,25 @@ from covey.parse.security import security_option
 
 from ..common import DockerDriver, DockerPart
 from ..container_networks import DockerPortBinding
+from ..container_wording import nano_cpus_of
 from ..containers import (
     DockerContainerConfig,
+    DockerContainerMount,
     DockerContainerRestarts,
     DockerContainerSpec,
     DockerDns,
     DockerHealthCheck,
     DockerHostConfig,
     DockerLogConfig,
-    DockerMount,
     DockerUlimit,
 )
 from ..devices import CDI_DRIVER, DockerDevice, DockerDeviceRate, DockerDeviceRequest
 from ..plain_fields import from_docker, with_plain_fields
 from .containers import container_spec
-from .decode import decode
+from .decode import decode, decode_part
+from .unsupported import OF_CONFIG, OF_ENDPOINT, OF_HOST_CONFIG, cpu_refusals, refusals, refuse, swap_refusals
+
+_DEFAULT_NETWORK = ("", "default", predefined.BRIDGE)
 
 
 @with_plain_fields(DockerHostConfig)
@@ -64,6 +68,8 @@ class DockerWantedHostConfig(DockerPart, frozen=True):
     CapAdd: tuple[str, ...] = ()
     CapDrop: tuple[str, ...] = ()
     ConsoleSize: tuple[int, ...] = ()
+    CpuPeriod: int = 0
+    CpuQuota: int = 0
     DeviceRequests: tuple[DockerDeviceRequest, ...] = ()
     Devices: tuple[DockerDevice, ...] = ()
     Dns: tuple[str, ...] = ()
@@ -76,7 +82,7 @@ class DockerWantedHostConfig(DockerPart, frozen=True):
     Memory: int = 0
     MemoryReservation: int = 0
     MemorySwap: int = 0
-    Mounts: tuple[DockerMount, ...] = ()
+    Mounts: tuple[DockerContainerMount, ...] = ()
     NanoCpus: int = 0
     NetworkMode: str = ""
     PidsLimit: int = 0
@@ -106,7 +112,7 @@ class DockerContainerCreate(DockerPart, frozen=True):
 
     Image: str = ""
     Cmd: tuple[str, ...] | str = ()
-    Entrypoint: tuple[str, ...] | str = ()
+    Entrypoint: tuple[str, ...] | str | None = None
     Labels: dict[str, str] = field(default_factory=dict)
     OpenStdin: bool = False
     StdinOnce: bool = False
@@ -119,39 +125,8 @@ class DockerContainerCreate(DockerPart, frozen=True):
     NetworkingConfig: DockerWantedNetworks = DockerWantedNetworks()
 
 
-_FOR_CLIENTS = {"attachstdin", "attachstdout", "attachstderr", "containeridfile", "argsescaped"}
-_AS_IT_IS: Mapping[str, tuple[object, ...]] = {
-    "memoryswappiness": (-1,),
-    "cgroupnsmode": ("private",),
-    "usernsmode": ("host",),
-    "volumedriver": ("local",),
-    "runtime": ("runc",),
-}
-"""Values that ask for what every container has."""
-
-_OUT, _CPUS = "leave it out", "limit the processor with --cpus"
-_DYNAMIC = "the managers assign addresses, so find it by its name"
-_REFUSED = {
-    "blkioweightdevice": ("--blkio-weight-device", "use --blkio-weight, which counts for all disks"),
-    "devicecgrouprules": ("--device-cgroup-rule", "name the devices themselves, with --device"),
-    "links": ("--link", "containers on one network (--network) reach each other by name"),
-    "volumesfrom": ("--volumes-from", "name the volumes with -v"),
-    "utsmode": ("--uts", "set the name with --hostname"),
-    "cgroupnsmode": ("--cgroupns", _OUT),
-    "domainname": ("--domainname", "write the whole name with --hostname"),
-    "cpushares": ("--cpu-shares", _CPUS),
-    "cpuquota": ("--cpu-quota", _CPUS),
-    "cpuperiod": ("--cpu-period", _CPUS),
-    "cpusetcpus": ("--cpuset-cpus", _CPUS),
-    "ipamconfig": ("--ip, --ip6", _DYNAMIC),
-    "macaddress": ("--mac-address", _DYNAMIC),
-    "maskedpaths": ("--security-opt systempaths=unconfined", _OUT),
-}
-"""The flag of `docker run` for some fields, and what to use instead."""
-
-
-def check_honoured(body: bytes, wanted: DockerContainerCreate) -> None:
-    """Raise `InvalidArgument` with the names of all fields that Covey cannot honour. `wanted` is the decoded body."""
+def sent_fields(body: bytes) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the fields of a body and those of its `HostConfig`, as the client spells them."""
     sent = decode(body, dict[str, Any])
     host: dict[str, Any] = next(
         (
@@ -161,72 +136,86 @@ def check_honoured(body: bytes, wanted: DockerContainerCreate) -> None:
         ),
         {},
     )
-    refused = [*_refused(sent, DockerContainerCreate), *_refused(host, DockerWantedHostConfig)]
+    return sent, host
+
+
+def check_honoured(body: bytes, wanted: DockerContainerCreate) -> None:
+    """Raise `InvalidArgument` with the names of all fields that Covey cannot honour. `wanted` is the decoded body."""
+    sent, host = sent_fields(body)
+    refused = [*refusals(sent, OF_CONFIG), *refusals(host, OF_HOST_CONFIG)]
     for settings in wanted.NetworkingConfig.EndpointsConfig.values():
-        refused += _refused(_part(settings, dict[str, Any]), DockerWantedEndpoint)
+        refused += refusals(decode_part(settings, dict[str, Any]), OF_ENDPOINT)
     config = wanted.HostConfig
-    if config.MemorySwap not in (0, config.Memory):
-        refused.append(
-            "MemorySwap (--memory-swap) is not supported: --memory limits memory and swap together"
-        )
+    refused += swap_refusals(config.MemorySwap, config.Memory)
+    refused += cpu_refusals(config.NanoCpus, config.CpuQuota, config.CpuPeriod)
     if config.NetworkMode.startswith("container:"):
         refused.append("NetworkMode container:NAME is not supported: put both on one network, with --network")
-    if refused:
-        raise InvalidArgument("; ".join(dict.fromkeys(refused)))
+    refuse(refused)
 
 
-def _part(value: object, kind: type[Any]) -> Any:
-    """Decode a value of a map, whose keys `decode` leaves as they are."""
-    return decode(json.dumps(value or {}).encode(), kind)
+def one_off_spec(
+    wanted: DockerContainerCreate, name: str, exposed: Sequence[str] = (), *, as_docker: bool = False
+) -> ServiceSpec:
+    """Translate a container. Networks keep the names that the client has for them. `exposed` are the image's ports.
 
-
-def _refused(sent: Mapping[str, Any], honoured: type[DockerPart]) -> Iterator[str]:
-    known = {each.name.lower() for each in fields(honoured)} | _FOR_CLIENTS
-    for name, value in sent.items():
-        key = name.lower()
-        asks = _has_value(value) or (key, value) == ("maskedpaths", [])  # which means: mask none
-        if asks and key not in known and value not in _AS_IT_IS.get(key, ()):
-            flag, advice = _REFUSED.get(key, ("", _OUT))
-            yield f"{name}{f' ({flag})' if flag else ''} is not supported: {advice}"
-
-
-def _has_value(value: Any) -> bool:
-    return any(map(_has_value, value.values())) if isinstance(value, dict) else bool(value)  # pyright: ignore
-
-
-def one_off_spec(wanted: DockerContainerCreate, name: str, exposed: Sequence[str] = ()) -> ServiceSpec:
-    """Translate a container. Networks keep the names that the client has for them. `exposed` are the image's ports."""
+    `as_docker` needs a cluster with `SINGLE_CONTAINERS`.
+    """
     config = wanted.HostConfig
-    policy, attempts = config.RestartPolicy.Name or "no", config.RestartPolicy.MaximumRetryCount
-    restart = restart_policy(f"{policy}:{attempts}" if attempts else policy)
+    nano_cpus = nano_cpus_of(config.NanoCpus, config.CpuQuota, config.CpuPeriod)
     resources = ResourceRequirements(
-        Resources(config.NanoCpus, config.Memory, max(config.PidsLimit, 0)),
+        Resources(nano_cpus, config.Memory, max(config.PidsLimit, 0)),
         Resources(memory_bytes=config.MemoryReservation, generic=_gpus(config.DeviceRequests)),
     )
+    networks = _networks(wanted, with_bridge=as_docker)
     spec = ServiceSpec(
         name=name,
-        task=TaskSpec(container=_container(wanted), resources=resources, networks=_networks(wanted)),
+        task=TaskSpec(container=_container(wanted), resources=resources, networks=networks),
         endpoint=EndpointSpec(ports=_ports(wanted, exposed)),
     )
-    return as_one_off(spec, auto_remove=config.AutoRemove, restart=restart)
+    restart = policy_of(config.RestartPolicy)
+    spec = as_one_off(spec, auto_remove=config.AutoRemove, restart=restart, as_docker=as_docker)
+    if as_docker and spec.one_off is not None:
+        return replace(spec, one_off=replace(spec.one_off, made_sources=_made_sources(config)))
+    return spec
+
+
+def policy_of(wanted: DockerContainerRestarts) -> RestartPolicy | None:
+    """Translate a restart policy. None: the container is never restarted."""
+    name, attempts = wanted.Name or "no", wanted.MaximumRetryCount
+    return restart_policy(f"{name}:{attempts}" if attempts else name)
+
+
+def words_of(value: tuple[str, ...] | str | None) -> tuple[str, ...]:
+    """Return `Cmd` or `Entrypoint` as a list."""
+    return (value,) if isinstance(value, str) else value or ()
+
+
+def _command(wanted: DockerContainerCreate) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the entrypoint and its arguments. `[]` removes the image's entrypoint, and `[""]` its command, too."""
+    entrypoint, command = words_of(wanted.Entrypoint), words_of(wanted.Cmd)
+    if wanted.Entrypoint is None or entrypoint not in ((), ("",)):
+        return entrypoint, command
+    if entrypoint and not command:
+        raise InvalidArgument("no command specified; with an empty entrypoint, name one after the image")
+    return command or ("",), ()
+
+
+def _grace_ns(timeout_s: int | None) -> int | None:
+    if timeout_s is None:
+        return None
+    return (limits.endless_stop_grace_s if timeout_s < 0 else timeout_s) * 1_000_000_000
 
 
 def _container(wanted: DockerContainerCreate) -> ContainerSpec:
     config = wanted.HostConfig
-    entrypoint, command = (
-        (each,) if isinstance(each, str) else each for each in (wanted.Entrypoint, wanted.Cmd)
-    )
-    if entrypoint == ("",):  # --entrypoint "": the command takes the place of the image's entrypoint
-        if not command:
-            raise InvalidArgument("no command specified; with an empty entrypoint, name one after the image")
-        entrypoint, command = command, ()
+    entrypoint, command = _command(wanted)
     like_of_service = DockerContainerSpec(
         Image=wanted.Image,
         Command=entrypoint,
         Args=command,
         Init=config.Init,
         Mounts=config.Mounts,
-        StopGracePeriod=None if wanted.StopTimeout is None else wanted.StopTimeout * 1_000_000_000,
+        StopGracePeriod=_grace_ns(wanted.StopTimeout),
         Healthcheck=wanted.Healthcheck,
         DNSConfig=DockerDns(config.Dns, config.DnsSearch, config.DnsOptions),
         Isolation=config.Isolation,
@@ -241,7 +230,8 @@ def _container(wanted: DockerContainerCreate) -> ContainerSpec:
         found = replace(found, **security_option(option, read=str))
     return replace(
         _with_devices(found, config),
-        env=tuple(each for each in found.env if "=" in each),  # not `-e NAME`, if the client's shell lacks it
+        # A name alone unsets the image's variable.
+        env=tuple(each for each in found.env if "=" in each or not variable_fault(each)),
         mounts=_mounts(wanted, found.mounts),
         hosts=tuple(addresses.host_entry(each) for each in config.ExtraHosts),
         open_stdin=wanted.OpenStdin,
@@ -250,8 +240,8 @@ def _container(wanted: DockerContainerCreate) -> ContainerSpec:
 
 
 def _with_devices(spec: ContainerSpec, config: DockerWantedHostConfig) -> ContainerSpec:
-    def rates(limits: Sequence[DockerDeviceRate]) -> tuple[DeviceRate, ...]:
-        return tuple(DeviceRate(each.Path, each.Rate) for each in limits)
+    def rates(given: Sequence[DockerDeviceRate]) -> tuple[DeviceRate, ...]:
+        return tuple(DeviceRate(each.Path, each.Rate) for each in given)
 
     named = [name for each in config.DeviceRequests if each.Driver == CDI_DRIVER for name in each.DeviceIDs]
     return replace(
@@ -302,15 +292,27 @@ def _mounts(wanted: DockerContainerCreate, long_form: Sequence[Mount]) -> tuple[
     return (*named, *(mounts.volume(each) for each in wanted.Volumes if each not in taken))
 
 
-def _networks(wanted: DockerContainerCreate) -> tuple[NetworkAttachmentSpec, ...]:
+def _made_sources(config: DockerWantedHostConfig) -> tuple[str, ...]:
+    """Return the paths that Docker creates if they are missing."""
+    short = (each.source for each in map(mounts.volume, config.Binds) if each.kind is MountKind.BIND)
+    long = (each.Source for each in config.Mounts if each.BindOptions and each.BindOptions.CreateMountpoint)
+    return tuple(dict.fromkeys((*short, *long)))
+
+
+def _networks(wanted: DockerContainerCreate, *, with_bridge: bool) -> tuple[NetworkAttachmentSpec, ...]:
+    """Return the networks. As with Docker, `bridge` stands beside others only if it is among the endpoints."""
     if wanted.NetworkDisabled:
         return (NetworkAttachmentSpec(predefined.NONE),)
-    settings = {wanted.HostConfig.NetworkMode: None, **wanted.NetworkingConfig.EndpointsConfig}
-    return tuple(
-        NetworkAttachmentSpec(name, _part(each, DockerWantedEndpoint).Aliases)
-        for name, each in settings.items()
-        if name not in ("", "default", predefined.BRIDGE)
+    endpoints = wanted.NetworkingConfig.EndpointsConfig
+    found = tuple(
+        NetworkAttachmentSpec(name, decode_part(each, DockerWantedEndpoint).Aliases)
+        for name, each in {wanted.HostConfig.NetworkMode: None, **endpoints}.items()
+        if name not in _DEFAULT_NETWORK
     )
+    names_bridge = any(name in endpoints for name in _DEFAULT_NETWORK)
+    if with_bridge and names_bridge and found and not predefined.kind_of(found):
+        return (*found, NetworkAttachmentSpec(predefined.BRIDGE))
+    return found
 
 
 def _in_brackets(address: str) -> str:
@@ -326,7 +328,7 @@ def _ports(wanted: DockerContainerCreate, exposed: Sequence[str]) -> tuple[PortC
     found = list[PortConfig]()
     for port, bindings in bound.items():
         target, _, protocol = port.partition("/")
-        for each in _part(bindings or [{}], tuple[DockerPortBinding, ...]):
+        for each in decode_part(bindings or [{}], tuple[DockerPortBinding, ...]):
             given = {
                 "target": target,
                 "protocol": protocol,

@@ -6,8 +6,17 @@ about a node from its containers. `docker run` also needs the manager: see `one_
 `one_off_leases`. `hijack` is the stream of `docker exec` and `attach`.
 """
 
+from .images import with_images
 from .local_request import LocalRequest, LocalRoute, list_containers
 from .node_state import tables_of, with_containers
 from .routes import find_route
 
-__all__ = ["LocalRequest", "LocalRoute", "find_route", "list_containers", "tables_of", "with_containers"]
+__all__ = [
+    "LocalRequest",
+    "LocalRoute",
+    "find_route",
+    "list_containers",
+    "tables_of",
+    "with_containers",
+    "with_images",
+]

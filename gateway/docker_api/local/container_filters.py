@@ -1,13 +1,13 @@
 """Which containers a list has: the filters of `docker ps`. Pure."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerStage, NodeContainer
-from covey.docker_json import container_id, container_labels, container_name
-from covey.docker_json.container_networks import bindings
+from covey.docker_json import container_id, container_labels, container_name, container_state
+from covey.docker_json.container_networks import bindings, endpoints
 from covey.errors import InvalidArgument, NotFound
 from covey.model.reference import parse
 
@@ -41,7 +41,7 @@ def select(
     found = [
         each
         for each in newest
-        if (stopped or each.phase is ContainerStage.RUNNING)
+        if (stopped or each.phase is ContainerStage.RUNNING or each.restarting)
         and (after is None or each.created_ns > after)
         and (before is None or each.created_ns < before)
         and _matches(each, filters)
@@ -51,13 +51,14 @@ def select(
 
 def _matches(container: NodeContainer, filters: DockerFilters) -> bool:
     name, health = container_name(container), container.health
-    code = str(container.exit_code) if container.phase is ContainerStage.EXITED else ""
+    state = container_state(container)
+    code = str(container.exit_code) if state == "exited" else ""
     return (
         contains(filters, "id", container_id(container))
         and (
             "name" not in filters or contains(filters, "name", name) or contains(filters, "name", f"/{name}")
         )
-        and one_of(filters, "status", container.phase.name.lower())
+        and one_of(filters, "status", state)
         and one_of(filters, "exited", code)
         and one_of(filters, "health", health.state.name.lower() if health is not None else "none")
         and all(
@@ -65,8 +66,8 @@ def _matches(container: NodeContainer, filters: DockerFilters) -> bool:
         )
         and labelled(filters, "label", container_labels(container))
         and _any(filters, "ancestor", _images(container))
-        and _any(filters, "volume", (each for m in container.mounts for each in (m.name, m.source, m.target)))
-        and _any(filters, "network", (each for n in container.networks for each in (n.id, n.spec.name)))
+        and _any(filters, "volume", _volumes(container))
+        and _any(filters, "network", _networks(container))
         and _has_port(filters, "publish", [name for name, opened in bindings(container).items() if opened])
         and _has_port(filters, "expose", bindings(container))
     )
@@ -74,6 +75,19 @@ def _matches(container: NodeContainer, filters: DockerFilters) -> bool:
 
 def _any(filters: DockerFilters, key: str, values: Iterable[str]) -> bool:
     return key not in filters or not set(filters[key]).isdisjoint(values)
+
+
+def _volumes(container: NodeContainer) -> Iterator[str]:
+    """Yield the names, sources and targets of the mounts. The node may bind another path than the spec names."""
+    for mount in container.mounts:
+        yield from filter(None, (mount.name, mount.source, mount.target))
+    for wanted in container.revision.spec.task.container.mounts:
+        yield from filter(None, (wanted.source, wanted.target))
+
+
+def _networks(container: NodeContainer) -> Iterator[str]:
+    for name, endpoint in endpoints(container).items():
+        yield from (name, endpoint.NetworkID)
 
 
 def _images(container: NodeContainer) -> set[str]:

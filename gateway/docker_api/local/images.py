@@ -11,13 +11,17 @@ from collections.abc import AsyncGenerator, Sequence
 from datetime import datetime
 
 from aiohttp import web
+from msgspec.structs import replace
 
 from covey.client.cluster_images import ClusterImages
 from covey.client.image_lists import find_among, find_anywhere, with_cluster_images
 from covey.client.image_removal import remove_cluster_image
+from covey.docker_json import DockerInfo
 from covey.docker_json import images as shown
+from covey.docker_json.nodes import machine
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.io.architecture import architecture
 from covey.model.cluster_images import ListedImage
 from covey.model.quantity import duration_ns
 from covey.model.reference import Reference, parse
@@ -49,18 +53,41 @@ async def image_list(request: LocalRequest) -> ImageList:
         return next(iter([response.images async for response in call.responses]), ImageList())
 
 
+async def _all_images(request: LocalRequest) -> Sequence[Image]:
+    of_node, kept = await asyncio.gather(_images(request), kept_images(request))
+    return with_cluster_images(of_node, (each.image for each in kept or ()))
+
+
+async def with_images(info: DockerInfo, request: LocalRequest) -> DockerInfo:
+    """Count the images that `docker images` lists. Managers that have just failed to answer are not asked again."""
+    try:
+        return replace(info, Images=len(await (_images if info.Swarm.Error else _all_images)(request)))
+    except Unavailable:  # such as on a host that is in no cluster
+        return info
+
+
+def check_platform(wanted: str) -> None:
+    """Raise `InvalidArgument` if a request names another platform than this node's."""
+    own = f"linux/{architecture()}"
+    names = (own, architecture(), f"linux/{machine(architecture())}", machine(architecture()))
+    if wanted not in ("", "linux") and not any(f"{wanted}/".startswith(f"{each}/") for each in names):
+        raise InvalidArgument(
+            f"platform {wanted} is not supported: this node runs {own}; leave out --platform"
+        )
+
+
 async def _list(request: LocalRequest) -> web.StreamResponse:
     known = ("reference", "label", "dangling", "before", "since", "until")
     filters = dict(parse_filters(request.query.get("filters", ""), known))
     check_values(filters, "dangling", ("true", "false", "1", "0"))
     if pattern := request.query.get("filter"):  # clients of API 1.24 and older
         filters["reference"] = [pattern]
-    of_node, kept = await asyncio.gather(_images(request), kept_images(request))
-    images = with_cluster_images(of_node, (each.image for each in kept or ()))
+    images = await _all_images(request)
     wanted = [each for each in images if _is_wanted(each, filters, images, time.time_ns())]
     shared = is_set(request.query, "shared-size")
     newest_first = sorted(wanted, key=lambda each: -each.created_ns)
-    return json_answer(200, [shown.image_summary(each, shared=shared) for each in newest_first])
+    named = (shown.with_matching_names(each, filters.get("reference", ())) for each in newest_first)
+    return json_answer(200, [shown.image_summary(each, shared=shared) for each in named])
 
 
 def _is_wanted(image: Image, filters: DockerFilters, images: Sequence[Image], now_ns: int) -> bool:
@@ -125,6 +152,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
     """Pull an image. Errors before the first line have a status code; later ones are a line, as with Docker."""
     if "fromSrc" in request.query:
         raise NotServed(_NO_IMPORT)
+    check_platform(request.query.get("platform", ""))
     name, tag = request.query.get("fromImage", ""), request.query.get("tag", "")
     if tag:
         name += f"@{tag}" if ":" in tag else f":{tag}"

@@ -4,8 +4,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from covey.client.node_containers import node_containers
+from covey import docker_json
+from covey.client.node_containers import NodeContainer, node_containers
 from covey.docker_json import DockerInfo
+from covey.docker_json.container_networks import bridge_endpoint, bridge_of
+from covey.docker_json.networks import with_container_ids
 from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase
 
 from ...read_model import StateTables
@@ -14,12 +17,21 @@ from ...read_model import StateTables
 def with_containers(info: DockerInfo, containers: Sequence[ContainerDetails]) -> DockerInfo:
     """Count the containers."""
     running = sum(each.phase == ContainerPhase.CONTAINER_PHASE_RUNNING for each in containers)
+    paused = sum(each.phase == ContainerPhase.CONTAINER_PHASE_RUNNING and each.paused for each in containers)
     return replace(
         info,
         Containers=len(containers),
-        ContainersRunning=running,
+        ContainersRunning=running - paused,
+        ContainersPaused=paused,
         ContainersStopped=len(containers) - running,
     )
+
+
+def bridge_network(containers: Sequence[NodeContainer]) -> docker_json.DockerNetwork:
+    """Return the network `bridge`, with the containers that run on it."""
+    names = {each.id: docker_json.container_name(each) for each in containers}
+    shown = docker_json.network(bridge_of(containers), filter(None, map(bridge_endpoint, containers)), names)
+    return with_container_ids(shown, {each.id: docker_json.container_id(each) for each in containers})
 
 
 def tables_of(containers: Sequence[ContainerDetails]) -> StateTables:

@@ -2,7 +2,6 @@
 
 # shell: asks the manager and the agent of this node
 
-import json
 from collections.abc import Sequence
 from random import SystemRandom
 
@@ -14,22 +13,24 @@ from covey.client.cluster import ClusterClient
 from covey.client.cluster_images import ClusterImages
 from covey.client.image_lists import find_anywhere
 from covey.client.one_offs import NotStarted, OneOffs
+from covey.docker_json.containers import DockerContainerConfig
 from covey.docker_json.parse import decode
+from covey.docker_json.parse.one_off_wording import image_defaults, one_off_wording
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
-from covey.io.architecture import architecture
+from covey.feature_level import SINGLE_CONTAINERS, cluster_level
 from covey.model.cluster_images import is_pinned_name
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
-from covey.model.one_offs import generated_name, on_node
-from covey.model.reference import parse
+from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
+from covey.model.reference import DOCKER_HUB, parse
 from covey.model.specs import ServiceSpec
 from covey.v1.images_pb2 import Image
 
 from ..errors import NotServed
 from ..http_answers import json_answer
 from ..refusals import BUILD, check_not_of_compose
-from .images import image_list
+from .images import check_platform, image_list
 from .local_request import LocalRequest, LocalRoute
 from .one_off_leases import hold_until_started, remove_anyway
 from .one_offs import resize_terminal, start_error
@@ -37,15 +38,19 @@ from .one_offs import resize_terminal, start_error
 _ON_MANAGERS = (
     "Only managers create containers; for one on a worker, use `covey run --constraint node.hostname==NAME`"
 )
+_NOT_UPGRADED = (
+    "not all managers are upgraded: this container does not read back what was sent, is stopped when it is unhealthy, "
+    "lacks its image's health check, and needs the sources of -v to exist; create it again after the upgrade"
+)
 _BUILDER = "buildx_buildkit_"  # where an engine does not build, `docker build` tries to run a builder on it
 
 
 class _FoundImage(Struct, frozen=True):
-    """How a spec names an image, and the ports that the image exposes."""
+    """How a spec names an image, and what the image says about its containers."""
 
     name: str
     digest: str
-    exposed: Sequence[str]
+    defaults: DockerContainerConfig
 
 
 async def _create(request: LocalRequest) -> web.StreamResponse:
@@ -55,26 +60,31 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
     wanted = decode(body, DockerContainerCreate)
     check_not_of_compose(wanted.Labels)
     check_honoured(body, wanted)
-    _check_platform(request.query.get("platform", ""))
+    check_platform(request.query.get("platform", ""))
     async with request.manager(_ON_MANAGERS) as cluster:
         image = await _find_image(request, cluster, wanted.Image)
         name = name or generated_name(default_name(image.name), SystemRandom())
-        spec = on_node(
-            one_off_spec(wanted, name, image.exposed), (await request.follower.read())[1].answered_by
-        )
+        tables, status = await request.follower.read()
+        as_docker = cluster_level(tables.cluster.values()) >= SINGLE_CONTAINERS.level
+        spec = one_off_spec(wanted, name, list(image.defaults.ExposedPorts), as_docker=as_docker)
+        spec = on_node(spec, status.answered_by)
+        wording = one_off_wording(body, wanted, image.defaults) if as_docker else ""
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))
-        id, warnings = await _prepare(request, OneOffs(cluster), spec, wanted.HostConfig.ConsoleSize)
-    return json_answer(201, {"Id": id, "Warnings": warnings})
+        id, warnings = await _prepare(request, OneOffs(cluster), spec, wording, wanted.HostConfig.ConsoleSize)
+    return json_answer(201, {"Id": id, "Warnings": warnings if as_docker else (*warnings, _NOT_UPGRADED)})
 
 
 async def _prepare(
-    request: LocalRequest, runs: OneOffs, spec: ServiceSpec, console: Sequence[int]
+    request: LocalRequest, runs: OneOffs, spec: ServiceSpec, wording: str, console: Sequence[int]
 ) -> tuple[str, Sequence[str]]:
-    """Create the task, and wait for its container. If that fails or the client goes, nothing stays."""
+    """Create the task, and wait for its container. If that fails or the client goes, nothing stays.
+
+    As with Docker, a command that cannot be run only fails the start: people create containers to copy files out.
+    """
     removes = spec.one_off is not None and spec.one_off.auto_remove
     try:
-        made = await runs.create(spec, resolve_image=False, held=removes)
+        made = await runs.create(spec, resolve_image=False, held=removes, docker_wording=wording)
     except NotFound as error:  # such as a network; clients would take 404 for the image
         raise InvalidArgument(str(error)) from error
     except AlreadyExists as error:
@@ -89,19 +99,14 @@ async def _prepare(
         if spec.task.container.tty and len(console) == 2 and all(0 < each <= 0xFFFF for each in console):
             await resize_terminal(request, made.task_id, console[0], console[1])
     except BaseException as error:
+        lacks_command = isinstance(error, NotStarted) and error.code in (NOT_EXECUTABLE, NO_COMMAND)
+        if lacks_command and follows_docker(spec) and not removes:
+            return made.service_id, made.warnings
         await remove_anyway(request.host, made.service_id)
         if isinstance(error, NotStarted):
             raise start_error(error) from error
         raise
     return made.service_id, (*made.warnings, *([borrowed_text(left)] if left else []))
-
-
-def _check_platform(wanted: str) -> None:
-    own = f"linux/{architecture()}"
-    if wanted and not f"{wanted}/".startswith((f"{own}/", f"{architecture()}/")) and wanted != "linux":
-        raise InvalidArgument(
-            f"platform {wanted} is not supported: this node runs {own}; leave out --platform"
-        )
 
 
 async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) -> _FoundImage:
@@ -112,13 +117,16 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
     if not text:
         raise InvalidArgument("no image specified; name one in the field Image")
     images = ClusterImages(cluster.channel)
-    kept = await images.list() if is_pinned_name(text) or "@" in text else ()
-    found, listed = find_anywhere((await image_list(request)).images, kept, text)
+    of_node = (await image_list(request)).images
+    # Docker Hub's full name means the image that was pulled, if there is one.
+    is_unpulled = text.startswith(f"{DOCKER_HUB}/") and not any(_is_name(each, text) for each in of_node)
+    kept = await images.list() if is_pinned_name(text) or "@" in text or is_unpulled else ()
+    found, listed = find_anywhere(of_node, kept, text)
     if listed is None:
-        return _FoundImage(*_pinned(found, text), _exposed(found.configuration))
+        return _FoundImage(*_pinned(found, text), image_defaults(found.configuration))
     image = listed.image
     name = text if _is_name(found, text) else next(iter(image.names), "unnamed")
-    return _FoundImage(name, image.id, _exposed(await images.configuration(image.id)))
+    return _FoundImage(name, image.id, image_defaults(await images.configuration(image.id)))
 
 
 def _pinned(image: Image, text: str) -> tuple[str, str]:
@@ -137,10 +145,6 @@ def _is_name(image: Image, text: str) -> bool:
         return parse(text).pull_name in (*image.tags, *image.digests)
     except InvalidArgument:  # such as a whole id
         return False
-
-
-def _exposed(configuration: bytes) -> list[str]:
-    return list((json.loads(configuration or b"{}").get("config") or {}).get("ExposedPorts") or ())  # pyright: ignore
 
 
 ROUTES: tuple[LocalRoute, ...] = (("POST", "/containers/create", _create),)

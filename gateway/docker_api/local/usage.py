@@ -32,7 +32,7 @@ async def stats(request: LocalRequest) -> web.StreamResponse:
         async with request.call(NodeCallRequest(read_usage=asked)) as call:
             async for response in call.responses:
                 if streams or once or before.at_ns:
-                    yield docker_stats(id_of(container), name, before, response.usage)
+                    yield docker_stats(container.id, name, before, response.usage) | {"id": id_of(container)}
                 before = response.usage
 
     if not streams:
@@ -50,7 +50,7 @@ async def stats(request: LocalRequest) -> web.StreamResponse:
 
 
 def docker_stats(id: str, name: str, before: UsageSamples, now: UsageSamples) -> dict[str, object]:
-    """Return what a container uses in Docker's JSON. If it does not run, nothing of it is there, as with Docker."""
+    """Return what the task `id` uses in Docker's JSON. If it does not run, nothing of it is there, as with Docker."""
     used = next((each for each in now.containers if each.task_id == id), None)
     earlier = next((each for each in before.containers if each.task_id == id), ContainerUsage())
     answer: dict[str, object] = {

@@ -11,6 +11,7 @@ from covey import docker_json
 from covey.client.volumes import NodeVolume, volume_from
 from covey.docker_json.parse.decode import decode
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
+from covey.v1.containers_pb2 import ContainerDetails
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
 
@@ -18,7 +19,7 @@ from ..docker_request import TRUE, is_set
 from ..filters import DockerFilters, contains, labelled, one_of, parse_filters
 from ..http_answers import HEADERS, json_answer
 from ..refusals import check_not_of_compose
-from .local_request import LocalRequest, LocalRoute
+from .local_request import LocalRequest, LocalRoute, id_of, is_one_off
 
 
 class _VolumeWanted(msgspec.Struct):
@@ -81,12 +82,24 @@ async def _remove(request: LocalRequest) -> web.Response:
     force = is_set(request.query, "force")
     removal = RemoveVolumes(names=[request.wanted[0]], force=force)
     try:
+        check_unused(request.wanted[0], await request.containers())
         await _ask(request, NodeCallRequest(remove_volumes=removal))
     except NotFound:
         raise NotFound(f"get {request.wanted[0]}: no such volume") from None
     except (FailedPrecondition, Conflict) as error:  # clients know this status: the volume is in use
         return json_answer(409, {"message": f"remove {request.wanted[0]}: {error}"})
     return web.Response(status=204, headers=HEADERS)
+
+
+def check_unused(name: str, containers: Sequence[ContainerDetails]) -> None:
+    """Raise `FailedPrecondition` if a single container has the volume. One that is stopped can be started again."""
+    users = [
+        id_of(each)
+        for each in containers
+        if is_one_off(each) and any(mount.name == name for mount in each.mounts)
+    ]
+    if users:
+        raise FailedPrecondition(f"volume is in use - [{', '.join(users)}]; remove these containers first")
 
 
 async def _prune(request: LocalRequest) -> web.Response:

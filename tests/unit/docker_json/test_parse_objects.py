@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from covey import docker_json
 from covey.docker_json.nodes import DockerNodeSpec
 from covey.docker_json.parse import decode
 from covey.docker_json.parse.files import DockerFileSpec, file_spec, updated_file_spec
@@ -13,9 +14,10 @@ from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.docker_json.parse.registry import DockerAuth, registry_auth
 from covey.docker_json.parse.swarm import updated_node_spec
 from covey.errors import InvalidArgument
-from covey.model.objects import Node, NodeDescription, StoredFile
+from covey.model.objects import Network, Node, NodeDescription, StoredFile
 from covey.model.specs import OAUTH_USER, IpamConfig, NetworkSpec, NodeSpec, RegistryAuth, StoredFileSpec
 from covey.model.states import Availability, FileKind, NodeRole
+from covey.validation.networks import check_network
 
 
 def network(**fields: Any) -> NetworkSpec:
@@ -48,7 +50,6 @@ def test_networks() -> None:
 @pytest.mark.parametrize(
     ("fields", "remedy"),
     [
-        ({"Driver": "bridge"}, "docker network create -d overlay front"),
         ({"Scope": "local"}, "use scope swarm"),
         ({"IPAM": {"Driver": "dhcp"}}, "leave it and its options out"),
     ],
@@ -56,6 +57,18 @@ def test_networks() -> None:
 def test_networks_that_covey_has_not(fields: dict[str, Any], remedy: str) -> None:
     with pytest.raises(InvalidArgument, match=remedy):
         network(**fields)
+
+
+def test_a_bridge_is_an_overlay_that_reads_back_what_was_sent() -> None:
+    icc = "com.docker.network.bridge.enable_icc"
+    sent = {"Driver": "bridge", "Scope": "local", "Options": {icc: "true"}, "Labels": {"a": "b"}}
+    spec = network(**sent)
+    check_network(spec)
+    assert (spec.driver, spec.options) == ("overlay", {})
+    shown = docker_json.network(Network("n1", spec=spec, vni=4100))
+    assert {name: getattr(shown, name) for name in sent} == sent
+    with pytest.raises(InvalidArgument, match=icc):
+        check_network(network(Driver="bridge", Options={icc: "false"}))
 
 
 def test_secrets_and_configs() -> None:

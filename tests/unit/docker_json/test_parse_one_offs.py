@@ -38,7 +38,10 @@ def test_what_clients_always_send_asks_for_nothing() -> None:
         ({"hostconfig": {"links": ["db"]}}, r"links \(--link\)"),
         ({"HostConfig": {"PidMode": "container:db"}}, r"PidMode \(--pid\) 'container:db' cannot be used"),
         ({"HostConfig": {"DeviceRequests": [{"Count": -1}]}}, "--gpus.* can only be a number"),
-        ({"HostConfig": {"Newer": 1, "UTSMode": "host"}}, "Newer is not .*; UTSMode"),
+        ({"HostConfig": {"Cgroup": "a", "UTSMode": "host"}}, "Cgroup is not .*; UTSMode"),
+        ({"HostConfig": {"CpuShares": 512}}, "--cpu-shares"),
+        ({"HostConfig": {"CpuPeriod": 5}}, "CpuPeriod .* out of range"),
+        ({"HostConfig": {"CpuQuota": 5000, "NanoCpus": 10**9}}, "cannot be combined"),
         ({"HostConfig": {"MaskedPaths": []}}, "systempaths"),
         ({"HostConfig": {"Memory": 5, "MemorySwap": -1}}, "MemorySwap"),
         ({"HostConfig": {"NetworkMode": "container:db"}}, "container:NAME"),
@@ -96,7 +99,7 @@ def test_settings() -> None:
         NetworkingConfig={"EndpointsConfig": {"front": {"aliases": ["api"]}, "back": None}},
     )
     container = spec.task.container
-    assert (container.command, container.args, container.env) == (("date",), (), ("A=b",))
+    assert (container.command, container.args, container.env) == (("date",), (), ("A=b", "UNSET"))
     assert (container.hosts, container.no_new_privileges) == (("db:10.0.0.7",), True)
     assert [(each.kind, each.source, each.target) for each in container.mounts] == [
         (MountKind.VOLUME, "data", "/data"),
@@ -127,3 +130,14 @@ def test_ports_and_restarts() -> None:
 def test_an_address_of_ipv6_needs_no_brackets(address: str) -> None:
     spec = spec_of(HostConfig={"PortBindings": {"80/tcp": [{"HostIp": address, "HostPort": "8080"}]}})
     assert spec.endpoint.ports[0].published_address == "::1"
+
+
+def test_defaults_and_what_docker_ignores_ask_for_nothing() -> None:
+    host = {"CpuShares": 1024, "CpuPeriod": 100_000, "CpuQuota": -1, "MemorySwap": -1, "Newer": 1}
+    assert spec_of(name="job", HostConfig=host) == spec_of()
+
+
+def test_an_empty_list_removes_the_entrypoint_of_the_image() -> None:
+    assert spec_of(Entrypoint=[], Cmd=["date"]).task.container.command == ("date",)
+    assert spec_of(Entrypoint=[]).task.container.command == ("",)
+    assert spec_of(Entrypoint=None, Cmd=["date"]).task.container.command == ()

@@ -11,14 +11,22 @@ from covey.client.node_containers import (
     MountInContainer,
     NodeContainer,
 )
-from covey.errors import InvalidArgument, NotFound
-from covey.model.objects import Network, Revision, Task
+from covey.docker_json import DockerInfo
+from covey.docker_json.images import with_matching_names
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.specs import ContainerSpec, EndpointSpec, NetworkSpec, PortConfig, ServiceSpec, TaskSpec
 from covey.model.states import HealthState, PublishMode
-from covey.v1.containers_pb2 import ContainerEvent
+from covey.v1.containers_pb2 import ContainerDetails, ContainerEvent
+from covey.v1.images_pb2 import Image
+from gateway.docker_api.errors import WrongState
 from gateway.docker_api.event_order import EventSource, in_order
 from gateway.docker_api.events import KINDS, DockerActor, DockerEvent, asks_for, node_event
+from gateway.docker_api.local import with_containers
 from gateway.docker_api.local.container_filters import select
+from gateway.docker_api.local.exec import check_runs
+from gateway.docker_api.local.images import check_platform
+from gateway.docker_api.local.volumes import check_unused
 
 
 def container(id: str, service: str, created: int, **fields: object) -> NodeContainer:
@@ -40,6 +48,7 @@ ALL = (
         image_id="abcdef",
         health=ContainerHealth(HealthState.HEALTHY),
         networks=(Network("n1", spec=NetworkSpec("front")),),
+        endpoints=(Endpoint("e1", network_id="n1"),),
         mounts=(MountInContainer("volume", "data", "/v", "/data"),),
         exposed_ports=("53/udp",),
     ),
@@ -145,3 +154,47 @@ def test_only_sources_that_can_matter_are_asked() -> None:
     assert asks_for({"type": ["node", "container"]}, "swarm", KINDS)
     assert not asks_for({"type": ["container"]}, "swarm", KINDS)
     assert not asks_for({"scope": ["local"]}, "swarm", KINDS)
+
+
+def test_paused_and_restarting_containers_are_listed_as_such() -> None:
+    paused = container("p", "a", 2, phase=ContainerStage.RUNNING, paused=True)
+    restarting = container("r", "b", 1, phase=ContainerStage.EXITED, restarting=True)
+    both = [paused, restarting]
+    assert select(both, {}, all=False, limit=0) == both
+    assert select(both, {"status": ["running", "exited"]}, all=False, limit=0) == []
+    assert select(both, {"status": ["restarting"]}, all=False, limit=0) == [restarting]
+
+
+def test_they_run_no_commands_and_do_not_count_as_running() -> None:
+    paused = ContainerDetails(phase="CONTAINER_PHASE_RUNNING", paused=True)
+    restarting = ContainerDetails(phase="CONTAINER_PHASE_EXITED", restarting=True)
+    for each, word in ((paused, "is paused"), (restarting, "is restarting")):
+        with pytest.raises(WrongState, match=word):
+            check_runs(each)
+    info = with_containers(DockerInfo(), [paused, restarting])
+    assert (info.ContainersRunning, info.ContainersPaused, info.ContainersStopped) == (0, 1, 1)
+
+
+def test_a_stopped_single_container_keeps_its_volume() -> None:
+    stopped = ContainerDetails(phase="CONTAINER_PHASE_EXITED")
+    stopped.mounts.add(name="data")
+    check_unused("data", [stopped])
+    stopped.revision.spec.one_off.SetInParent()
+    with pytest.raises(FailedPrecondition, match="volume is in use"):
+        check_unused("data", [stopped])
+
+
+def test_events_of_tasks_are_not_dockers() -> None:
+    assert node_event(ContainerEvent(kind="task", action="prepare"), {}) is None
+
+
+def test_images_are_listed_only_by_the_names_that_match() -> None:
+    image = Image(tags=["docker.io/library/app:old", "docker.io/library/app:live"])
+    assert with_matching_names(image, ["app:old"]).tags == image.tags[:1]
+    assert with_matching_names(image, ["app"]) == image
+
+
+def test_another_platform_is_refused() -> None:
+    check_platform("linux")
+    with pytest.raises(InvalidArgument, match="leave out --platform"):
+        check_platform("linux/mips")

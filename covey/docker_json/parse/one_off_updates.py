@@ -1,0 +1,102 @@
+"""The bodies of requests that change a single container: `update`, and `connect` and `disconnect` of a network."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from msgspec import field
+from msgspec.structs import replace
+
+from covey.client.node_containers import NodeContainer
+from covey.errors import InvalidArgument
+from covey.model.objects import Revision
+from covey.model.one_offs import with_restart
+from covey.model.specs import ServiceSpec
+
+from ..common import DockerPart
+from ..container_wording import CPU_FIELDS, nano_cpus_of, wording_in
+from ..containers import DockerContainerRestarts, DockerHostConfig
+from ..node_containers import host_config
+from .decode import decode, decode_part
+from .one_offs import DockerWantedEndpoint, DockerWantedHostConfig, policy_of
+from .unsupported import OF_ENDPOINT, OF_RESOURCES, cpu_refusals, refusals, refuse, swap_refusals
+
+_FIXED = (
+    *("MemoryReservation", "Ulimits", "Devices", "DeviceRequests", "BlkioWeight"),
+    *("BlkioDeviceReadBps", "BlkioDeviceWriteBps", "BlkioDeviceReadIOps", "BlkioDeviceWriteIOps"),
+)
+"""Fields of Docker's update that only a new container can set."""
+
+
+class DockerContainerUpdate(DockerPart, frozen=True):
+    """What an update can change. 0 keeps a value; only as `PidsLimit` it removes the limit, as with Docker."""
+
+    RestartPolicy: DockerContainerRestarts = DockerContainerRestarts()
+    Memory: int = 0
+    MemorySwap: int = 0
+    NanoCpus: int = 0
+    CpuQuota: int = 0
+    CpuPeriod: int = 0
+    CpuShares: int = 0
+    PidsLimit: int | None = None
+
+
+class DockerNetworkConnect(DockerPart, frozen=True):
+    """A container that joins or leaves a network."""
+
+    Container: str = ""
+    EndpointConfig: dict[str, Any] = field(default_factory=dict)
+
+
+def updated(revision: Revision, body: bytes) -> tuple[ServiceSpec, str]:
+    """Return the spec and the wording after `POST /containers/ID/update`.
+
+    Raises `InvalidArgument` with the names of all fields that cannot be changed.
+    """
+    wanted, now = decode(body, DockerContainerUpdate), host_config(NodeContainer(revision=revision))
+    memory, cpu = wanted.Memory or now.Memory, _cpu(wanted, now)
+    refused = [
+        *refusals(decode(body, dict[str, Any]), OF_RESOURCES),
+        *_changed(body, now),
+        *cpu_refusals(*cpu),
+    ]
+    if wanted.MemorySwap != now.MemorySwap:
+        refused += swap_refusals(wanted.MemorySwap, memory)
+    refuse(refused)
+    spec, resources, wording = revision.spec, revision.spec.task.resources, wording_in(revision)
+    pids = resources.limits.pids if wanted.PidsLimit is None else max(wanted.PidsLimit, 0)
+    limits = replace(resources.limits, nano_cpus=nano_cpus_of(*cpu), memory_bytes=memory, pids=pids)
+    spec = replace(spec, task=replace(spec.task, resources=replace(resources, limits=limits)))
+    host: dict[str, Any] = {
+        **wording.host,
+        **dict(zip(CPU_FIELDS, cpu, strict=True)),
+        "MemorySwap": wanted.MemorySwap or now.MemorySwap,
+        "CpuShares": wanted.CpuShares or now.CpuShares,
+    }
+    if wanted.RestartPolicy.Name:
+        spec = with_restart(spec, policy_of(wanted.RestartPolicy))
+        host["RestartPolicy"] = wanted.RestartPolicy
+    return spec, replace(wording, host=host).text()
+
+
+def _cpu(wanted: DockerContainerUpdate, now: DockerHostConfig) -> tuple[int, int, int]:
+    """Return the new values of `CPU_FIELDS`. A limit in one form replaces one in the other."""
+    if wanted.NanoCpus:
+        return wanted.NanoCpus, wanted.CpuQuota, wanted.CpuPeriod
+    nano_cpus = 0 if wanted.CpuQuota else now.NanoCpus
+    return nano_cpus, wanted.CpuQuota or now.CpuQuota, wanted.CpuPeriod or now.CpuPeriod
+
+
+def _changed(body: bytes, now: DockerHostConfig) -> Iterator[str]:
+    wanted = decode(body, DockerWantedHostConfig)
+    for name in _FIXED:
+        if (value := getattr(wanted, name)) and value != getattr(now, name):
+            yield f"{name} cannot be changed: remove the container, and run it again with the new value"
+
+
+def connection(body: bytes) -> tuple[str, tuple[str, ...]]:
+    """Return the container that joins or leaves a network, and its aliases there. Raises `InvalidArgument`."""
+    wanted = decode(body, DockerNetworkConnect)
+    if not wanted.Container:
+        raise InvalidArgument("no container specified; name one in the field Container")
+    refuse(refusals(wanted.EndpointConfig, OF_ENDPOINT))
+    return wanted.Container, decode_part(wanted.EndpointConfig, DockerWantedEndpoint).Aliases
