@@ -19,10 +19,10 @@ from agent.audit.auditor import Auditor
 from agent.audit.known_tasks import KnownTasks, container_processes, known_tasks
 from agent.calls.call_answerer import CallAnswerer
 from agent.calls.container_observer import ContainerObserver
+from agent.calls.kept_collector import KeptCollector
 from agent.calls.node_events import NodeEvents
 from agent.calls.node_parts import NodeParts
 from agent.calls.operations import all_operations
-from agent.calls.received_call import Operations
 from agent.condition_reporter import ConditionSource, KnownConditions, report_conditions
 from agent.disk_watcher import DiskWatcher
 from agent.dns.names import Names
@@ -66,7 +66,7 @@ from covey.io.waiting import aligned_s
 from covey.metrics.family import MetricFamily
 from covey.model.audit import AuditReport, summary
 from covey.model.host_files import HostFile
-from covey.model.objects import ClusterVersion
+from covey.model.objects import ClusterVersion, Revision
 from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import Resources
 from covey.wire.channel import Channel
@@ -173,6 +173,8 @@ class Agent:
         self._health_ports, self._active_tasks = HealthPortServer(), ActiveTasks(tasks.node.node_id)
         self._session_errors, self._logged_session = RepeatFilter(), 0
         self._cancellable: dict[str, asyncio.Task[None]] = {}  # what can be cancelled, by task id
+        self._node_parts = self._parts_for_calls()
+        self._kept = KeptCollector(self._node_parts)
 
     async def run(self) -> None:
         """Take over what the previous agent left, then handle events until cancelled.
@@ -184,7 +186,8 @@ class Agent:
             self._spawn(self._parts.database.run(), "agent database")
             await self._take_over()
             self._parts.local.answer_audit = self._audit_for_host
-            self._parts.local.calls.operations = self._operations()
+            self._parts.local.calls.operations = all_operations(self._node_parts)
+            self._spawn(self._kept.run(), "files of one-off tasks")
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
             volumes = self._parts.runtime.volumes
             self._spawn(
@@ -225,7 +228,7 @@ class Agent:
             self._parts.disks.note_image_did_not_fit()
         return freed
 
-    def _operations(self) -> Operations:
+    def _parts_for_calls(self) -> NodeParts:
         parts, database = self._parts, self._parts.database
 
         async def wait_saved() -> None:
@@ -234,23 +237,22 @@ class Agent:
         def container_removed(container_id: str) -> None:
             self._inbox.put_nowait(task_events.ContainerRemoved(container_id))
 
-        return all_operations(
-            NodeParts(
-                runtime=parts.runtime,
-                images=parts.images,
-                networks=parts.networks,
-                tasks=self.tasks,
-                collector=self.collector,
-                events=self._events,
-                wait_saved=wait_saved,
-                container_removed=container_removed,
-                kept_volumes=lambda: self._kept_volumes,
-                blobs=parts.blobs,
-                cluster_blobs=self._cluster_blobs,
-                registries=parts.registries,
-                proxy=parts.proxy,
-                start_holds=self._action_runner.start_holds,
-            )
+        return NodeParts(
+            runtime=parts.runtime,
+            images=parts.images,
+            networks=parts.networks,
+            tasks=self.tasks,
+            collector=self.collector,
+            events=self._events,
+            wait_saved=wait_saved,
+            container_removed=container_removed,
+            tell_tasks=self._inbox.put_nowait,
+            kept_volumes=lambda: self._kept_volumes,
+            blobs=parts.blobs,
+            cluster_blobs=self._cluster_blobs,
+            registries=parts.registries,
+            proxy=parts.proxy,
+            start_holds=self._action_runner.start_holds,
         )
 
     def read_metrics(self) -> Callable[[], Iterable[MetricFamily]]:
@@ -275,6 +277,7 @@ class Agent:
             task_events.StateRestored(self._stored.assigned, self._stored.task_states, observed)
         )
         self._observer.take_over()
+        await self._kept.adopt()
         restore, *rest = effects
         assert isinstance(restore, task_events.RestoreNetworks), "networks are restored before anything else"
         stored_tables = list(self.session.tables.values())
@@ -333,7 +336,9 @@ class Agent:
     def _perform_effect(self, effect: Effect) -> Sequence[Event]:
         """Do what an effect asks for outside the state machines."""
         match effect:
-            case session_events.ApplyAssignments() | session_events.NotifyWithdrawn():
+            case session_events.ApplyAssignments():
+                self._kept.notify(assigned=True)
+            case session_events.NotifyWithdrawn():
                 pass  # `statemachine.py` passes them on to the tasks
             case session_events.ApplyTable(table, change):
                 self._parts.database.tables.use(table, change)
@@ -504,6 +509,10 @@ class Agent:
         match effect:
             case task_events.SaveRow(kind, id, value):
                 self._parts.database.put(kind, id, value)
+                if value is None:
+                    self._kept.notify()
+                elif isinstance(value, Revision):
+                    self._observer.follow(value)
             case (
                 task_events.PullImage(task_id)
                 | task_events.FetchFiles(task_id)
@@ -533,6 +542,7 @@ class Agent:
             case (
                 task_events.AttachNetwork()
                 | task_events.CreateContainer()
+                | task_events.UpdateContainer()
                 | task_events.StartContainer()
                 | task_events.ClosePorts()
                 | task_events.SignalContainer()

@@ -14,7 +14,8 @@ field, member of an enumeration, kind of object, or format of the log:
 * 3: release 0.3.0. Besides the fields with `since=3`: the locations of volumes, which agents of this level report,
   the images that the cluster keeps, and the certificates of routes.
 * 4: release 0.4.0. From this level on, `storable` keeps new fields out of the store until the cluster has their level.
-* 5: release 0.5.0. Besides the fields with `since=5`: agents set aside what a restore replaces, and know databases.
+* 5: release 0.5.0. Besides the fields with `since=5`: agents set aside what a restore replaces, know databases, and
+  keep the files of one-off tasks.
 """
 
 from collections.abc import Iterable, Sequence
@@ -23,6 +24,7 @@ from typing import NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.model.names import name_fault, one_off_name_fault
 from covey.model.objects import (
     BackupSeries,
     ClientCertificate,
@@ -88,6 +90,8 @@ LINGERING = _feature(Task, "lingers", "tasks that linger")
 DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
+SINGLE_CONTAINERS = _feature(Service, "ended", "changes of one-off tasks")
+CONTAINER_NAMES = Feature(5, "a name that no service can have, such as one with dots")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")
 CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress network")
@@ -129,6 +133,13 @@ def needed_by_managers(value: Struct) -> Feature:
     least = SERVICE_INPUT if has_input else BASELINE
     if isinstance(value, ServiceSpec) and any(is_wildcard(each.host) for each in value.endpoint.routes):
         least = WILDCARD_HOSTS
+    if (
+        isinstance(value, ServiceSpec)
+        and value.one_off
+        and name_fault(value.name)
+        and not one_off_name_fault(value.name)
+    ):
+        least = CONTAINER_NAMES
     return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=False)
 
 

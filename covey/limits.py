@@ -7,6 +7,7 @@ Where Docker Swarm has the same constant, its value is the default here unless a
 # --- names and sizes ---------------------------------------------------------------------------------
 name_length_chars_max = 63  # length of a DNS label: service and network names become DNS names
 alias_length_chars_max = 253  # of a DNS name
+one_off_name_chars_max = 253  # of a single container, whose name need not be a DNS name
 routes_max = 1_000  # in a cluster: a proxy has a fixed number of backends
 route_path_chars_max = 256  # of the path prefix of a route
 route_timeout_ns_max = 24 * 3_600 * 1_000_000_000  # of the option `timeout` of a route
@@ -229,6 +230,7 @@ restart_backoff_ms_max = 300_000
 restart_stable_ms = 10_000  # a task that ran for longer did not fail quickly
 scheduler_failures_max = 5  # of one revision on one node within the window; then other nodes are preferred
 scheduler_failure_window_ms = 300_000
+endless_stop_grace_s = 365 * 86_400  # what `docker run --stop-timeout -1` waits for
 stop_grace_ns = 10_000_000_000
 task_history_per_slot = 5
 task_history_max = 1_000  # the largest value that can be set; -1 keeps all tasks, as in Swarm
@@ -438,6 +440,10 @@ volume_node_answer_s = 15.0  # for one node to answer; the others do not wait fo
 
 # --- tasks -------------------------------------------------------------------------------------------
 one_off_lease_ms = 20_000  # a task of `covey run --rm` is removed if its caller is silent for so long
+one_off_change_s = 20.0  # then a change of networks or limits that its node has not applied is taken back
+one_off_files_wait_s = 30.0  # how long a start or a copy waits for another copy into the same container
+one_off_logs_max = 1_000  # the runs of a one-off task whose logs are kept, within its log's size limit
+one_off_pause_s = 10.0  # how long its processes may take to freeze
 one_off_placement_s = 5.0  # how long `covey run` waits while no node can take its task
 one_off_reconnect_s = 60.0  # how long `covey run` waits for a manager, or for the node of its task, to return
 task_retry_delay_ms = 1_000  # after a temporary error, as in Swarm's agent

@@ -8,6 +8,7 @@ import errno
 import os
 import signal
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -114,10 +115,19 @@ def kill(group: str) -> None:
                 os.kill(pid, signal.SIGKILL)
             except ProcessLookupError:
                 continue
+        _thaw(group)
         if not poll.again_blocking():
             raise Unavailable(
                 f"processes {sorted(pids)} of cgroup {group} still run {_kill_timeout_s:g} s after they were killed"
             )
+
+
+def _thaw(group: str) -> None:
+    """Let paused containers go on. On cgroup v1 a frozen process does not even die."""
+    for hierarchy in cgroup_trees():
+        for folder, _, _ in os.walk(hierarchy.root / group) if "freezer" in hierarchy.controllers else ():
+            with suppress(OSError):  # it has just been removed; if not, the caller reports its processes
+                Path(folder, "freezer.state").write_text("THAWED")
 
 
 def remove(group: str) -> None:

@@ -117,7 +117,7 @@ def forget(state: Path, run: Path) -> None:
     The tasks must have been removed, so that nothing is mounted in these directories.
     """
     node_identity.delete(identity_dir(state))
-    for folder in ("manager", _ASIDE, "agent"):
+    for folder in ("manager", _ASIDE, "agent", "kept"):
         shutil.rmtree(state / folder, ignore_errors=True)
     files.remove(bootstrap.path_in(state))
     files.remove(state / _RECORD)

@@ -65,5 +65,7 @@ def images_of(record: TaskRecord, revisions: Mapping[str, Revision]) -> Iterator
     """Yield the id and the reference of a task's image, as far as they are known."""
     if record.image is not None:
         yield record.image.id
+    if record.one_off is not None and record.one_off.image is not None:
+        yield record.one_off.image.id
     if record.task.revision_id in revisions:
         yield image_reference(revisions[record.task.revision_id].spec.task.container)

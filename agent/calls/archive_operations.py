@@ -6,11 +6,11 @@ import errno
 import os
 import posixpath
 import stat
-from collections.abc import AsyncGenerator, Generator
-from contextlib import ExitStack
+from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from functools import partial
 
-from agent.runtime.runtime import ContainerState, Runtime
+from agent.runtime.runtime import ContainerState
 from covey import limits
 from covey.archives.faults import naming
 from covey.archives.packing import Packing, batches
@@ -19,18 +19,23 @@ from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.io.own_thread import OwnThread
 from covey.io.rooted_paths import open_below
 from covey.v1.archives_pb2 import ArchiveWritten, PathStatus, ReadArchive, WriteArchive
+from covey.v1.containers_pb2 import FileChange, FileChangeList
 from covey.v1.node_calls_pb2 import NodeCallResponse
 
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
 
 _LINKS_MAX = 40  # as the kernel
+_CHANGES_PER_MESSAGE = 250
+
+_OpenFiles = Callable[[], AbstractContextManager[int]]
 
 
 class ArchiveOperations:
     """What calls can do with the files of containers. Each call has a thread of its own."""
 
     def __init__(self, node: NodeParts) -> None:
+        self._node = node
         self._runtime = node.runtime
 
     def operations(self) -> Operations:
@@ -39,12 +44,31 @@ class ArchiveOperations:
             "read_archive": self.read,
             "write_archive": self.write,
             "read_path_status": self.read_status,
+            "list_file_changes": self.list_changes,
         }
+
+    def _files(self, task_id: str, *, writable: bool = False) -> _OpenFiles:
+        if owner_id := self._node.owner_of(task_id):
+            return partial(self._runtime.kept.open_files, owner_id, writable=writable)
+        return partial(self._runtime.open_files, task_id)
+
+    async def list_changes(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Send the paths that differ from the image."""
+        owner_id = self._node.owner_of(call.task_id)
+        found = await (
+            self._runtime.kept.changes(owner_id) if owner_id else self._runtime.changes(call.task_id)
+        )
+        for start in range(0, len(found), _CHANGES_PER_MESSAGE):
+            part = found[start : start + _CHANGES_PER_MESSAGE]
+            changes = [
+                FileChange(path=path.encode(errors="replace").decode(), kind=kind) for path, kind in part
+            ]
+            yield NodeCallResponse(file_changes=FileChangeList(changes=changes))
 
     async def read(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send a file or folder."""
         asked = call.request.read_archive
-        responses = _read(self._runtime, call.task_id, asked)
+        responses = _read(self._files(call.task_id), call.task_id, asked)
         async with OwnThread("read archive", responses.close) as thread:
             while (response := await thread.run(partial(next, responses, None))) is not None:
                 yield response
@@ -54,7 +78,7 @@ class ArchiveOperations:
         asked = call.request.read_path_status
 
         def work() -> PathStatus:
-            with self._runtime.open_files(call.task_id) as root:
+            with self._files(call.task_id)() as root:
                 place = _open(root, asked.path, call.task_id, follow_link=asked.follow_link)
                 try:
                     return _status(root, place, asked.path)
@@ -66,14 +90,15 @@ class ArchiveOperations:
 
     async def write(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Unpack an archive."""
-        asked = call.request.write_archive
-        for container in await self._runtime.list():
+        asked, owner_id = call.request.write_archive, self._node.owner_of(call.task_id)
+        for container in () if owner_id else await self._runtime.list():
             if container.id == call.task_id and container.state is ContainerState.EXITED:
                 raise FailedPrecondition(
                     f"task {call.task_id} has ended and will not run again, so files can only be copied from it"
                 )
-        work = _Writing(self._runtime, call.task_id, asked)
-        async with OwnThread("write archive", work.close) as thread:
+        work = _Writing(self._files(call.task_id, writable=True), call.task_id, asked)
+        alone = self._runtime.kept.exclusive(owner_id) if owner_id else nullcontext()
+        async with alone, OwnThread("write archive", work.close) as thread:
             await thread.run(work.open)
             async for request in call.requests:
                 if request.HasField("end_of_input"):
@@ -84,9 +109,11 @@ class ArchiveOperations:
             yield NodeCallResponse(archive_written=written)
 
 
-def _read(runtime: Runtime, task_id: str, asked: ReadArchive) -> Generator[NodeCallResponse, None, None]:
+def _read(
+    open_files: _OpenFiles, task_id: str, asked: ReadArchive
+) -> Generator[NodeCallResponse, None, None]:
     """Yield the responses with an archive. All of it runs in one thread."""
-    with runtime.open_files(task_id) as root:
+    with open_files() as root:
         place = _open(root, asked.path, task_id, follow_link=asked.follow_link)
         try:
             status = _status(root, place, asked.path)
@@ -105,8 +132,8 @@ def _read(runtime: Runtime, task_id: str, asked: ReadArchive) -> Generator[NodeC
 class _Writing:
     """Unpacks an archive in a container. All methods run in one thread."""
 
-    def __init__(self, runtime: Runtime, task_id: str, asked: WriteArchive) -> None:
-        self._runtime = runtime
+    def __init__(self, open_files: _OpenFiles, task_id: str, asked: WriteArchive) -> None:
+        self._open_files = open_files
         self._task_id = task_id
         self._asked = asked
         self._open = ExitStack()
@@ -114,7 +141,7 @@ class _Writing:
 
     def open(self) -> None:
         """Open the container's files, and remove what is to go. Raises an error if the folder is not there."""
-        root = self._open.enter_context(self._runtime.open_files(self._task_id))
+        root = self._open.enter_context(self._open_files())
         place = _open(root, self._asked.path, self._task_id, follow_link=True)
         self._open.callback(os.close, place)
         if not stat.S_ISDIR(os.fstat(place).st_mode):

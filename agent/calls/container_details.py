@@ -1,19 +1,31 @@
 """Describes a container for people and programs, from what the agent knows of its task and what is on disk. Pure."""
 
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
 from agent.health.monitor import CompletedCheck
-from agent.runtime.runtime import HOST_NETNS, ContainerFacts, ContainerState, MountedPath, ObservedContainer
+from agent.runtime.runtime import (
+    HOST_NETNS,
+    ContainerFacts,
+    ContainerState,
+    Exit,
+    KeptContainer,
+    MountedPath,
+    ObservedContainer,
+)
+from agent.tasks.lifecycle import Goal
 from agent.tasks.node_tasks import NodeTasks
+from agent.tasks.one_offs import is_restarting, is_updating
 from agent.tasks.task_record import TaskRecord
 from covey.errors import InvalidArgument, Unavailable
 from covey.model.log_origin import LogOrigin
 from covey.model.objects import Revision
+from covey.model.one_offs import anonymous_volume_name, exit_code_of
 from covey.model.specs import HealthCheck, Mount
-from covey.model.states import HealthState, MountKind
+from covey.model.states import HealthState, MountKind, TaskState
 from covey.v1 import objects_pb2, specs_pb2
 from covey.v1.containers_pb2 import (
     ContainerDetails,
@@ -74,6 +86,42 @@ class ContainerDescriber:
         self._add_networks(details, record)
         return details
 
+    def of_one_off(
+        self,
+        kept: KeptContainer,
+        record: TaskRecord,
+        containers: Mapping[str, ObservedContainer],
+        facts: ContainerFacts,
+    ) -> ContainerDetails:
+        """Describe a one-off task as one container, whatever its runs. `record` is the task that stands for them."""
+        id, last, spec = record.task.id, kept.last_run, self._revision(record).spec
+        shown, own = ObservedContainer(id, ContainerState.CREATED), containers.get(id)
+        if own is not None and own.state is ContainerState.RUNNING:
+            shown = own
+        elif last is not None:
+            exit = last.exit or containers.get(last.container_id, shown).exit or Exit(None)
+            shown = ObservedContainer(id, ContainerState.EXITED, exit=exit)
+        details = self.details(shown, record, facts)
+        details.paused = shown.paused
+        details.prepared = own is not None and own.state is ContainerState.CREATED
+        details.restarting = shown.exit is not None and is_restarting(record, spec, shown.exit.code)
+        details.updating = is_updating(record, spec, self.tasks.assignments) or self._lacks_tables(record)
+        details.update_error = record.update_error
+        if record.status.state is TaskState.REJECTED and (
+            last or record.one_off is None or record.one_off.start > 1
+        ):
+            details.error, details.exit_code = (
+                record.status.err,
+                exit_code_of(replace(record.task, status=record.status)),
+            )
+        if record.only_shows_health and shown.exit is not None:
+            details.health.MergeFrom(ContainerHealth(state="HEALTH_STATE_UNHEALTHY"))
+        return details
+
+    def _lacks_tables(self, record: TaskRecord) -> bool:
+        networks = self.tasks.assignments.endpoints_by_task.get(record.task.id, {})
+        return record.goal < Goal.STOP and not networks.keys() <= self.tasks.ready_networks
+
     def _revision(self, record: TaskRecord, origin: LogOrigin | None = None) -> Revision:
         """Return what the container was made from, or an empty revision if that is no longer known."""
         assigned, task = self.tasks.assignments, record.task
@@ -97,7 +145,7 @@ class ContainerDescriber:
     def _health(self, record: TaskRecord) -> ContainerHealth | None:
         """Return the container's health. Its last results are known while it is checked; then why it was unhealthy."""
         check = record.check
-        if check is None or record.health is HealthState.NONE:
+        if check is None or record.shown_health is HealthState.NONE:
             return None
         wanted = self._revision(record).spec.task.container.health
         settings = HealthCheck(
@@ -109,7 +157,8 @@ class ContainerDescriber:
             check.retries,
         )
         health = ContainerHealth(
-            state=f"HEALTH_STATE_{record.health.name}", check=to_message(settings, specs_pb2.HealthCheck)
+            state=f"HEALTH_STATE_{record.shown_health.name}",
+            check=to_message(settings, specs_pb2.HealthCheck),
         )
         monitor = self.tasks.checks.monitors.get(record.task.id)
         if monitor is not None:
@@ -135,14 +184,18 @@ def _mounts(container_id: str, revision: Revision, facts: ContainerFacts) -> lis
     """Return the mounts of the service, and the anonymous volumes of the image. Secrets and configs are none."""
     there = {each.target: each for each in facts.mounts}
     wanted = revision.spec.task.container.mounts
-    found = [_mount(each, there.get(each.target)) for each in wanted]
-    named = {each.target for each in wanted}
-    own = f"/{container_id}/volumes/"  # see `Preparation`
-    return found + [
-        _anonymous(container_id, each)
-        for each in facts.mounts
-        if own in each.source and each.target not in named
-    ]
+    found = {each.target: _mount(each, there.get(each.target)) for each in wanted}
+    for each in facts.mounts:
+        name = anonymous_volume_name(revision.service_id, each.target) if revision.spec.one_off else ""
+        is_own = f"/{container_id}/volumes/" in each.source  # see `Preparation`
+        if name and (is_own or name in each.source):
+            mount = found.setdefault(
+                each.target, ContainerMount(kind="volume", source=each.source, target=each.target)
+            )
+            mount.name, mount.anonymous = name, True
+        elif is_own:
+            found.setdefault(each.target, _anonymous(container_id, each))
+    return list(found.values())
 
 
 def _mount(mount: Mount, there: MountedPath | None) -> ContainerMount:

@@ -9,7 +9,11 @@ from agent.tasks.lifecycle import ActionKind, ContainerPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
 from covey.model.names import container_id, container_name
+from covey.model.objects import Revision
+from covey.model.one_offs import follows_docker
+from covey.model.predefined import BRIDGE, NONE
 from covey.model.signals import signal_number
+from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState
 from covey.model.swarm_labels import swarm_labels
 
@@ -26,16 +30,40 @@ class ContainerObserver:
     tasks: NodeTasks
     events: NodeEvents
     _health: dict[str, HealthState] = field(default_factory=dict[str, HealthState])
+    _one_offs: dict[str, ServiceSpec] = field(
+        default_factory=dict[str, ServiceSpec]
+    )  # as last told, by service
 
     def take_over(self) -> None:
         """Learn of the containers that the previous agent has left."""
         for record in self.tasks.records.values():
-            if record.container is not ContainerPhase.ABSENT:
+            if record.container is not ContainerPhase.ABSENT or record.one_off is not None:
                 self._learn(record)
+
+    def follow(self, revision: Revision) -> None:
+        """Publish how a one-off task has been changed, if this is a revision of one."""
+        id, spec = revision.service_id, revision.spec
+        if (before := self._one_offs.get(id)) is None or before == spec:
+            return
+        for record in self.tasks.records.values():
+            if record.task.service_id == id:
+                self._learn(record)
+        self._one_offs[id] = spec
+        if before.name != spec.name:
+            self.events.tell(id, "rename", oldName=f"/{before.name}")
+        if (before.task.restart, before.task.resources) != (spec.task.restart, spec.task.resources):
+            self.events.tell(id, "update")
+        old, new = (({each.target for each in s.task.networks} or {BRIDGE}) - {NONE} for s in (before, spec))
+        for network_id in sorted(old ^ new):
+            self.events.publish(
+                "network", "connect" if network_id in new else "disconnect", network_id, {"container": id}
+            )
 
     def observe(self, event: object) -> None:
         """Publish what an event of the tasks means for a container, if anything."""
         match event:
+            case ActionFinished(task_id, ActionKind.CREATE, _, failure):
+                self._created(task_id, has_failed=failure is not None)
             case ActionFinished(task_id, kind, _, None):
                 self._action_finished(task_id, kind)
             case ContainerExited(task_id, exit):
@@ -51,12 +79,24 @@ class ContainerObserver:
             case _:
                 pass
 
+    def _created(self, task_id: str, *, has_failed: bool) -> None:
+        """A one-off task is created once, even if its command is missing. Each of its runs has a `prepare`."""
+        record = self.tasks.records.get(task_id)
+        if record is None or (has_failed and record.one_off is None):
+            return
+        id = record.task.service_id
+        is_new = id not in self._one_offs
+        self._learn(record)
+        if is_new:
+            self.events.tell(id if record.one_off else task_id, "create")
+        if record.one_off is not None:
+            self.events.publish("task", "prepare", id, {})
+            present = {each.task.service_id for each in self.tasks.records.values()}
+            self._one_offs = {each: spec for each, spec in self._one_offs.items() if each in present}
+
     def _action_finished(self, task_id: str, kind: ActionKind) -> None:
         record = self.tasks.records.get(task_id)
         match kind:
-            case ActionKind.CREATE if record is not None:
-                self._learn(record)
-                self.events.tell(task_id, "create")
             case ActionKind.START:
                 self.events.tell(task_id, "start")
             case ActionKind.SIGNAL if record is not None:
@@ -75,18 +115,22 @@ class ContainerObserver:
         attributes, shown_id = {"name": task.id}, task.id
         if revision is not None:
             shown_id = container_id(revision.spec, task)
-            container = revision.spec.task.container
+            container, as_sent = revision.spec.task.container, follows_docker(revision.spec)
             attributes = {
                 **container.labels,
-                **swarm_labels(revision.spec, task),
-                "image": image_reference(container),
+                **({} if as_sent else swarm_labels(revision.spec, task)),
+                "image": container.image if as_sent else image_reference(container),
                 "name": container_name(revision.spec, task),
             }
-        self.events.learn(task.id, attributes, shown_id)
-        self._health[task.id] = record.health
+            if record.one_off is not None:
+                self._one_offs[shown_id] = revision.spec
+                self.events.learn(shown_id, attributes)
+        if record.container is not ContainerPhase.ABSENT:
+            self.events.learn(task.id, attributes, shown_id)
+            self._health[task.id] = record.shown_health
 
     def _check_health(self, task_id: str) -> None:
         record = self.tasks.records.get(task_id)
-        if record is not None and record.health is not self._health.get(task_id, HealthState.NONE):
-            self._health[task_id] = record.health
-            self.events.tell(task_id, f"health_status: {record.health.name.lower()}")
+        if record is not None and record.shown_health is not self._health.get(task_id, HealthState.NONE):
+            self._health[task_id] = record.shown_health
+            self.events.tell(task_id, f"health_status: {record.shown_health.name.lower()}")

@@ -1,26 +1,31 @@
-"""Lists, stops, kills and removes the containers of this node, and reads their logs."""
+"""Lists, pauses, stops, kills and removes the containers of this node, and reads their logs."""
 
 # shell: works with containers, and waits for them
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Coroutine
+from collections.abc import AsyncGenerator, Coroutine, Iterable, Mapping
 from contextlib import aclosing
 from typing import Any
 
-from agent.logs.log_reader import log_records, read_logs
+from agent.logs.log_reader import log_records, read_runs
 from agent.runtime.runtime import ContainerFacts, ContainerState, Exit, ObservedContainer
 from agent.session.messages import LogSelection
-from agent.tasks.task_record import TaskRecord
+from agent.tasks.events import GraceGiven, PauseChanged
+from agent.tasks.one_offs import runs_by_owner
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import Poll
+from covey.model.objects import Network
+from covey.model.predefined import BRIDGE
 from covey.model.signals import signal_number
+from covey.model.specs import NetworkSpec
+from covey.v1 import objects_pb2
 from covey.v1.containers_pb2 import ContainerDetails, ContainerList, LogLines
 from covey.v1.exec_pb2 import Exited
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.wire.codec import from_message
+from covey.wire.codec import from_message, to_message
 
 from .container_details import ContainerDescriber
 from .node_parts import NodeParts
@@ -31,8 +36,10 @@ CONTAINERS_PER_MESSAGE = 50
 CONTAINER_END_NOTICE_S = 10.0
 CONTAINER_REMOVAL_CHECK_S = 0.5  # how often `docker wait` looks whether a container is gone
 
+FILES_REMOVAL_CHECK_S = 0.05
 _KILL = signal_number("KILL")
 _SIGNAL_MAX = 64
+_FOREVER_MS = 10**12
 
 
 class ContainerOperations:
@@ -52,6 +59,7 @@ class ContainerOperations:
             "list_containers": self.list,
             "stop_container": self.stop,
             "signal_container": self.signal,
+            "pause_container": self.pause,
             "wait_container": self.wait,
             "remove_container": self.remove,
             "read_container_log": self.read_log,
@@ -61,29 +69,63 @@ class ContainerOperations:
     async def list(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Describe all containers, or that of the call's task: a few at a time, so that other work goes on."""
         runtime, records = self._node.runtime, self._node.tasks.records
-        wanted = [
-            each for each in await runtime.list() if call.task_id in ("", each.id) and each.id in records
-        ]
-        if call.task_id and not wanted:
-            raise NotFound(f"task {call.task_id} has no container on this node")
         sizes, most = call.request.list_containers.sizes, CONTAINERS_PER_MESSAGE
+        of_services = [
+            each for each in await runtime.list() if each.id in records and not self._node.owner_of(each.id)
+        ]
+        wanted = [each for each in of_services if call.task_id in ("", each.id)]
+        owners = [
+            id
+            for id in runtime.kept.containers
+            if not call.task_id or id == self._node.owner_of(call.task_id)
+        ]
+        if call.task_id and not (wanted or owners):
+            raise NotFound(f"task {call.task_id} has no container on this node")
         for start in range(0, len(wanted), most):
             part = wanted[start : start + most]
             facts = await runtime.describe([each.id for each in part], sizes=sizes)
-            found = [
-                self._details(each, record, facts.get(each.id, ContainerFacts()))
+            yield self._answer(
+                self._describer.details(each, record, facts.get(each.id, ContainerFacts()))
                 for each in part
                 if (record := records.get(each.id)) is not None  # it may have gone meanwhile
-            ]
-            yield NodeCallResponse(containers=ContainerList(containers=found))
+            )
+        for start in range(0, len(owners), most):
+            ids = (id for id in owners[start : start + most] if id in runtime.kept.containers)
+            yield await self._one_offs({id: await runtime.kept.describe(id, sizes=sizes) for id in ids})
 
-    def _details(
-        self, container: ObservedContainer, record: TaskRecord, facts: ContainerFacts
-    ) -> ContainerDetails:
-        details = self._describer.details(container, record, facts)
-        details.log_path = str(self._node.runtime.log_path(container.id))
-        details.gateway_addresses.extend(self._node.networks.gateway_addresses(container.id))
-        return details
+    async def _one_offs(self, facts: Mapping[str, ContainerFacts]) -> NodeCallResponse:
+        containers = {each.id: each for each in await self._node.runtime.list()}
+        kept, runs = self._node.runtime.kept.containers, runs_by_owner(self._node.tasks.records.values())
+        return self._answer(
+            self._describer.of_one_off(kept[id], runs[id][-1], containers, each)
+            for id, each in facts.items()
+            if id in kept and id in runs
+        )
+
+    def _answer(self, containers: Iterable[ContainerDetails]) -> NodeCallResponse:
+        answer = NodeCallResponse(containers=ContainerList(containers=containers))
+        bridge = Network(
+            BRIDGE, spec=NetworkSpec(BRIDGE, driver=BRIDGE), subnets=self._node.networks.gateway_subnets()
+        )
+        for each in answer.containers.containers:
+            each.networks.append(to_message(bridge, objects_pb2.Network))
+            each.log_path = str(self._node.runtime.log_path(each.id))
+            each.gateway_addresses.extend(self._node.networks.gateway_addresses(each.id))
+        return answer
+
+    async def pause(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Freeze a one-off task, or let it go on."""
+        container, paused = await self._running(call), call.request.pause_container.paused
+        if not (owner_id := self._node.owner_of(container.id)):
+            raise FailedPrecondition(
+                "a paused task of a service would still get requests; use `covey service stop`"
+            )
+        if container.paused == paused:
+            raise FailedPrecondition(f"container {owner_id} is {'already' if paused else 'not'} paused")
+        await self._node.runtime.set_paused(container.id, paused=paused)
+        self._node.tell_tasks(PauseChanged(container.id, paused))
+        self._node.events.tell(container.id, "pause" if paused else "unpause")
+        yield NodeCallResponse()
 
     # --- the end of containers -------------------------------------------------------------------------
 
@@ -94,6 +136,8 @@ class ContainerOperations:
         grace_ms = record.grace_ms if record is not None else limits.stop_grace_ns // 1_000_000
         if wanted.HasField("grace_ms"):
             grace_ms = wanted.grace_ms
+            if self._node.owner_of(container.id):
+                self._node.tell_tasks(GraceGiven(container.id, grace_ms if grace_ms >= 0 else _FOREVER_MS))
         number = _checked(wanted.signal or signal_number(container.stop_signal))
         yield _exited(await self._finish(self._stop(container.id, number, grace_ms)))
 
@@ -129,10 +173,17 @@ class ContainerOperations:
 
     async def _signal(self, container_id: str, signal: int) -> None:
         await self._node.runtime.signal(container_id, signal)
+        if self._node.owner_of(container_id):  # a signal ends a pause
+            self._node.tell_tasks(PauseChanged(container_id, paused=False))
         self._node.events.tell(container_id, "kill", signal=str(int(signal)))
 
     async def wait(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Wait for the end of a container, and perhaps for its removal."""
+        if owner_id := call.request.wait_container.one_off_id:
+            while True:
+                if owner_id not in self._node.runtime.kept.containers:
+                    return
+                await asyncio.sleep(FILES_REMOVAL_CHECK_S)
         container = await self._find(call)
         exit = await self._node.runtime.wait(container.id)
         while call.request.wait_container.removed:
@@ -199,15 +250,18 @@ class ContainerOperations:
 
     async def read_log(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send the lines of a container's log."""
-        container, wanted = await self._find(call), call.request.read_container_log
+        wanted, runtime = call.request.read_container_log, self._node.runtime
         options = from_message(wanted.options, LogSelection)
         until_ns = wanted.until_ns
-        paths = {container.id: self._node.runtime.log_path(container.id)}
+        if owner_id := self._node.owner_of(call.task_id):
+            paths = await asyncio.to_thread(runtime.kept.logs, owner_id)
+        else:
+            paths = {call.task_id: runtime.log_path((await self._find(call)).id)}
 
         def ended(task_id: str) -> bool:
             return self._node.tasks.has_ended(task_id) or 0 < until_ns < time.time_ns()
 
-        async with aclosing(read_logs(paths, options, ended)) as batches:
+        async with aclosing(read_runs(paths, options, ended)) as batches:
             async for batch in batches:
                 part = [each for each in batch if not until_ns or each[0].at_ns <= until_ns]
                 if part:

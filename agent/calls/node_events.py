@@ -35,7 +35,9 @@ class NodeEvents:
 
     def removed(self, container_id: str) -> None:
         """Tell that a container was removed. That is told once, however often it is tried."""
-        self.tell(container_id, "destroy")
+        # The container of one run is known by the id of its one-off task, which goes on.
+        if container_id in self._containers and self._containers[container_id][0] == container_id:
+            self.tell(container_id, "destroy")
         self._containers.pop(container_id, None)
 
     def set_aside_removed(self, copy: SetAside, reason: str) -> None:

@@ -8,6 +8,7 @@ from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import ContainerState
 from agent.tasks.lifecycle import ContainerPhase
 from agent.tasks.node_tasks import NodeTasks
+from agent.tasks.one_offs import runs_by_owner
 from agent.tasks.task_record import TaskRecord
 from covey.errors import CoveyError
 from covey.model.names import task_name
@@ -21,7 +22,7 @@ Users = Mapping[str, Sequence[VolumeUser]]
 
 
 async def volume_users(node: NodeParts) -> Users:
-    """Find the tasks that use volumes: those with a container, and those that will get one."""
+    """Find the tasks that use volumes: those with a container, those that will get one, and stopped one-off tasks."""
     found = dict[str, list[VolumeUser]]()
     with_container = set[str]()
     for container in await node.runtime.list():
@@ -36,6 +37,14 @@ async def volume_users(node: NodeParts) -> Users:
         for name in _future_volumes(node.tasks, record):
             user = VolumeUser(task_id=record.task.id, task_name=_name(node.tasks, record.task.id))
             found.setdefault(name, []).append(user)
+    runs = runs_by_owner(node.tasks.records.values())
+    for owner_id, kept in node.runtime.kept.containers.items():
+        ids = [each.task.id for each in runs.get(owner_id, ())] or [owner_id]
+        for name in kept.volumes:
+            if not any(each.task_id in ids for each in found.setdefault(name, [])):
+                found[name].append(
+                    VolumeUser(task_id=ids[-1], task_name=_name(node.tasks, ids[-1]), ended=True)
+                )
     return found
 
 

@@ -60,6 +60,12 @@ class HealthChecks:
         """Stop checking the container. A check under way still counts until it has ended."""
         self.monitors.pop(task_id, None)
 
+    def set_paused(self, task_id: str, *, paused: bool) -> None:
+        """Let the checks of a container rest while it is paused."""
+        if (monitor := self.monitors.get(task_id)) is not None:
+            monitor.is_paused = paused
+            monitor.is_interrupted |= paused
+
     def due_probes(self, now_ms: int) -> list[Probe]:
         """The checks to run now: those that are due, in order, as long as the limit allows."""
         while self._due and self._due[0][0] <= now_ms:
@@ -68,7 +74,9 @@ class HealthChecks:
         while self._queue and len(self.running) < HEALTH_PROBES_AT_ONCE:
             task_id = self._queue.popleft()
             monitor = self.monitors.get(task_id)
-            if monitor is not None:
+            if monitor is not None and monitor.is_paused:
+                self._schedule(task_id, monitor.plan_next_check(now_ms))
+            elif monitor is not None:
                 assert task_id not in self.running, f"two checks of {task_id} at once"
                 self.running.add(task_id)
                 monitor.probe_started(now_ms)
@@ -81,11 +89,11 @@ class HealthChecks:
         monitor = self.monitors.get(event.task_id)
         if monitor is None:
             return None
-        if event.result is not None:
+        if event.result is None:
+            monitor.not_run += 1
+        elif not monitor.is_interrupted:
             monitor.handle_result(event.result)
             monitor.keep_result(event.result, now_ms)
-        else:
-            monitor.not_run += 1
         self._schedule(event.task_id, monitor.plan_next_check(now_ms))
         return monitor
 

@@ -23,7 +23,7 @@ class CompletedCheck(Struct, frozen=True, gc=False):
 
 @dataclass(slots=True)
 class HealthMonitor:
-    """The health of one container. Times are monotonic milliseconds. UNHEALTHY is final: such a container is stopped."""
+    """The health of one container. Times are monotonic milliseconds."""
 
     check: Check
     since_ms: int  # when the container was started, or taken over
@@ -32,6 +32,8 @@ class HealthMonitor:
     failure: str = ""  # how the last check failed; empty if it passed
     failure_kind: str = ""  # the same without the check's output
     not_run: int = 0  # checks in a row that could not be run, which says nothing about the container
+    is_paused: bool = False  # then no check runs, and none that was under way counts
+    is_interrupted: bool = False  # a pause has begun since the last check was started
     recent: deque[CompletedCheck] = field(default_factory=lambda: deque(maxlen=limits.health_results_kept))
     _started_ms: int = 0  # when the last check was started
     _regular_ms: int = 0  # when the next regular check is due
@@ -58,6 +60,7 @@ class HealthMonitor:
 
     def probe_started(self, now_ms: int) -> None:
         """A check has been started."""
+        self.is_interrupted = False
         self._started_ms, self._is_early = now_ms, now_ms < self._regular_ms
 
     def keep_result(self, result: ExecResult, now_ms: int) -> None:

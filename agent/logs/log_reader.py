@@ -10,6 +10,8 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from agent.session.messages import LogSelection
 from covey import limits
 from covey.io.own_thread import run_to_end
@@ -33,6 +35,31 @@ async def read_logs(
         async with aclosing(read_files(files, ended, follow=options.follow)) as batches:
             async for batch in batches:
                 yield batch
+
+
+async def read_runs(
+    paths: Mapping[str, Path], options: LogSelection, ended: Callable[[str], bool]
+) -> AsyncGenerator[Sequence[TaggedLine], None]:
+    """As `read_logs` for tasks that have run one after another, the oldest first. The tail is that of all together."""
+    for task_id, tail in await run_to_end(partial(_tails, paths, options)):
+        async with aclosing(
+            read_logs({task_id: paths[task_id]}, replace(options, tail=tail), ended)
+        ) as batches:
+            async for batch in batches:
+                yield batch
+
+
+def _tails(paths: Mapping[str, Path], options: LogSelection) -> list[tuple[str, int | None]]:
+    """Share out the tail: the tasks that have lines of it, each with their number."""
+    left, found = options.tail, list[tuple[str, int | None]]()
+    for task_id in reversed(list(paths)):
+        found.append((task_id, left))
+        if left is not None and left >= 0 and len(found) < len(paths):
+            with closing(LogFiles(paths[task_id], replace(options, tail=left))) as files:
+                left -= sum(not line.partial for line in files.history())
+            if left <= 0:
+                break
+    return found[::-1]
 
 
 @contextmanager

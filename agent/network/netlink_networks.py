@@ -17,7 +17,7 @@ from agent.audit_result import AuditResult
 from covey.errors import CoveyError
 from covey.io.clock import now_ms
 from covey.io.netns import PinnedProcess
-from covey.model.objects import Network
+from covey.model.objects import Network, Subnet
 from covey.model.tables import NetworkTable
 
 from .blocked_networks import BlockedNetworks
@@ -185,6 +185,15 @@ class NetlinkNetworks:
         if facts is None or sandbox is None or task_id not in facts.gateway.task_addresses:
             return ()
         return tuple(facts.gateway.task_address_in(each, task_id) for each in facts.families(sandbox))
+
+    def gateway_subnets(self) -> tuple[Subnet, ...]:
+        """See `Networks.gateway_subnets`."""
+        facts = self._state.facts
+        if facts is None or not (gateway := facts.gateway).task_addresses:
+            return ()
+        used = {each for sandbox in list(facts.sandboxes.values()) for each in facts.families(sandbox)}
+        families = (each for each in (Family.IPV4, Family.IPV6) if each in used)
+        return tuple(Subnet(str(gateway.subnet_in(each)), gateway.address_in(each)) for each in families)
 
     def facts(self) -> NetworkFacts | None:
         """What the networks were last built from; the same object until something changes."""

@@ -10,7 +10,8 @@ from typing import Protocol
 from agent.audit_result import AuditResult
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
-from covey.model.objects import Endpoint, Network
+from covey.model.objects import Endpoint, Network, Subnet
+from covey.model.predefined import BRIDGE
 from covey.model.specs import PortConfig
 from covey.model.tables import NetworkTable
 
@@ -43,7 +44,11 @@ class Sandbox:
     The ingress attachment may be anywhere among them: its interface is always created after the others.
     `host_ports` are the ports published in host mode: only this node forwards them to this task.
     Only clients in the subnets `allow_from` reach them; with none, everybody does.
-    With `loopback_only` it has only a loopback interface.
+    With `loopback_only` it has only a loopback interface. One that is `on_bridge` reaches the outside even if all
+    its networks are internal.
+
+    `places` is for tasks whose networks change while they run: the id of the network of each interface by its number,
+    `bridge` for the gateway, and "" for a number that is free.
     """
 
     task_id: str
@@ -51,6 +56,19 @@ class Sandbox:
     host_ports: tuple[PortConfig, ...] = ()
     loopback_only: bool = False
     allow_from: tuple[str, ...] = ()
+    on_bridge: bool = False
+    places: tuple[str, ...] = ()
+
+    def place_of(self, network_id: str) -> int:
+        """The number of its interface to a network."""
+        return (self.places or self.places_after(())).index(network_id)
+
+    def places_after(self, before: tuple[str, ...]) -> tuple[str, ...]:
+        """Number the interfaces so that those stay as they are which it had `before`."""
+        ordered = sorted(self.attachments, key=lambda each: each.network.spec.ingress)
+        wanted = [*(each.network.id for each in ordered), BRIDGE]
+        new = (each for each in wanted if each not in before)
+        return (*[each if each in wanted else "" if each else next(new, "") for each in before], *new)
 
 
 class Networks(Protocol):
@@ -125,6 +143,10 @@ class Networks(Protocol):
 
     def gateway_addresses(self, task_id: str) -> tuple[str, ...]:
         """The task's addresses on the gateway bridge, where the node's published ports lead; none if it is not on it."""
+        ...
+
+    def gateway_subnets(self) -> tuple[Subnet, ...]:
+        """The subnets of the gateway bridge, each with the node's address; none while no task is on it."""
         ...
 
     def interfaces(self) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
-from enum import StrEnum
+from enum import IntEnum, StrEnum
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -47,6 +47,13 @@ class SecretVariable(Struct, frozen=True, gc=False):
         return f"SecretVariable({self.name!r})"
 
 
+class Owner(Struct, frozen=True, gc=False):
+    """The one-off task whose files a container borrows, by the id of its service. One that `is_temporary` has `--rm`."""
+
+    id: str
+    is_temporary: bool = False
+
+
 class Container(Struct, frozen=True, kw_only=True):
     """Everything that a runtime needs to run one container.
 
@@ -66,6 +73,8 @@ class Container(Struct, frozen=True, kw_only=True):
     - `files`, `secret_variables`: secrets and configs. They are gone once the container has ended.
     - `labels`, `image_id`, `exposed_ports`, and `entrypoint`, which is how `args` begin: only for `Runtime.describe`.
     - `log_origin`: set if its log is sent to a collector; saved for the next agent (`ContainerFacts.log_origin`).
+    - `owner`: set if its files and log outlive it (`KeptFiles`).
+    - `made_sources`: sources of bind mounts that are created as directories if they are missing.
     """
 
     id: str
@@ -92,6 +101,8 @@ class Container(Struct, frozen=True, kw_only=True):
     image_id: str = ""
     exposed_ports: tuple[str, ...] = ()
     entrypoint: tuple[str, ...] = ()
+    owner: Owner | None = None
+    made_sources: tuple[str, ...] = ()
 
 
 class Exit(Struct, frozen=True, gc=False):
@@ -127,6 +138,7 @@ class ObservedContainer(Struct, frozen=True, gc=False):
     stop_signal: str = ""
     began: int = 0
     volumes: tuple[str, ...] = ()
+    paused: bool = False
 
 
 class MountedPath(Struct, frozen=True, gc=False):
@@ -251,6 +263,79 @@ class DetachedCommand(NamedTuple):
     end: "asyncio.Future[ExecResult]"
 
 
+class ChangeKind(IntEnum):
+    """How a path differs from the image, by the numbers of Docker's API."""
+
+    CHANGED = 0
+    ADDED = 1
+    DELETED = 2
+
+
+class FileChange(NamedTuple):
+    """A path that a container has changed."""
+
+    path: str
+    kind: ChangeKind
+
+
+class LastRun(Struct, frozen=True, gc=False):
+    """The container that was started last, and how it has ended. Times are UTC."""
+
+    container_id: str
+    started_ns: int
+    finished_ns: int = 0
+    exit: Exit | None = None
+
+
+class KeptContainer(Struct, frozen=True):
+    """A one-off task that has files on this node. `anonymous` are those of its `volumes` that the node has named."""
+
+    owner: Owner
+    created_ns: int
+    volumes: tuple[str, ...] = ()
+    anonymous: tuple[str, ...] = ()
+    last_run: LastRun | None = None
+
+
+class KeptFiles(Protocol):
+    """The writable layers and logs of one-off tasks. They begin with the first container of an owner, and last until
+    `discard`. An owner has at most one container that has not ended.
+    """
+
+    @property
+    def containers(self) -> Mapping[str, KeptContainer]:
+        """All that have files here, by the id of their owner."""
+        ...
+
+    async def adopt(self, container_ids: Sequence[str], owner: Owner) -> None:
+        """Give an owner the containers that an earlier release has made for it. It keeps the files of the last one."""
+        ...
+
+    async def describe(self, owner_id: str, *, sizes: bool = False) -> ContainerFacts:
+        """As `Runtime.describe`, with the time of the first creation, and those of the last run."""
+        ...
+
+    def logs(self, owner_id: str) -> Mapping[str, Path]:
+        """The logs of its runs by container id, the oldest first. Each is as `Runtime.log_path` says."""
+        ...
+
+    def exclusive(self, owner_id: str) -> AbstractAsyncContextManager[None]:
+        """Let no container and no other writer get the files during the block. Raises `Unavailable` after a wait."""
+        ...
+
+    def open_files(self, owner_id: str, *, writable: bool = False) -> AbstractContextManager[int]:
+        """As `Runtime.open_files`, whether it has a container or not. Write only within `exclusive`."""
+        ...
+
+    async def changes(self, owner_id: str) -> Sequence[FileChange]:
+        """As `Runtime.changes`."""
+        ...
+
+    async def discard(self, owner_id: str) -> bool:
+        """Delete the layer and the logs, but no volume. Returns False, and does nothing, while it has a container."""
+        ...
+
+
 class Runtime(Protocol):
     """Runs containers on this host. Methods may be called concurrently for different containers.
 
@@ -261,6 +346,11 @@ class Runtime(Protocol):
     @property
     def volumes(self) -> NodeVolumes:
         """The volumes that containers can use."""
+        ...
+
+    @property
+    def kept(self) -> KeptFiles:
+        """The files of one-off tasks."""
         ...
 
     async def open(self) -> None:
@@ -286,7 +376,19 @@ class Runtime(Protocol):
         ...
 
     async def signal(self, container_id: str, signal: int) -> None:
-        """Send `signal` to the container's first process. Does nothing if it has ended."""
+        """Send `signal` to the container's first process, which ends a pause. Does nothing if it has ended."""
+        ...
+
+    async def set_paused(self, container_id: str, *, paused: bool) -> None:
+        """Freeze the processes of a running container, or let them go on."""
+        ...
+
+    async def update(self, container_id: str, limits: Resources | None, files: Mapping[str, str]) -> None:
+        """Give a container that has not ended other limits, and other texts for `hosts` and `resolv.conf`."""
+        ...
+
+    async def changes(self, container_id: str) -> Sequence[FileChange]:
+        """How the container's files differ from its image, ordered by path. Volumes and other mounts do not count."""
         ...
 
     async def wait(self, container_id: str) -> Exit:
@@ -350,7 +452,7 @@ class Runtime(Protocol):
         ...
 
     async def remove(self, container_id: str) -> None:
-        """Kill the container if it runs, and remove every trace of it, its log included.
+        """Kill the container if it runs, and remove every trace of it, but for what its owner keeps.
 
         Does nothing if there is none.
         """

@@ -15,7 +15,7 @@ So a task has at most one action under way. States only rise:
 
 A container with a health check stays in STARTING until it is healthy. If it becomes unhealthy, the agent reports that,
 then stops the container, and the task fails. So it does with any container whose conmon has died. A running task that is
-to stop is drained first (`draining.py`).
+to stop is drained first (`draining.py`). For a container of Docker's API, health is only shown (`OneOffRun.health`).
 
 Also here:
 
@@ -24,6 +24,7 @@ Also here:
 * `container.py`, `container_files.py`: make a runtime's `Container` of a task's spec and its image's configuration.
 * `task_files.py`: the secrets and configs of a task. Their data is in memory only until the container is created.
 * `volume_exclusion.py`: when a task has to wait for another one that has its volume.
+* `one_offs.py`: the tasks of a one-off share their files, and follow changes of their networks and limits.
 * `kept_volumes.py`: which volumes no prune removes.
 * `concurrency_limits.py`: how many actions may run at once, and which goes first.
 * `table_queue.py`: applies network tables to the kernel and the DNS server, one at a time for each network.

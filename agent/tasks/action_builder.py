@@ -1,5 +1,6 @@
 """Builds the actions of tasks: fills in everything that is needed to perform them."""
 
+import dataclasses
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -7,6 +8,7 @@ from msgspec.structs import replace
 from agent.dns.feed import Resolver
 from agent.health.check import check_of, with_early_checks
 from agent.network.networks import Sandbox
+from covey.model.one_offs import follows_docker
 from covey.model.signals import signal_number
 from covey.model.states import HealthState
 
@@ -25,6 +27,7 @@ from .events import (
     RemoveContainer,
     SignalContainer,
     StartContainer,
+    UpdateContainer,
 )
 from .lifecycle import ActionKind, Goal
 from .task_files import container_files, secret_variables, wanted_files
@@ -52,9 +55,12 @@ class ActionBuilder:
                 spec = self.assignments.revision_of(record.task).spec.task.container
                 record.has_files = bool(wanted_files(spec))
                 auth = None if spec.registry_auth == REDACTED else spec.registry_auth
-                return PullImage(task_id, image_reference(spec), auth, spec.pull, spec.image_from_cluster)
+                known = record.one_off.image if record.one_off else None
+                return PullImage(
+                    task_id, image_reference(spec), auth, spec.pull, spec.image_from_cluster, known
+                )
             case ActionKind.ATTACH:
-                sandbox = self.sandbox(record)
+                sandbox = self.next_sandbox(record)
                 # From now on parts of the network may exist. `netns` is set once all of it does.
                 record.network_exists = True
                 record.netns = ""
@@ -65,6 +71,8 @@ class ActionBuilder:
                 return FetchFiles(task_id, wanted_files(spec))
             case ActionKind.CREATE:
                 return self._create(record)
+            case ActionKind.UPDATE:
+                return self._update(record)
             case ActionKind.START:
                 return StartContainer(task_id)
             case ActionKind.CLOSE_PORTS:
@@ -106,7 +114,32 @@ class ActionBuilder:
         check = check_of(revision.spec.task.container.health, record.image.config)
         record.check = None if check is None else with_early_checks(check, revision.spec)
         record.health = HealthState.NONE if record.check is None else HealthState.STARTING
+        if record.one_off is not None:
+            record.one_off = replace(record.one_off, limits=container.resources)
+            if follows_docker(revision.spec):
+                record.one_off = replace(record.one_off, health=record.health)
+                record.check, record.health = check, HealthState.NONE
         return CreateContainer(record.task.id, container, resolver)
+
+    def _update(self, record: TaskRecord) -> UpdateContainer:
+        record.outdated = False
+        task, before = self.assignments.revision_of(record.task).spec.task, record.sandbox
+        sandbox = self.next_sandbox(record, complete=False)
+        assert record.one_off is not None, "only one-off tasks are updated"
+        limits = None if task.resources.limits == record.one_off.limits else task.resources.limits
+        record.one_off = replace(record.one_off, limits=task.resources.limits)
+        changed = None if sandbox == before or self.uses_host_network(record) else sandbox
+        return UpdateContainer(
+            record.task.id, limits, changed, self.resolver(record, sandbox), task.container.hosts, self.node
+        )
+
+    def next_sandbox(self, record: TaskRecord, *, complete: bool = True) -> Sandbox:
+        """As `sandbox`, for networks that are about to be built. A one-off task keeps the names of its interfaces."""
+        sandbox = self.sandbox(record, complete=complete)
+        if record.one_off is not None:
+            record.one_off = replace(record.one_off, places=sandbox.places_after(record.one_off.places))
+            sandbox = record.sandbox = dataclasses.replace(sandbox, places=record.one_off.places)
+        return sandbox
 
     def sandbox(self, record: TaskRecord, *, complete: bool = True) -> Sandbox:
         """The task's networks. With `complete` False, those that the managers have sent so far."""

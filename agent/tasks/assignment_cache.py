@@ -104,12 +104,16 @@ class AssignmentCache:
                 raise Unavailable(
                     f"the managers have not given the task an address on network {wanted.target} yet"
                 )
-        for network_id in sorted(endpoints):
-            if network_id in self.networks:
+        kind = predefined.kind_of(revision.spec.task.networks)
+        for network_id in sorted(endpoints.keys() & self.networks.keys()):
+            # A one-off task still has an endpoint on the network that it has just left.
+            if revision.spec.one_off is None or self.networks[network_id].spec.ingress:
                 attachments.append(Attachment(self.networks[network_id], endpoints[network_id]))
         ports = tuple(p for p in revision.spec.endpoint.ports if p.publish_mode is PublishMode.HOST)
-        loopback_only = predefined.kind_of(revision.spec.task.networks) == predefined.NONE
-        return Sandbox(task.id, tuple(attachments), ports, loopback_only, host_mode_allow_list(revision))
+        if kind == predefined.NONE:
+            return Sandbox(task.id, loopback_only=True)
+        on_bridge = kind == predefined.BRIDGE and len(revision.spec.task.networks) > 1
+        return Sandbox(task.id, tuple(attachments), ports, False, host_mode_allow_list(revision), on_bridge)
 
 
 def host_mode_allow_list(revision: Revision) -> tuple[str, ...]:

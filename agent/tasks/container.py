@@ -21,13 +21,16 @@ from covey.model.log_limits import log_limits
 from covey.model.log_origin import LogOrigin, described
 from covey.model.names import container_id, container_name, task_name
 from covey.model.objects import Revision, Task
+from covey.model.one_offs import anonymous_volume_name
 from covey.model.secret_variables import variables_of
 from covey.model.signals import signal_number
 from covey.model.specs import FORWARDING_DRIVERS, ContainerSpec, Device, LogConfig, Mount
 from covey.model.states import MountKind
 from covey.model.swarm_labels import swarm_labels
+from covey.model.volumes import ANONYMOUS_LABEL
 
 from .container_files import NodeFacts, hostname_of, hosts_file, static_resolv_conf
+from .one_offs import owner_of
 
 PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -57,7 +60,7 @@ def build_container(
     spec = revision.spec.task.container
     _check_allowed(spec, node)
     shared = uses_host_network(revision)
-    hostname = hostname_of(task.id, spec, node if shared else None)
+    hostname = hostname_of(container_id(revision.spec, task), spec, node if shared else None)
     log = with_node_default(spec.log, node.log)
     container = Container(
         id=task.id,
@@ -84,7 +87,28 @@ def build_container(
         exposed_ports=image.config.exposed_ports,
         entrypoint=_entrypoint(spec, image.config),
     )
-    return replace(container, log_origin=_log_origin(container, log, task, revision, node))
+    return _with_owner(
+        replace(container, log_origin=_log_origin(container, log, task, revision, node)), revision
+    )
+
+
+def _with_owner(container: Container, revision: Revision) -> Container:
+    """Have the files of a one-off task outlive this container. For that, its anonymous volumes get names."""
+    if (one_off := revision.spec.one_off) is None:
+        return container
+    mounts = (
+        replace(
+            each,
+            source=anonymous_volume_name(revision.service_id, each.target),
+            labels={**each.labels, ANONYMOUS_LABEL: ""},
+        )
+        if each.kind is MountKind.VOLUME and not each.source
+        else each
+        for each in container.mounts
+    )
+    return replace(
+        container, mounts=tuple(mounts), owner=owner_of(revision), made_sources=one_off.made_sources
+    )
 
 
 def _log_origin(

@@ -49,12 +49,12 @@ class NodeFacts(Struct, frozen=True):
         return replace(self, upstreams=upstreams_of(text), search=search_of(text), options=options_of(text))
 
 
-def hostname_of(task_id: str, spec: ContainerSpec, node: NodeFacts | None = None) -> str:
-    """The container's host name: the user's, or the first twelve characters of the task's id.
+def hostname_of(container_id: str, spec: ContainerSpec, node: NodeFacts | None = None) -> str:
+    """The container's host name: the user's, or the first twelve characters of its id.
 
     Give the `node` for a container that shares the node's network: it has the node's name then, as with Docker.
     """
-    return spec.hostname or (node.name if node is not None else "") or task_id[:12]
+    return spec.hostname or (node.name if node is not None else "") or container_id[:12]
 
 
 def own_addresses(sandbox: Sandbox, gateway_addresses: tuple[str, ...]) -> tuple[str, ...]:

@@ -19,9 +19,10 @@ from agent.runtime.runtime import Container, Exit, ObservedContainer
 from covey.model.assignments import Assignments, AssignmentSet, TaskReport
 from covey.model.objects import Network, TaskStatus, Timeline
 from covey.model.reasons import TaskReason
-from covey.model.specs import RegistryAuth
-from covey.model.states import PullPolicy
+from covey.model.specs import RegistryAuth, Resources
+from covey.model.states import HealthState, PullPolicy
 
+from .container_files import NodeFacts
 from .lifecycle import ActionKind
 from .task_files import FetchedFile, WantedFile
 
@@ -37,6 +38,16 @@ class VolumeUse(Struct, frozen=True, omit_defaults=True):
     task_name: str = ""
 
 
+class OneOffRun(Struct, frozen=True, omit_defaults=True):
+    """What only the task of a one-off has."""
+
+    start: int = 0  # rises each time that somebody starts the one-off
+    image: LocalImage | None = None  # that of its files, even if the tag has moved since
+    places: tuple[str, ...] = ()  # see `Sandbox`
+    limits: Resources | None = None  # those in force; None if that is not known
+    health: HealthState = HealthState.NONE  # if that is only shown; the task itself has none then
+
+
 class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     """What is saved on disk of a task besides its assignment, until nothing of it is left on the host."""
 
@@ -50,6 +61,7 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     # That of an ended task's status. It is kept apart, because older agents refuse a status with an unknown field.
     reason: str = ""
     image_volumes: bool | None = None  # of its status too, and kept apart for the same reason
+    one_off: OneOffRun | None = None
 
 
 class FailureKind(Enum):
@@ -121,6 +133,20 @@ class ContainerRemoved(Struct, frozen=True):
     task_id: str
 
 
+class PauseChanged(Struct, frozen=True):
+    """Somebody has paused a container, or let it go on."""
+
+    task_id: str
+    paused: bool
+
+
+class GraceGiven(Struct, frozen=True):
+    """Somebody stops a container with a grace period of their own. The managers' stop must not cut that short."""
+
+    task_id: str
+    grace_ms: int
+
+
 class NetworkReady(Struct, frozen=True):
     """The first table of a network is in force."""
 
@@ -152,6 +178,8 @@ Event = (
     | ContainerExited
     | MonitorEnded
     | ContainerRemoved
+    | PauseChanged
+    | GraceGiven
     | NetworkReady
     | TasksWithdrawn
     | ProbeFinished
@@ -168,6 +196,7 @@ class PullImage(Struct, frozen=True):
     auth: RegistryAuth | None
     policy: PullPolicy = PullPolicy.MISSING
     from_cluster: bool = False
+    known: LocalImage | None = None  # the result in any case, as long as the node has it
 
 
 class AttachNetwork(Struct, frozen=True):
@@ -196,6 +225,17 @@ class CreateContainer(Struct, frozen=True):
     task_id: str
     container: Container
     resolver: Resolver | None
+
+
+class UpdateContainer(Struct, frozen=True):
+    """Give a one-off task other limits or networks; None leaves them. The rest is for its files in /etc."""
+
+    task_id: str
+    limits: Resources | None
+    sandbox: Sandbox | None
+    resolver: Resolver | None
+    extra_hosts: tuple[str, ...]
+    node: NodeFacts
 
 
 class StartContainer(Struct, frozen=True):
@@ -252,6 +292,7 @@ Action = (
     | AttachNetwork
     | FetchFiles
     | CreateContainer
+    | UpdateContainer
     | StartContainer
     | ClosePorts
     | DrainConnections

@@ -67,6 +67,7 @@ class ActionKind(StrEnum):
     ATTACH = "attach network"  # build the network namespace
     FETCH = "fetch secrets and configs"
     CREATE = "create container"
+    UPDATE = "update container"  # give a one-off task its present networks and limits
     START = "start container"
     CLOSE_PORTS = "close ports"  # stop forwarding this node's published ports to the container
     DRAIN = "drain connections"  # wait until the container's connections have ended
@@ -107,6 +108,8 @@ class Situation(Struct, frozen=True, gc=False, kw_only=True):
     files_missing: bool = False  # its secrets and configs have not been fetched
     tables_in_force: bool = True  # of all the task's networks
     volumes_free: bool = True  # no task that has to end first has a volume that it writes to
+    files_in_use: bool = False  # another container of its one-off task has not ended
+    outdated: bool = False  # the networks or limits of its one-off task may have changed
     failed: bool = False  # an action has failed for good
     drain: DrainPhase = DrainPhase.DRAINED  # matters only for a container that is to stop
     health: HealthState = HealthState.NONE  # NONE: it has no health check
@@ -127,6 +130,8 @@ class LifecycleRule(Struct, frozen=True):
     files_missing: bool | None = None
     tables_in_force: bool | None = None
     volumes_free: bool | None = None
+    files_in_use: bool | None = None
+    outdated: bool | None = None
     failed: bool | None = None
     drain: DrainPhase | None = None
     health: frozenset[HealthState] | None = None
@@ -145,6 +150,8 @@ class LifecycleRule(Struct, frozen=True):
             and (self.files_missing is None or now.files_missing is self.files_missing)
             and (self.tables_in_force is None or now.tables_in_force is self.tables_in_force)
             and (self.volumes_free is None or now.volumes_free is self.volumes_free)
+            and (self.files_in_use is None or now.files_in_use is self.files_in_use)
+            and (self.outdated is None or now.outdated is self.outdated)
             and (self.failed is None or now.failed is self.failed)
             and (self.drain is None or now.drain is self.drain)
             and (self.health is None or now.health in self.health)
@@ -215,9 +222,11 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.PULL, image_present=False),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.ATTACH, network_ready=False),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.FETCH, files_missing=True),
+    Rule(TO_RUN, PREPARING | READY, ABSENT, Wait(), files_in_use=True),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.CREATE),
     Rule(TO_RUN, PREPARING | READY, EXITED, ActionKind.REMOVE),  # a crash or reboot ended it before its start
     Rule(TO_RUN, PREPARING, CREATED | UP, EnterState(S.READY)),
+    Rule(TO_RUN, READY | STARTED, CREATED | UP, ActionKind.UPDATE, outdated=True),
     # The task is started. STARTING is saved before the start, so that no task is started twice.
     Rule(TO_START, READY, CREATED, EnterState(S.STARTING), tables_in_force=True, volumes_free=True),
     Rule(TO_RUN, READY, UP, EnterState(S.STARTING)),

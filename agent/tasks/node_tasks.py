@@ -38,11 +38,13 @@ from .events import (
     Event,
     FailureKind,
     ForgetStatus,
+    GraceGiven,
     LimitPorts,
     MonitorEnded,
     NetworkAssigned,
     NetworkReady,
     NetworkUnassigned,
+    PauseChanged,
     RemoveOrphans,
     ReportStatus,
     ResolvConfRead,
@@ -67,6 +69,7 @@ from .lifecycle import (
     goal_of,
     next_step,
 )
+from .one_offs import files_are_in_use, may_be_changed_by, new_run
 from .restore import grace_period_ms, recover_records
 from .task_record import NO_MONITOR, TASK_TABLE_WAIT_MS, TaskRecord, printable
 from .volume_exclusion import reason_to_wait
@@ -100,6 +103,7 @@ class NodeTasks:
     now_ns: int = 0
     _wakeups: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
     _awaiting_volumes: set[str] = field(default_factory=set[str])
+    _awaiting_files: set[str] = field(default_factory=set[str])
     _effects: list[Effect] = field(default_factory=list[Effect])
 
     @property
@@ -144,6 +148,11 @@ class NodeTasks:
                 self._monitor_ended(task_id)
             case ContainerRemoved(task_id):
                 self._container_removed(task_id)
+            case PauseChanged():
+                self._pause_changed(event)
+            case GraceGiven(task_id, grace_ms):
+                if task_id in self.records:
+                    self.records[task_id].give_grace(grace_ms, self.now_ms)
             case NetworkReady(network_id):
                 self._network_ready(network_id)
             case TasksWithdrawn(task_ids):
@@ -152,6 +161,9 @@ class NodeTasks:
                 self._probe_finished(event)
             case ResolvConfRead(text):
                 self._follow_resolv_conf(text)
+        waiting, self._awaiting_files = self._awaiting_files, set()
+        for task_id in sorted(id for id in waiting if id in self.records):
+            self._advance(self.records[task_id])
         self._start_queued()
         self._start_where_volumes_are_free()
         self._effects += self.checks.due_probes(self.now_ms)
@@ -211,7 +223,7 @@ class NodeTasks:
 
     def _restored_sandbox(self, record: TaskRecord) -> Sandbox:
         """The network of a task that has one from before the restart. A task that is to stop gets no published ports."""
-        sandbox = self._builder.sandbox(record, complete=False)
+        sandbox = self._builder.next_sandbox(record, complete=False)
         record.awaited_networks = frozenset(attachment.network.id for attachment in sandbox.attachments)
         record.start_deadline_ms = self.now_ms + TASK_TABLE_WAIT_MS
         drains = record.goal >= Goal.STOP and record.drain.drain_time_ms
@@ -240,6 +252,9 @@ class NodeTasks:
             NetworkAssigned(row.value) for row in changed_rows if isinstance(row.value, Network)
         ]
         self._remove_tasks([id for id in self.records if id not in self.assignments.tasks])
+        for record in [each for each in self.records.values() if may_be_changed_by(each, message)]:
+            record.outdated = True
+            self._advance(record)
         for task in message.changed.tasks:
             self._take_task(task)
         for record in self.records.values() if message.changed.revisions else ():
@@ -282,6 +297,7 @@ class NodeTasks:
             record.timeline = Timeline(begun_at_ns=self.now_ns)
         record.grace_ms = grace_period_ms(self.assignments.revisions.get(task.revision_id))
         record.drain.update(self.assignments, task)
+        record.one_off = new_run(self.assignments.revisions.get(task.revision_id), self.records.values())
         self.records[task.id] = record
         self._effects.append(SaveRow("local", task.id, record.saved_state))
         self._advance(record)
@@ -316,6 +332,9 @@ class NodeTasks:
     def _advance(self, record: TaskRecord, *, volumes_free: bool = False) -> None:
         """Take the task's next steps, until an action is under way or there is nothing to do for now."""
         while record.action is None and self.now_ms >= record.retry_at_ms:
+            record.files_in_use = files_are_in_use(record, self.records.values())
+            if record.files_in_use:
+                self._awaiting_files.add(record.task.id)
             situation = record.situation(self.now_ms, self.ready_networks, volumes_free=volumes_free)
             match next_step(situation):
                 case EnterState(state):
@@ -431,7 +450,7 @@ class NodeTasks:
             record.apply_success(event, self.now_ms)
             if event.kind in _STAGES_OF_ACTIONS:
                 self._reach(record, _STAGES_OF_ACTIONS[event.kind])
-            if event.kind is ActionKind.ATTACH:
+            if event.kind in (ActionKind.ATTACH, ActionKind.UPDATE):
                 self._effects.append(SaveRow("local", record.task.id, record.saved_state))
                 self._follow_allow_list(record)
             elif event.kind is ActionKind.START:
@@ -461,6 +480,13 @@ class NodeTasks:
             record.container = ContainerPhase.ABSENT
             self._advance(record)
 
+    def _pause_changed(self, event: PauseChanged) -> None:
+        record = self.records.get(event.task_id)
+        if record is not None and not record.status.state.terminal:
+            self.checks.set_paused(event.task_id, paused=event.paused)
+            record.status = replace(record.status, paused=event.paused)
+            self._report(record)
+
     def _watch(self, record: TaskRecord, *, taken_over: bool = False) -> None:
         """Wait for the container's end, and check its health. `taken_over`: it was started by the previous agent."""
         task_id, check = record.task.id, record.check
@@ -468,7 +494,8 @@ class NodeTasks:
         if check is None or record.goal >= Goal.STOP or record.health is HealthState.UNHEALTHY:
             return
         if taken_over:
-            self.checks.take_over(task_id, check, record.health, self.now_ms)
+            self.checks.take_over(task_id, check, record.shown_health, self.now_ms)
+            self.checks.set_paused(task_id, paused=record.status.paused)
         else:
             self.checks.begin(task_id, check, self.now_ms)
 
@@ -479,7 +506,11 @@ class NodeTasks:
         if monitor is None:
             return
         record = self.records[event.task_id]
-        if monitor.state is not record.health:
+        if record.one_off is not None and record.only_shows_health:
+            if monitor.state is not record.one_off.health:
+                record.one_off = replace(record.one_off, health=monitor.state)
+                self._effects.append(SaveRow("local", record.task.id, record.saved_state))
+        elif monitor.state is not record.health:
             self._health_changed(record, monitor)
         elif record.status.state is S.STARTING or monitor.not_run >= monitor.check.retries:
             self._report_failing_check(record, monitor, event)

@@ -13,6 +13,7 @@ from covey.model.states import HealthState, TaskState
 from .assignment_cache import AssignmentCache
 from .events import SavedTaskState, StateRestored, VolumeUse
 from .lifecycle import ContainerPhase, Goal, goal_of
+from .one_offs import new_run
 from .task_record import TaskRecord
 from .volume_exclusion import volume_use
 
@@ -68,7 +69,9 @@ def _assigned(
         task, goal_of(task.desired_state), _status(saved), netns=saved.netns, timeline=saved.timeline
     )
     record.check, record.health, record.unhealthy_reason = saved.check, saved.status.health, saved.unhealthy
-    if record.check is not None and record.health is HealthState.NONE:
+    record.one_off = saved.one_off or new_run(assignments.revisions.get(task.revision_id), ())
+    record.outdated = record.one_off is not None
+    if record.check is not None and record.shown_health is HealthState.NONE:
         record.health = HealthState.STARTING  # the container has not been started yet
     record.drain.update(assignments, task)
     record.grace_ms = grace_period_ms(assignments.revisions.get(task.revision_id))
@@ -94,6 +97,7 @@ def _removed(task_id: str, saved: SavedTaskState, container: ObservedContainer |
 
 def _take_over(record: TaskRecord, container: ObservedContainer, *, networks_known: bool) -> None:
     record.container = _PHASES[container.state]
+    record.status = replace(record.status, paused=container.paused)
     record.exit, record.pid, record.stop_signal = container.exit, container.pid, container.stop_signal
     if record.volumes is None and container.volumes:
         record.volumes = VolumeUse(container.volumes, container.volumes)

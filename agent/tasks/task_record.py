@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from agent.health.check import Check
 from agent.images.images import LocalImage
+from agent.network.networks import Sandbox
 from agent.runtime.runtime import Exit
 from covey import limits
 from covey.model.objects import Revision, Task, TaskStatus, Timeline
@@ -15,7 +16,15 @@ from covey.model.states import HealthState, TaskState
 from covey.model.timeline import Stage
 
 from .draining import DrainProgress
-from .events import ActionFailure, ActionFinished, AttachedNetwork, FailureKind, SavedTaskState, VolumeUse
+from .events import (
+    ActionFailure,
+    ActionFinished,
+    AttachedNetwork,
+    FailureKind,
+    OneOffRun,
+    SavedTaskState,
+    VolumeUse,
+)
 from .lifecycle import ActionKind, ContainerPhase, Goal, Situation, StopPhase
 from .task_files import FetchedFile
 
@@ -64,6 +73,13 @@ class TaskRecord:
     image: LocalImage | None = None
     job_done: bool = False  # a job's container exited with code 0 before it was asked to stop
     volumes: VolumeUse | None = None  # None if it has no named ones
+
+    # A one-off task
+    one_off: OneOffRun | None = None
+    sandbox: Sandbox | None = None  # as the networks were last told; None if that is not known
+    outdated: bool = False
+    update_error: str = ""
+    files_in_use: bool = False
 
     # Secrets and configs
     has_files: bool = False  # known from the pull on
@@ -123,11 +139,29 @@ class TaskRecord:
             files_missing=self.has_files and self.files is None,
             tables_in_force=has_tables or now_ms >= self.start_deadline_ms,
             volumes_free=volumes_free or self.volumes is None or not self.volumes.writable,
+            files_in_use=self.files_in_use,
+            outdated=self.outdated,
             failed=self.failure is not None,
             drain=self.drain.phase(now_ms),
             health=self.health,
             job_done=self.job_done,
         )
+
+    @property
+    def shown_health(self) -> HealthState:
+        """The result of its health check, whether that has consequences or not."""
+        return self.one_off.health if self.one_off and self.only_shows_health else self.health
+
+    @property
+    def only_shows_health(self) -> bool:
+        """Whether it has a health check without consequences."""
+        return self.one_off is not None and self.one_off.health is not HealthState.NONE
+
+    def give_grace(self, grace_ms: int, now_ms: int) -> None:
+        """Replace the grace period, also if it has begun."""
+        self.grace_ms = grace_ms
+        if self.kill_at_ms:
+            self.kill_at_ms = now_ms + grace_ms
 
     def _stop_phase(self, now_ms: int) -> StopPhase:
         if self.killed:
@@ -141,6 +175,9 @@ class TaskRecord:
         match event.kind, event.result:
             case ActionKind.PULL, LocalImage() as image:
                 self.image = image
+                self.one_off = self.one_off and replace(self.one_off, image=image)
+            case ActionKind.UPDATE, _:
+                self.update_error = ""
             case ActionKind.ATTACH, AttachedNetwork(netns, gateway_addresses):
                 self.netns, self.gateway_addresses = netns, gateway_addresses
             case ActionKind.FETCH, tuple() as files:
@@ -174,6 +211,10 @@ class TaskRecord:
         A drain does not stop the task from ending: if it fails, it counts as done. All other actions are retried
         until they succeed.
         """
+        if kind is ActionKind.UPDATE:  # whoever has asked for the change takes it back
+            self.update_error, self.sandbox = printable(failure.text), None
+            self.one_off = self.one_off and replace(self.one_off, limits=None)
+            return False
         if kind in _DRAIN_ACTIONS:
             self._finish_drain_action(kind)
             return False
@@ -204,7 +245,7 @@ class TaskRecord:
     def saved_state(self) -> SavedTaskState:
         """The part of this that is saved on disk."""
         return SavedTaskState(
-            replace(self.status, reason="", image_volumes=None),
+            replace(self.status, reason="", image_volumes=None, paused=False),
             self.netns,
             self.grace_ms,
             self.check,
@@ -213,6 +254,7 @@ class TaskRecord:
             self.volumes,
             self.status.reason,
             self.status.image_volumes,
+            self.one_off,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
@@ -231,6 +273,7 @@ class TaskRecord:
             health=self.health if state in _HAS_HEALTH else HealthState.NONE,
             reason=reason,
             image_volumes=self.status.image_volumes,
+            paused=self.status.paused and not state.terminal,
         )
 
     def _ending(self, state: TaskState) -> tuple[str, str]:

@@ -59,6 +59,16 @@ _COMMANDS = {
     "stop": LazyCommand("container.one_offs", "Stop one-off tasks, and wait until they have ended."),
     "start": LazyCommand("container.one_offs", "Run one-off tasks again that have ended."),
     "rm": LazyCommand("container.one_offs", "Remove one-off tasks, with their containers and logs."),
+    "rename": LazyCommand("container.one_off_changes", "Give a one-off task another name, also in DNS."),
+    "update": LazyCommand(
+        "container.one_off_changes",
+        "Change the restart policy or the limits of one-off tasks, without restarting them.",
+    ),
+    "pause": LazyCommand("container.one_off_changes", "Freeze the processes of one-off tasks."),
+    "unpause": LazyCommand("container.one_off_changes", "Let paused one-off tasks go on."),
+    "diff": LazyCommand(
+        "container.file_changes", "List the files that a container has added (A), changed (C) or deleted (D)."
+    ),
     "container": LazyCommand(
         "container.one_offs", "Manage one-off tasks by Docker's long names for the commands."
     ),

@@ -34,15 +34,12 @@ _SAME = (
 OF_CONTAINERS = {**{name: name for name in _SAME.split()}, "ls": "ps", "list": "ps", "remove": "rm"}
 """`docker container NAME`, and the short name of the same command."""
 
-_SERVICES = "containers belong to services, so use covey service"
 _HOSTS = "choose a cluster with -H or COVEY_HOST, such as ssh://HOST, tcp://HOST or the socket of a coveyd"
 _HISTORY = "use docker history on a node that has the image, or skopeo inspect --config docker://IMAGE"
 _IMPORT = "write a Dockerfile with the lines FROM scratch and ADD ARCHIVE /, and use covey build"
 
 INSTEAD = {
     "swarm": "use covey init, join, leave, join-token and cluster",
-    "network connect": "use covey service update --network-add NETWORK SERVICE",
-    "network disconnect": "use covey service update --network-rm NETWORK SERVICE",
     **dict.fromkeys(("route add", "route create"), "use covey service update --route-add HOST=PORT SERVICE"),
     "route rm": "use covey service update --route-rm HOST SERVICE",
     "volume update": "a volume keeps its options; copy its files to a new one with covey volume backup and restore",
@@ -59,18 +56,13 @@ INSTEAD = {
     "import": _IMPORT,
     "image import": _IMPORT,
     "commit": "Covey makes no images of containers; write the changes in a Dockerfile, and use covey build",
-    "diff": "use covey exec TASK find / -xdev -mmin -60 for the files that changed in the last hour",
     "export": "use covey cp TASK:/ - for a tar archive of its files",
-    "pause": "a paused container would still get requests; use covey service stop SERVICE, and covey service start later",
-    "unpause": "Covey pauses no containers; covey service start SERVICE starts a service that was stopped",
     "port": "use covey service ls, which shows published ports, or covey port-forward TASK PORT for any other",
-    "rename": "names stay; for another one in DNS, use covey service update --network-add name=NET,alias=NAME",
     "wait": "covey run without -d waits, and exits with the task's code; covey logs -f NAME waits for one that runs",
     "context": _HOSTS,
     "create": "use covey run, which creates a container and starts it, or covey service create",
     "restart": "use covey service restart, or for a one-off task covey stop and covey start",
     "kill": "use covey service stop, or for a one-off task covey stop -t 0",
-    "update": f"{_SERVICES} update",
 }
 """Commands without a counterpart of the same meaning."""
 

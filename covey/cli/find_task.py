@@ -9,6 +9,7 @@ from covey.ids import is_id
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import listed, place_name
 from covey.model.objects import Task
+from covey.model.one_offs import newest_task
 from covey.model.states import TaskState
 from covey.wording.text import enum_text
 
@@ -24,6 +25,9 @@ async def find_task(cluster: ClusterClient, text: str, *, ended: bool = False) -
     name, dot, rest = text.partition(".")
     service, problem = await _find_service(cluster, name)
     if dot:
+        whole, _ = await _find_service(cluster, text)  # the name of a one-off task can have dots
+        if whole is not None:
+            return await _in_service(cluster, whole, "", ended)
         if service is None:
             raise problem
         return await _in_service(cluster, service, rest, ended)
@@ -50,6 +54,9 @@ async def _in_service(cluster: ClusterClient, service: ServiceDetail, wanted: st
     """Find a task of a service by what follows the service's name: nothing, `SLOT`, `NODE`, or `SLOT.ID`."""
     name, kind = service.service.name, service.revision.spec.mode.kind
     tasks = await cluster.tasks(service_id=service.service.id)
+    if not wanted and ended and service.revision.spec.one_off is not None:
+        # Any task on its node leads to its files, also one that has not run.
+        return newest_task(each for each in tasks if each.node_id) or _best(tasks, name, name, ended)
     if not wanted:
         return _best(tasks, f"service {name}", name, ended)
     gone = NotFound(f"there is no task {name}.{wanted}; `covey service ps {name}` lists those of the service")

@@ -180,7 +180,7 @@ class TaskRun:
     async def _remove(self) -> None:
         try:
             with suppress(NotFound):
-                await self.runs.remove(self.service_id, force=True)
+                await self.runs.remove(self.service_id, force=True, volumes=not self._auto_remove)
         except CoveyError as error:
             later = f"the managers remove it within {limits.one_off_lease_ms // 1000} s once they work again"
             remedy = later if self._auto_remove else f"use `covey rm {self.spec.name}`"

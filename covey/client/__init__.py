@@ -13,7 +13,8 @@ take and return structs of `covey.model`, never protobuf messages, and raise the
 subclasses of `Refused` if the request is refused, `Unavailable` if there is no response.
 
 Operations of several steps, which the command, the dashboard and the gateway share, have modules of their own: `actions`,
-`one_offs`, `volume_moves`, `image_loads` and `image_exports`. `all_nodes` and `volumes` ask many nodes at once.
+`one_offs`, `one_off_changes`,
+`volume_moves`, `image_loads` and `image_exports`. `all_nodes` and `volumes` ask many nodes at once.
 `connection` reaches a cluster from another machine.
 
 Calls that are safe to repeat (reads, and changes that were certainly not made) are retried for the few seconds

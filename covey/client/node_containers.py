@@ -8,8 +8,13 @@ from msgspec import field
 from covey.model.objects import Endpoint, Network, Part, Revision, Task
 from covey.model.specs import HealthCheck
 from covey.model.states import HealthState
-from covey.v1.containers_pb2 import ContainerDetails
+from covey.v1 import dispatcher_pb2
+from covey.v1.containers_pb2 import ContainerDetails, ReadContainerLog
+from covey.v1.logs_pb2 import LogStream
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.codec import from_message
+
+from .views import LogLine, LogOptions
 
 
 class ContainerStage(IntEnum):
@@ -29,6 +34,7 @@ class MountInContainer(Part, frozen=True):
     target: str = ""
     read_only: bool = False
     propagation: str = ""
+    anonymous: bool = False
 
 
 class HealthResult(Part, frozen=True):
@@ -81,8 +87,42 @@ class NodeContainer(Part, frozen=True):
     log_path: str = ""
     netns: str = ""
     gateway_addresses: tuple[str, ...] = ()
+    paused: bool = False
+    restarting: bool = False
+    prepared: bool = False
+    updating: bool = False
+    update_error: str = ""
 
 
 def node_containers(details: Iterable[ContainerDetails]) -> list[NodeContainer]:
     """Translate what the agent has sent."""
     return [from_message(each, NodeContainer) for each in details]
+
+
+def log_request(task_id: str, options: LogOptions, until_ns: int = 0) -> NodeCallRequest:
+    """Return the request that reads a container's log on its node."""
+    selection = dispatcher_pb2.LogOptions(
+        follow=options.follow,
+        tail=options.tail,
+        since_ns=options.since_ns,
+        no_stdout=options.no_stdout,
+        no_stderr=options.no_stderr,
+    )
+    return NodeCallRequest(
+        task_id=task_id, read_container_log=ReadContainerLog(options=selection, until_ns=until_ns)
+    )
+
+
+def log_lines(response: NodeCallResponse) -> list[LogLine]:
+    """Translate a response to `log_request`."""
+    return [
+        LogLine(
+            each.task_id,
+            each.node_id,
+            each.at_ns,
+            each.stream == LogStream.LOG_STREAM_STDERR,
+            each.data,
+            each.partial,
+        )
+        for each in response.log_lines.records
+    ]

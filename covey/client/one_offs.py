@@ -19,8 +19,10 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Refused, Unavailable
+from covey.feature_level import SINGLE_CONTAINERS
 from covey.ids import abbreviates
 from covey.io.waiting import Poll
+from covey.model.names import node_name
 from covey.model.objects import Task
 from covey.model.one_offs import (
     NOT_RUN,
@@ -28,6 +30,7 @@ from covey.model.one_offs import (
     exit_code_of,
     has_run,
     newest_task,
+    node_with_files,
     one_off_state,
     why_ended,
 )
@@ -35,14 +38,16 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState, TaskState
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
-from covey.v1.containers_pb2 import SignalContainer, StopContainer
+from covey.v1.containers_pb2 import ListContainers, SignalContainer, StopContainer, WaitContainer
 from covey.v1.exec_pb2 import AttachStreams, TerminalSize
 from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.volumes_pb2 import RemoveVolumes
 from covey.wire.codec import to_message
 from covey.wire.services import ControlService
 
 from .cluster import ClusterClient
 from .node_calls import NodeCall, call_node
+from .node_containers import NodeContainer, node_containers
 from .older_managers import require_known_options
 from .retry import change_once, retry_unavailable
 from .views import Progress, ServiceDetail
@@ -56,7 +61,7 @@ OnWait = Callable[[Task], None]
 
 
 class NewOneOff(NamedTuple):
-    """A new one-off task. The id of its task is that of its container, too."""
+    """A new one-off task. Docker's clients know it by `service_id`."""
 
     service_id: str
     task_id: str
@@ -118,7 +123,13 @@ class OneOffs:
         self._channel = cluster.channel
 
     async def create(
-        self, spec: ServiceSpec, *, resolve_image: bool = True, held: bool = False, like_service_id: str = ""
+        self,
+        spec: ServiceSpec,
+        *,
+        resolve_image: bool = True,
+        held: bool = False,
+        like_service_id: str = "",
+        docker_wording: str = "",
     ) -> NewOneOff:
         """Create a one-off task, and have its container prepared. If it is `held`, go on with `holding`.
 
@@ -129,6 +140,7 @@ class OneOffs:
             resolve_image=resolve_image,
             leased=held,
             like_service_id=like_service_id,
+            docker_wording=docker_wording,
         )
         await require_known_options(self._channel, request)
         answer = await change_once(lambda: self._channel.call(ControlService.create_one_off, request))
@@ -139,6 +151,22 @@ class OneOffs:
         request = pb.PrepareOneOffRequest(service_id=service_id, leased=held)
         answer = await retry_unavailable(lambda: self._channel.call(ControlService.prepare_one_off, request))
         return answer.task_id
+
+    async def start_warnings(self, found: OneOffTask) -> Sequence[str]:
+        """Say what another start of a one-off task lacks, because its node or the managers are not upgraded."""
+        node_id = node_with_files(await self._cluster.tasks(service_id=found.id))
+        if found.state is OneOffState.CREATED:
+            return ()
+        for node in await self._cluster.nodes():
+            if node.id == node_id and node.description.feature_level < SINGLE_CONTAINERS.level:
+                return [
+                    f"the files of {found.name} begin anew, but for named volumes; upgrade {node_name(node)}"
+                ]
+        if (await self._cluster.cluster()).feature_level < SINGLE_CONTAINERS.level:
+            return [
+                f"{found.name} may start on another node, where its files begin anew, until all managers are upgraded"
+            ]
+        return ()
 
     async def start(self, task_id: str) -> None:
         """Start a prepared task. This is safe to repeat."""
@@ -276,22 +304,56 @@ class OneOffs:
         await self._on_node(NodeCallRequest(task_id=task_id, signal_container=SignalContainer(signal=number)))
 
     async def _on_node(self, request: NodeCallRequest) -> None:
-        with suppress(NotFound, FailedPrecondition):  # its container has ended meanwhile
+        with suppress(NotFound, FailedPrecondition):  # a container has ended meanwhile, or a volume is in use
             async with call_node(self._channel, request) as call:
                 async for _ in call.responses:
                     pass
 
-    async def remove(self, service_id: str, *, force: bool = False) -> None:
-        """Remove a one-off task with its container and log. One that runs is refused, or with `force` killed."""
+    async def remove(self, service_id: str, *, force: bool = False, volumes: bool = False) -> None:
+        """Remove a one-off task with its files and log. One that runs is refused, or with `force` killed.
+
+        With `volumes`, its anonymous volumes go too, unless others use them. For that its node must answer.
+        """
         found = await self.get(service_id)
-        if not force and found.state in (OneOffState.RUNNING, OneOffState.RESTARTING):
+        if not force and found.state.is_active:
             raise FailedPrecondition(f"{found.name} is {found.state}; stop it first, or use --force")
+        there = await self.container(service_id) if volumes else None
         await self._cluster.remove_service(service_id)
         if _may_run(found.task):
             with suppress(Unavailable):  # its node stops it when it is back
                 await self.signal(found.task.id, signal.SIGKILL)
+        if there is not None and (names := [each.name for each in there.mounts if each.anonymous]):
+            await self._remove_volumes(found, there.task.node_id, names)
+
+    async def _remove_volumes(self, found: OneOffTask, node_id: str, names: Sequence[str]) -> None:
+        try:
+            async with asyncio.timeout(limits.task_action_timeout_s):
+                await self._on_node(
+                    NodeCallRequest(node_id=node_id, wait_container=WaitContainer(one_off_id=found.id))
+                )
+            for name in names:
+                await self._on_node(
+                    NodeCallRequest(node_id=node_id, remove_volumes=RemoveVolumes(names=[name]))
+                )
+        except (TimeoutError, Unavailable) as error:
+            raise Unavailable(
+                f"{found.name} is removed, but its node has not removed its anonymous volumes; use `covey volume prune`"
+            ) from error
 
     # --- reading ---
+
+    async def container(self, service_id: str) -> NodeContainer | None:
+        """Ask its node about a one-off task. None if that has nothing of it."""
+        task = newest_task(each for each in await self._cluster.tasks(service_id=service_id) if each.node_id)
+        if task is None:
+            return None
+        with suppress(NotFound):
+            async with call_node(
+                self._channel, NodeCallRequest(task_id=task.id, list_containers=ListContainers())
+            ) as call:
+                found = [each async for answer in call.responses for each in answer.containers.containers]
+            return next(iter(node_containers(found)), None)
+        return None
 
     async def get(self, text: str) -> OneOffTask:
         """Return a one-off task by name or id. Raises `IsService` for an ordinary service."""

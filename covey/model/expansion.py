@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 from covey.model import template
 from covey.model.jobs import extent
+from covey.model.names import container_id
 from covey.model.objects import Node, NodeDescription, Task
 from covey.model.specs import ContainerSpec, Mount, Platform, ServiceSpec
 from covey.model.states import MountKind
@@ -172,14 +173,14 @@ def expanded(container: ContainerSpec, facts: Facts) -> ContainerSpec:
 
 
 def hostname_of(spec: ServiceSpec, task: Task, node: Node) -> str:
-    """Return the hostname of a task's container: the one in the spec, or the first 12 characters of the task's id.
+    """Return the hostname of a task's container: the one in the spec, or the first 12 characters of its id.
 
     Raises `InvalidArgument`, like `expanded`.
     """
     hostname = spec.task.container.hostname
     if _OPEN in hostname:
         return _filled("hostname", hostname, template.facts_of(spec, task, node), hostname_fault)
-    return hostname or task.id[:12]
+    return hostname or container_id(spec, task)[:12]
 
 
 def _variable(variable: str, facts: Facts) -> str:

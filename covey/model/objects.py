@@ -477,6 +477,8 @@ class Service(Part, frozen=True):
     """The slots (of a global service: the nodes) that a dump is yet to be loaded into. Their tasks get no traffic."""
     dumps_loaded: Annotated[int, Option(since=5)] = 0
     """Counts the loads of dumps, also those that have failed."""
+    ended: Annotated[bool, Option(since=5)] = False
+    """It is a one-off task whose command has ended, and runs again only if somebody starts it."""
 
 
 class Scaling(Part, frozen=True):
@@ -490,6 +492,8 @@ class Scaling(Part, frozen=True):
 
 class Revision(Part, frozen=True):
     """One version of a service's spec. Nothing changes but its wording and, with the latest `scalings`, its replicas.
+
+    Only the revisions of a one-off task are changed in place, so that its task goes on.
 
     `number` starts at 1. If two revisions have the same `restart_generation`, they differ only in what needs no
     new tasks (the number of replicas, labels, a constraint that tasks still satisfy). Every revision of a job
@@ -533,6 +537,7 @@ class TaskStatus(Part, frozen=True):
     reason: Annotated[str, Option(since=4)] = ""
     image_volumes: Annotated[bool | None, Option(since=4)] = None
     """Whether the container has a volume that its image declares; None if the agent has not said."""
+    paused: Annotated[bool, Option(since=5)] = False
 
 
 class Timeline(Part, frozen=True):
@@ -601,6 +606,10 @@ class Task(Part, frozen=True):
     canary: Annotated[bool, Option(since=3)] = False
     move: Annotated[TaskMove | None, Option(since=3)] = None
     awaited_move: Annotated[bool, Option(since=4)] = False
+    restarts: Annotated[int, Option(since=5)] = 0
+    """Of a one-off task: how often its policy has restarted it since somebody started it, this task included."""
+    files_left_on: Annotated[str, Option(since=5)] = ""
+    """Of a one-off task that has moved: the name of the node that has the files of its last run."""
 
 
 class Subnet(Part, frozen=True):

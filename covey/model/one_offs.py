@@ -3,22 +3,29 @@
 The task is first prepared (`Service.unstarted`), so that its caller can attach to it, and then started. Without a restart
 policy, nothing but another request ever gives the service a task. One with `auto_remove` is removed when it has ended;
 if it is `Service.leased`, when its caller removes it or stops renewing the lease.
+
+Its files belong to the service: its node keeps them while it is assigned any task of it, also one that has ended.
+It has its ports from its start until it has `Service.ended`.
 """
 
 from collections.abc import Iterable
 from enum import StrEnum
+from hashlib import sha256
 from random import Random
 
 from msgspec.structs import replace
 
 from covey import limits
+from covey.errors import AlreadyExists, FailedPrecondition
 from covey.ids import new_id
 
+from . import predefined
 from .objects import Service, Task
 from .reasons import TaskReason
 from .released_texts import task_reason
 from .specs import (
     HealthCheck,
+    NetworkAttachmentSpec,
     OneOff,
     Placement,
     ResourceRequirements,
@@ -35,6 +42,9 @@ NOT_RUN, NOT_EXECUTABLE, NO_COMMAND = 125, 126, 127
 
 _NEVER = RestartPolicy(RestartCondition.NONE)
 _SUFFIX_CHARS = 6
+_DOCKER_RESTART_DELAY_NS = 100_000_000
+_ONLY_BRIDGE = (NetworkAttachmentSpec(predefined.BRIDGE),)
+_NO_NETWORK = (NetworkAttachmentSpec(predefined.NONE),)
 _EXIT_CODES: dict[str, int] = {
     TaskReason.COMMAND_NOT_EXECUTABLE: NOT_EXECUTABLE,
     TaskReason.COMMAND_NOT_FOUND: NO_COMMAND,
@@ -47,33 +57,82 @@ class OneOffState(StrEnum):
     CREATED = "created"
     RUNNING = "running"
     RESTARTING = "restarting"
+    PAUSED = "paused"
     EXITED = "exited"
+
+    @property
+    def is_active(self) -> bool:
+        """Whether it has been started, and has not ended for good."""
+        return self not in (OneOffState.CREATED, OneOffState.EXITED)
 
 
 def mode_for(restart: RestartPolicy) -> ServiceMode:
-    """Return the mode of a one-off task: a job, unless it is restarted after a success, too."""
+    """Return the mode of a new one-off task: a job, unless it is restarted after a success, too. It never changes."""
     if restart.condition is RestartCondition.ANY:
         return ServiceMode()
     return ServiceMode(ServiceModeKind.REPLICATED_JOB)
 
 
 def as_one_off(
-    spec: ServiceSpec, *, auto_remove: bool = False, restart: RestartPolicy | None = None
+    spec: ServiceSpec,
+    *,
+    auto_remove: bool = False,
+    restart: RestartPolicy | None = None,
+    as_docker: bool = False,
 ) -> ServiceSpec:
     """Return the spec of a one-off task. Without `restart`, it starts at most once.
 
-    The image's health check is off: it is about the image's own command, and a task that fails it is stopped.
+    Unless it is `as_docker`, the image's health check is off: it is about the image's own command, and a task that
+    fails it is stopped.
     """
-    policy, container = restart or _NEVER, spec.task.container
-    container = replace(container, health=container.health or HealthCheck(test=("NONE",)))
-    return replace(
+    container = spec.task.container
+    if not as_docker:
+        container = replace(container, health=container.health or HealthCheck(test=("NONE",)))
+    spec = replace(
         spec,
-        task=replace(spec.task, container=container, restart=policy),
-        mode=mode_for(policy),
+        task=replace(spec.task, container=container),
+        mode=mode_for(restart or _NEVER),
         endpoint=replace(spec.endpoint, drain_ns=0, linger_ns=0),
         depends_on=(),
-        one_off=OneOff(auto_remove),
+        one_off=OneOff(auto_remove, as_docker),
     )
+    return with_restart(spec, restart)
+
+
+def follows_docker(spec: ServiceSpec) -> bool:
+    """Tell whether Docker's rules hold for a task's health, names and restarts, and not those of services."""
+    return spec.one_off is not None and spec.one_off.as_docker
+
+
+def with_restart(spec: ServiceSpec, restart: RestartPolicy | None) -> ServiceSpec:
+    """Return the spec of a one-off task with another restart policy, or with none."""
+    if restart is not None and follows_docker(spec):
+        restart = replace(restart, delay_ns=_DOCKER_RESTART_DELAY_NS)
+    return replace(spec, task=replace(spec.task, restart=restart or _NEVER))
+
+
+def connected(spec: ServiceSpec, network: NetworkAttachmentSpec, name: str) -> ServiceSpec:
+    """Return the spec of a one-off task with one more network, which is given by its id and has this `name`."""
+    present = () if spec.task.networks == _NO_NETWORK else spec.task.networks or _ONLY_BRIDGE
+    if any(each.target == network.target for each in present):
+        raise AlreadyExists(
+            f"endpoint with name {spec.name} already exists in network {name}; for other aliases, disconnect it first"
+        )
+    return replace(spec, task=replace(spec.task, networks=(*present, network)))
+
+
+def disconnected(spec: ServiceSpec, network_id: str, name: str) -> ServiceSpec:
+    """Return the spec of a one-off task without a network. Without any, it is on `none`."""
+    present = spec.task.networks or _ONLY_BRIDGE
+    rest = tuple(each for each in present if each.target != network_id)
+    if rest == present:
+        raise FailedPrecondition(f"container {spec.name} is not connected to network {name}")
+    return replace(spec, task=replace(spec.task, networks=rest or _NO_NETWORK))
+
+
+def anonymous_volume_name(service_id: str, target: str) -> str:
+    """Return the name of a one-off task's anonymous volume. It is as random as the id, and the same at each start."""
+    return sha256(f"{service_id}:{target.rstrip('/')}".encode()).hexdigest()
 
 
 def starts_once(spec: ServiceSpec) -> bool:
@@ -119,6 +178,24 @@ def newest_task(tasks: Iterable[Task]) -> Task | None:
     return max(tasks, key=lambda task: (task.meta.created_at_ns, task.meta.version), default=None)
 
 
+def may_have_files(task: Task) -> bool:
+    """Tell whether the node of a task may have made a container for it."""
+    state = task.status.state
+    return bool(task.node_id) and state >= TaskState.READY and state is not TaskState.REJECTED
+
+
+def node_with_files(tasks: Iterable[Task]) -> str:
+    """Return the id of the node that has the files of a one-off task; empty if none has any yet."""
+    last = newest_task(filter(may_have_files, tasks))
+    return "" if last is None else last.node_id
+
+
+def is_over(service: Service, spec: ServiceSpec, tasks: Iterable[Task]) -> bool:
+    """Tell whether a one-off task has ended and has no restart coming. `Service.ended` says so a moment later."""
+    is_final = spec.one_off is not None and (service.stopped or starts_once(spec))
+    return is_final and all(task.status.state.terminal for task in tasks)
+
+
 def one_off_state(service: Service, task: Task) -> OneOffState:
     """Return the state of a one-off task. `task` is its newest one."""
     state = task.status.state
@@ -126,6 +203,8 @@ def one_off_state(service: Service, task: Task) -> OneOffState:
         return OneOffState.EXITED
     if service.unstarted:
         return OneOffState.CREATED
+    if task.status.paused:
+        return OneOffState.PAUSED
     waits = state < TaskState.STARTING and task.desired_state < TaskState.RUNNING
     return OneOffState.RESTARTING if waits else OneOffState.RUNNING
 

@@ -650,9 +650,15 @@ class BackupPolicy(Spec, frozen=True):
 
 
 class OneOff(Spec, frozen=True):
-    """Makes a service a one-off task (`covey.model.one_offs`). With `auto_remove`, it is removed when it has ended."""
+    """Makes a service a one-off task (`covey.model.one_offs`). With `auto_remove`, it is removed when it has ended.
+
+    `as_docker`: Docker's API has made it, and Docker's rules hold where they differ from those of `covey run`.
+    `made_sources` are the sources of its bind mounts that the node creates if they are missing.
+    """
 
     auto_remove: bool = False
+    as_docker: Annotated[bool, Option(since=5)] = False
+    made_sources: Annotated[tuple[str, ...], Option(since=5)] = ()
 
 
 class ServiceSpec(Spec, frozen=True):

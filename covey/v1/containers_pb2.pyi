@@ -34,7 +34,7 @@ class ContainerList(_message.Message):
     def __init__(self, containers: _Optional[_Iterable[_Union[ContainerDetails, _Mapping]]] = ...) -> None: ...
 
 class ContainerDetails(_message.Message):
-    __slots__ = ("id", "task", "revision", "phase", "pid", "created_ns", "started_ns", "finished_ns", "exit_code", "oom_killed", "error", "image_id", "argv", "env", "workdir", "user", "written_bytes", "total_bytes", "endpoints", "networks", "labels", "mounts", "health", "exposed_ports", "entrypoint", "hostname", "log_path", "netns", "gateway_addresses")
+    __slots__ = ("id", "task", "revision", "phase", "pid", "created_ns", "started_ns", "finished_ns", "exit_code", "oom_killed", "error", "image_id", "argv", "env", "workdir", "user", "written_bytes", "total_bytes", "endpoints", "networks", "labels", "mounts", "health", "exposed_ports", "entrypoint", "hostname", "log_path", "netns", "gateway_addresses", "paused", "restarting", "prepared", "updating", "update_error")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -71,6 +71,11 @@ class ContainerDetails(_message.Message):
     LOG_PATH_FIELD_NUMBER: _ClassVar[int]
     NETNS_FIELD_NUMBER: _ClassVar[int]
     GATEWAY_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    RESTARTING_FIELD_NUMBER: _ClassVar[int]
+    PREPARED_FIELD_NUMBER: _ClassVar[int]
+    UPDATING_FIELD_NUMBER: _ClassVar[int]
+    UPDATE_ERROR_FIELD_NUMBER: _ClassVar[int]
     id: str
     task: _objects_pb2.Task
     revision: _objects_pb2.Revision
@@ -100,23 +105,30 @@ class ContainerDetails(_message.Message):
     log_path: str
     netns: str
     gateway_addresses: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., revision: _Optional[_Union[_objects_pb2.Revision, _Mapping]] = ..., phase: _Optional[_Union[ContainerPhase, str]] = ..., pid: _Optional[int] = ..., created_ns: _Optional[int] = ..., started_ns: _Optional[int] = ..., finished_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., error: _Optional[str] = ..., image_id: _Optional[str] = ..., argv: _Optional[_Iterable[str]] = ..., env: _Optional[_Iterable[str]] = ..., workdir: _Optional[str] = ..., user: _Optional[str] = ..., written_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., endpoints: _Optional[_Iterable[_Union[_objects_pb2.Endpoint, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.Network, _Mapping]]] = ..., labels: _Optional[_Mapping[str, str]] = ..., mounts: _Optional[_Iterable[_Union[ContainerMount, _Mapping]]] = ..., health: _Optional[_Union[ContainerHealth, _Mapping]] = ..., exposed_ports: _Optional[_Iterable[str]] = ..., entrypoint: _Optional[_Iterable[str]] = ..., hostname: _Optional[str] = ..., log_path: _Optional[str] = ..., netns: _Optional[str] = ..., gateway_addresses: _Optional[_Iterable[str]] = ...) -> None: ...
+    paused: bool
+    restarting: bool
+    prepared: bool
+    updating: bool
+    update_error: str
+    def __init__(self, id: _Optional[str] = ..., task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., revision: _Optional[_Union[_objects_pb2.Revision, _Mapping]] = ..., phase: _Optional[_Union[ContainerPhase, str]] = ..., pid: _Optional[int] = ..., created_ns: _Optional[int] = ..., started_ns: _Optional[int] = ..., finished_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., error: _Optional[str] = ..., image_id: _Optional[str] = ..., argv: _Optional[_Iterable[str]] = ..., env: _Optional[_Iterable[str]] = ..., workdir: _Optional[str] = ..., user: _Optional[str] = ..., written_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., endpoints: _Optional[_Iterable[_Union[_objects_pb2.Endpoint, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.Network, _Mapping]]] = ..., labels: _Optional[_Mapping[str, str]] = ..., mounts: _Optional[_Iterable[_Union[ContainerMount, _Mapping]]] = ..., health: _Optional[_Union[ContainerHealth, _Mapping]] = ..., exposed_ports: _Optional[_Iterable[str]] = ..., entrypoint: _Optional[_Iterable[str]] = ..., hostname: _Optional[str] = ..., log_path: _Optional[str] = ..., netns: _Optional[str] = ..., gateway_addresses: _Optional[_Iterable[str]] = ..., paused: _Optional[bool] = ..., restarting: _Optional[bool] = ..., prepared: _Optional[bool] = ..., updating: _Optional[bool] = ..., update_error: _Optional[str] = ...) -> None: ...
 
 class ContainerMount(_message.Message):
-    __slots__ = ("kind", "name", "source", "target", "read_only", "propagation")
+    __slots__ = ("kind", "name", "source", "target", "read_only", "propagation", "anonymous")
     KIND_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
     READ_ONLY_FIELD_NUMBER: _ClassVar[int]
     PROPAGATION_FIELD_NUMBER: _ClassVar[int]
+    ANONYMOUS_FIELD_NUMBER: _ClassVar[int]
     kind: str
     name: str
     source: str
     target: str
     read_only: bool
     propagation: str
-    def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., source: _Optional[str] = ..., target: _Optional[str] = ..., read_only: _Optional[bool] = ..., propagation: _Optional[str] = ...) -> None: ...
+    anonymous: bool
+    def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., source: _Optional[str] = ..., target: _Optional[str] = ..., read_only: _Optional[bool] = ..., propagation: _Optional[str] = ..., anonymous: _Optional[bool] = ...) -> None: ...
 
 class ContainerHealth(_message.Message):
     __slots__ = ("state", "failures", "results", "check")
@@ -156,11 +168,37 @@ class SignalContainer(_message.Message):
     signal: int
     def __init__(self, signal: _Optional[int] = ...) -> None: ...
 
+class PauseContainer(_message.Message):
+    __slots__ = ("paused",)
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    paused: bool
+    def __init__(self, paused: _Optional[bool] = ...) -> None: ...
+
+class ListFileChanges(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class FileChange(_message.Message):
+    __slots__ = ("path", "kind")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    kind: int
+    def __init__(self, path: _Optional[str] = ..., kind: _Optional[int] = ...) -> None: ...
+
+class FileChangeList(_message.Message):
+    __slots__ = ("changes",)
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    changes: _containers.RepeatedCompositeFieldContainer[FileChange]
+    def __init__(self, changes: _Optional[_Iterable[_Union[FileChange, _Mapping]]] = ...) -> None: ...
+
 class WaitContainer(_message.Message):
-    __slots__ = ("removed",)
+    __slots__ = ("removed", "one_off_id")
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    ONE_OFF_ID_FIELD_NUMBER: _ClassVar[int]
     removed: bool
-    def __init__(self, removed: _Optional[bool] = ...) -> None: ...
+    one_off_id: str
+    def __init__(self, removed: _Optional[bool] = ..., one_off_id: _Optional[str] = ...) -> None: ...
 
 class RemoveContainer(_message.Message):
     __slots__ = ("force",)

@@ -729,16 +729,18 @@ class StartServiceResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class CreateOneOffRequest(_message.Message):
-    __slots__ = ("spec", "resolve_image", "leased", "like_service_id")
+    __slots__ = ("spec", "resolve_image", "leased", "like_service_id", "docker_wording")
     SPEC_FIELD_NUMBER: _ClassVar[int]
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
     LEASED_FIELD_NUMBER: _ClassVar[int]
     LIKE_SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
     spec: _specs_pb2.ServiceSpec
     resolve_image: bool
     leased: bool
     like_service_id: str
-    def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., leased: _Optional[bool] = ..., like_service_id: _Optional[str] = ...) -> None: ...
+    docker_wording: str
+    def __init__(self, spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., leased: _Optional[bool] = ..., like_service_id: _Optional[str] = ..., docker_wording: _Optional[str] = ...) -> None: ...
 
 class CreateOneOffResponse(_message.Message):
     __slots__ = ("service_id", "task_id", "warnings")
@@ -783,6 +785,22 @@ class LeaseOneOffRequest(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., release: _Optional[bool] = ...) -> None: ...
 
 class LeaseOneOffResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ChangeOneOffRequest(_message.Message):
+    __slots__ = ("service_id", "version", "spec", "docker_wording")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    SPEC_FIELD_NUMBER: _ClassVar[int]
+    DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    version: int
+    spec: _specs_pb2.ServiceSpec
+    docker_wording: str
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., docker_wording: _Optional[str] = ...) -> None: ...
+
+class ChangeOneOffResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 

@@ -38,7 +38,7 @@ class RequestAnswerResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NodeCallRequest(_message.Message):
-    __slots__ = ("node_id", "task_id", "caller", "viewer", "data", "end_of_input", "resize", "signal", "release_start", "exec", "attach", "list_processes", "forward_port", "attach_streams", "read_archive", "write_archive", "read_path_status", "list_containers", "stop_container", "signal_container", "read_container_log", "watch_containers", "read_usage", "wait_container", "remove_container", "hold_starts", "list_volumes", "create_volume", "remove_volumes", "back_up_volume", "restore_volume", "digest_volume", "find_host_paths", "save_backup", "load_backup", "revert_volume", "list_images", "pull_image", "remove_images", "read_disk_usage", "find_blobs", "write_blob", "read_blob", "push_image", "hold_image", "read_route_traffic", "read_route_log")
+    __slots__ = ("node_id", "task_id", "caller", "viewer", "data", "end_of_input", "resize", "signal", "release_start", "exec", "attach", "list_processes", "forward_port", "attach_streams", "read_archive", "write_archive", "read_path_status", "list_file_changes", "list_containers", "stop_container", "signal_container", "read_container_log", "watch_containers", "read_usage", "wait_container", "remove_container", "hold_starts", "pause_container", "list_volumes", "create_volume", "remove_volumes", "back_up_volume", "restore_volume", "digest_volume", "find_host_paths", "save_backup", "load_backup", "revert_volume", "list_images", "pull_image", "remove_images", "read_disk_usage", "find_blobs", "write_blob", "read_blob", "push_image", "hold_image", "read_route_traffic", "read_route_log")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CALLER_FIELD_NUMBER: _ClassVar[int]
@@ -56,6 +56,7 @@ class NodeCallRequest(_message.Message):
     READ_ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     WRITE_ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     READ_PATH_STATUS_FIELD_NUMBER: _ClassVar[int]
+    LIST_FILE_CHANGES_FIELD_NUMBER: _ClassVar[int]
     LIST_CONTAINERS_FIELD_NUMBER: _ClassVar[int]
     STOP_CONTAINER_FIELD_NUMBER: _ClassVar[int]
     SIGNAL_CONTAINER_FIELD_NUMBER: _ClassVar[int]
@@ -65,6 +66,7 @@ class NodeCallRequest(_message.Message):
     WAIT_CONTAINER_FIELD_NUMBER: _ClassVar[int]
     REMOVE_CONTAINER_FIELD_NUMBER: _ClassVar[int]
     HOLD_STARTS_FIELD_NUMBER: _ClassVar[int]
+    PAUSE_CONTAINER_FIELD_NUMBER: _ClassVar[int]
     LIST_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     CREATE_VOLUME_FIELD_NUMBER: _ClassVar[int]
     REMOVE_VOLUMES_FIELD_NUMBER: _ClassVar[int]
@@ -103,6 +105,7 @@ class NodeCallRequest(_message.Message):
     read_archive: _archives_pb2.ReadArchive
     write_archive: _archives_pb2.WriteArchive
     read_path_status: _archives_pb2.ReadPathStatus
+    list_file_changes: _containers_pb2.ListFileChanges
     list_containers: _containers_pb2.ListContainers
     stop_container: _containers_pb2.StopContainer
     signal_container: _containers_pb2.SignalContainer
@@ -112,6 +115,7 @@ class NodeCallRequest(_message.Message):
     wait_container: _containers_pb2.WaitContainer
     remove_container: _containers_pb2.RemoveContainer
     hold_starts: _containers_pb2.HoldStarts
+    pause_container: _containers_pb2.PauseContainer
     list_volumes: _volumes_pb2.ListVolumes
     create_volume: _volumes_pb2.CreateVolume
     remove_volumes: _volumes_pb2.RemoveVolumes
@@ -133,14 +137,14 @@ class NodeCallRequest(_message.Message):
     hold_image: _images_pb2.HoldImage
     read_route_traffic: _route_traffic_pb2.ReadRouteTraffic
     read_route_log: _route_traffic_pb2.ReadRouteLog
-    def __init__(self, node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., caller: _Optional[str] = ..., viewer: _Optional[str] = ..., data: _Optional[bytes] = ..., end_of_input: _Optional[_Union[EndOfInput, _Mapping]] = ..., resize: _Optional[_Union[_exec_pb2.TerminalSize, _Mapping]] = ..., signal: _Optional[int] = ..., release_start: _Optional[str] = ..., exec: _Optional[_Union[_exec_pb2.Exec, _Mapping]] = ..., attach: _Optional[_Union[_exec_pb2.Attach, _Mapping]] = ..., list_processes: _Optional[_Union[_exec_pb2.ListProcesses, _Mapping]] = ..., forward_port: _Optional[_Union[_port_forwarding_pb2.ForwardPort, _Mapping]] = ..., attach_streams: _Optional[_Union[_exec_pb2.AttachStreams, _Mapping]] = ..., read_archive: _Optional[_Union[_archives_pb2.ReadArchive, _Mapping]] = ..., write_archive: _Optional[_Union[_archives_pb2.WriteArchive, _Mapping]] = ..., read_path_status: _Optional[_Union[_archives_pb2.ReadPathStatus, _Mapping]] = ..., list_containers: _Optional[_Union[_containers_pb2.ListContainers, _Mapping]] = ..., stop_container: _Optional[_Union[_containers_pb2.StopContainer, _Mapping]] = ..., signal_container: _Optional[_Union[_containers_pb2.SignalContainer, _Mapping]] = ..., read_container_log: _Optional[_Union[_containers_pb2.ReadContainerLog, _Mapping]] = ..., watch_containers: _Optional[_Union[_containers_pb2.WatchContainers, _Mapping]] = ..., read_usage: _Optional[_Union[_usage_pb2.ReadUsage, _Mapping]] = ..., wait_container: _Optional[_Union[_containers_pb2.WaitContainer, _Mapping]] = ..., remove_container: _Optional[_Union[_containers_pb2.RemoveContainer, _Mapping]] = ..., hold_starts: _Optional[_Union[_containers_pb2.HoldStarts, _Mapping]] = ..., list_volumes: _Optional[_Union[_volumes_pb2.ListVolumes, _Mapping]] = ..., create_volume: _Optional[_Union[_volumes_pb2.CreateVolume, _Mapping]] = ..., remove_volumes: _Optional[_Union[_volumes_pb2.RemoveVolumes, _Mapping]] = ..., back_up_volume: _Optional[_Union[_volumes_pb2.BackUpVolume, _Mapping]] = ..., restore_volume: _Optional[_Union[_volumes_pb2.RestoreVolume, _Mapping]] = ..., digest_volume: _Optional[_Union[_volumes_pb2.DigestVolume, _Mapping]] = ..., find_host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., save_backup: _Optional[_Union[_backups_pb2.SaveBackup, _Mapping]] = ..., load_backup: _Optional[_Union[_backups_pb2.LoadBackup, _Mapping]] = ..., revert_volume: _Optional[_Union[_volumes_pb2.RevertVolume, _Mapping]] = ..., list_images: _Optional[_Union[_images_pb2.ListImages, _Mapping]] = ..., pull_image: _Optional[_Union[_images_pb2.PullImage, _Mapping]] = ..., remove_images: _Optional[_Union[_images_pb2.RemoveImages, _Mapping]] = ..., read_disk_usage: _Optional[_Union[_images_pb2.ReadDiskUsage, _Mapping]] = ..., find_blobs: _Optional[_Union[_images_pb2.FindBlobs, _Mapping]] = ..., write_blob: _Optional[_Union[_images_pb2.Blob, _Mapping]] = ..., read_blob: _Optional[_Union[_images_pb2.ReadBlob, _Mapping]] = ..., push_image: _Optional[_Union[_images_pb2.PushImage, _Mapping]] = ..., hold_image: _Optional[_Union[_images_pb2.HoldImage, _Mapping]] = ..., read_route_traffic: _Optional[_Union[_route_traffic_pb2.ReadRouteTraffic, _Mapping]] = ..., read_route_log: _Optional[_Union[_route_traffic_pb2.ReadRouteLog, _Mapping]] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., caller: _Optional[str] = ..., viewer: _Optional[str] = ..., data: _Optional[bytes] = ..., end_of_input: _Optional[_Union[EndOfInput, _Mapping]] = ..., resize: _Optional[_Union[_exec_pb2.TerminalSize, _Mapping]] = ..., signal: _Optional[int] = ..., release_start: _Optional[str] = ..., exec: _Optional[_Union[_exec_pb2.Exec, _Mapping]] = ..., attach: _Optional[_Union[_exec_pb2.Attach, _Mapping]] = ..., list_processes: _Optional[_Union[_exec_pb2.ListProcesses, _Mapping]] = ..., forward_port: _Optional[_Union[_port_forwarding_pb2.ForwardPort, _Mapping]] = ..., attach_streams: _Optional[_Union[_exec_pb2.AttachStreams, _Mapping]] = ..., read_archive: _Optional[_Union[_archives_pb2.ReadArchive, _Mapping]] = ..., write_archive: _Optional[_Union[_archives_pb2.WriteArchive, _Mapping]] = ..., read_path_status: _Optional[_Union[_archives_pb2.ReadPathStatus, _Mapping]] = ..., list_file_changes: _Optional[_Union[_containers_pb2.ListFileChanges, _Mapping]] = ..., list_containers: _Optional[_Union[_containers_pb2.ListContainers, _Mapping]] = ..., stop_container: _Optional[_Union[_containers_pb2.StopContainer, _Mapping]] = ..., signal_container: _Optional[_Union[_containers_pb2.SignalContainer, _Mapping]] = ..., read_container_log: _Optional[_Union[_containers_pb2.ReadContainerLog, _Mapping]] = ..., watch_containers: _Optional[_Union[_containers_pb2.WatchContainers, _Mapping]] = ..., read_usage: _Optional[_Union[_usage_pb2.ReadUsage, _Mapping]] = ..., wait_container: _Optional[_Union[_containers_pb2.WaitContainer, _Mapping]] = ..., remove_container: _Optional[_Union[_containers_pb2.RemoveContainer, _Mapping]] = ..., hold_starts: _Optional[_Union[_containers_pb2.HoldStarts, _Mapping]] = ..., pause_container: _Optional[_Union[_containers_pb2.PauseContainer, _Mapping]] = ..., list_volumes: _Optional[_Union[_volumes_pb2.ListVolumes, _Mapping]] = ..., create_volume: _Optional[_Union[_volumes_pb2.CreateVolume, _Mapping]] = ..., remove_volumes: _Optional[_Union[_volumes_pb2.RemoveVolumes, _Mapping]] = ..., back_up_volume: _Optional[_Union[_volumes_pb2.BackUpVolume, _Mapping]] = ..., restore_volume: _Optional[_Union[_volumes_pb2.RestoreVolume, _Mapping]] = ..., digest_volume: _Optional[_Union[_volumes_pb2.DigestVolume, _Mapping]] = ..., find_host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., save_backup: _Optional[_Union[_backups_pb2.SaveBackup, _Mapping]] = ..., load_backup: _Optional[_Union[_backups_pb2.LoadBackup, _Mapping]] = ..., revert_volume: _Optional[_Union[_volumes_pb2.RevertVolume, _Mapping]] = ..., list_images: _Optional[_Union[_images_pb2.ListImages, _Mapping]] = ..., pull_image: _Optional[_Union[_images_pb2.PullImage, _Mapping]] = ..., remove_images: _Optional[_Union[_images_pb2.RemoveImages, _Mapping]] = ..., read_disk_usage: _Optional[_Union[_images_pb2.ReadDiskUsage, _Mapping]] = ..., find_blobs: _Optional[_Union[_images_pb2.FindBlobs, _Mapping]] = ..., write_blob: _Optional[_Union[_images_pb2.Blob, _Mapping]] = ..., read_blob: _Optional[_Union[_images_pb2.ReadBlob, _Mapping]] = ..., push_image: _Optional[_Union[_images_pb2.PushImage, _Mapping]] = ..., hold_image: _Optional[_Union[_images_pb2.HoldImage, _Mapping]] = ..., read_route_traffic: _Optional[_Union[_route_traffic_pb2.ReadRouteTraffic, _Mapping]] = ..., read_route_log: _Optional[_Union[_route_traffic_pb2.ReadRouteLog, _Mapping]] = ...) -> None: ...
 
 class EndOfInput(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class NodeCallResponse(_message.Message):
-    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "containers", "log_lines", "container_event", "usage", "held_start", "volumes", "removed", "volume_digest", "host_paths", "saved_backup", "images", "pull_progress", "disk_usage", "missing_blobs", "push_progress", "route_traffic", "route_log")
+    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "file_changes", "containers", "log_lines", "container_event", "usage", "held_start", "volumes", "removed", "volume_digest", "host_paths", "saved_backup", "images", "pull_progress", "disk_usage", "missing_blobs", "push_progress", "route_traffic", "route_log")
     CALL_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     ERROR_DATA_FIELD_NUMBER: _ClassVar[int]
@@ -151,6 +155,7 @@ class NodeCallResponse(_message.Message):
     PORT_STATUS_FIELD_NUMBER: _ClassVar[int]
     PATH_STATUS_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_WRITTEN_FIELD_NUMBER: _ClassVar[int]
+    FILE_CHANGES_FIELD_NUMBER: _ClassVar[int]
     CONTAINERS_FIELD_NUMBER: _ClassVar[int]
     LOG_LINES_FIELD_NUMBER: _ClassVar[int]
     CONTAINER_EVENT_FIELD_NUMBER: _ClassVar[int]
@@ -178,6 +183,7 @@ class NodeCallResponse(_message.Message):
     port_status: _port_forwarding_pb2.PortStatus
     path_status: _archives_pb2.PathStatus
     archive_written: _archives_pb2.ArchiveWritten
+    file_changes: _containers_pb2.FileChangeList
     containers: _containers_pb2.ContainerList
     log_lines: _containers_pb2.LogLines
     container_event: _containers_pb2.ContainerEvent
@@ -195,7 +201,7 @@ class NodeCallResponse(_message.Message):
     push_progress: _images_pb2.PushProgress
     route_traffic: _route_traffic_pb2.RouteTrafficList
     route_log: _route_traffic_pb2.RouteLog
-    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., held_start: _Optional[_Union[_containers_pb2.HeldStart, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., saved_backup: _Optional[_Union[_backups_pb2.SavedBackup, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ..., push_progress: _Optional[_Union[_images_pb2.PushProgress, _Mapping]] = ..., route_traffic: _Optional[_Union[_route_traffic_pb2.RouteTrafficList, _Mapping]] = ..., route_log: _Optional[_Union[_route_traffic_pb2.RouteLog, _Mapping]] = ...) -> None: ...
+    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., file_changes: _Optional[_Union[_containers_pb2.FileChangeList, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., held_start: _Optional[_Union[_containers_pb2.HeldStart, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., saved_backup: _Optional[_Union[_backups_pb2.SavedBackup, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ..., push_progress: _Optional[_Union[_images_pb2.PushProgress, _Mapping]] = ..., route_traffic: _Optional[_Union[_route_traffic_pb2.RouteTrafficList, _Mapping]] = ..., route_log: _Optional[_Union[_route_traffic_pb2.RouteLog, _Mapping]] = ...) -> None: ...
 
 class CallEnd(_message.Message):
     __slots__ = ("error", "message")

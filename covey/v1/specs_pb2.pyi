@@ -637,10 +637,14 @@ class Autoscale(_message.Message):
     def __init__(self, min_replicas: _Optional[int] = ..., max_replicas: _Optional[int] = ..., nano_cpus: _Optional[int] = ..., cpu_percent: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., memory_percent: _Optional[int] = ..., connections: _Optional[int] = ..., window_ns: _Optional[int] = ..., warmup_ns: _Optional[int] = ...) -> None: ...
 
 class OneOff(_message.Message):
-    __slots__ = ("auto_remove",)
+    __slots__ = ("auto_remove", "as_docker", "made_sources")
     AUTO_REMOVE_FIELD_NUMBER: _ClassVar[int]
+    AS_DOCKER_FIELD_NUMBER: _ClassVar[int]
+    MADE_SOURCES_FIELD_NUMBER: _ClassVar[int]
     auto_remove: bool
-    def __init__(self, auto_remove: _Optional[bool] = ...) -> None: ...
+    as_docker: bool
+    made_sources: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, auto_remove: _Optional[bool] = ..., as_docker: _Optional[bool] = ..., made_sources: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NodeSpec(_message.Message):
     __slots__ = ("labels", "role", "availability", "drain_deadline_ns", "routes_denied")

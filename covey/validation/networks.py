@@ -2,6 +2,7 @@
 
 from covey import limits
 from covey.model import network_options, predefined
+from covey.model.one_offs import follows_docker
 from covey.model.specs import NetworkSpec, ServiceSpec
 
 from .errors import check_labels, check_name, invalid, is_number
@@ -42,6 +43,12 @@ def check_predefined(spec: ServiceSpec) -> None:
         return
     for attachment in spec.task.networks:
         if attachment.target != kind:
+            if (
+                kind == predefined.BRIDGE
+                and spec.one_off is not None
+                and attachment.target not in predefined.NAMES
+            ):
+                continue
             problem = "cannot be combined with other networks; remove it, or the others"
             if kind == predefined.BRIDGE:
                 problem = "is only for services without other networks, and others do not need it; remove it"
@@ -52,7 +59,9 @@ def check_predefined(spec: ServiceSpec) -> None:
                 attachment.aliases[0],
                 f"does not work on network {kind}, which has no DNS names; remove it",
             )
-    if kind != predefined.BRIDGE and spec.endpoint.ports:
+    # Docker's clients disconnect a container from its only network before they connect it to another.
+    may_connect = kind == predefined.NONE and follows_docker(spec)
+    if kind != predefined.BRIDGE and spec.endpoint.ports and not may_connect:
         port = spec.endpoint.ports[0]
         why = (
             "where the task's ports are the node's"

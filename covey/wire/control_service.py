@@ -67,6 +67,7 @@ class ControlService:
     prepare_one_off = Unary(pb.PrepareOneOffRequest, pb.PrepareOneOffResponse, OPERATORS)
     start_one_off = Unary(pb.StartOneOffRequest, pb.StartOneOffResponse, OPERATORS)
     lease_one_off = Unary(pb.LeaseOneOffRequest, pb.LeaseOneOffResponse, OPERATORS)
+    change_one_off = Unary(pb.ChangeOneOffRequest, pb.ChangeOneOffResponse, OPERATORS)
     plan_service = Unary(pb.PlanServiceRequest, pb.PlanServiceResponse, OPERATORS, ServedBy.UP_TO_DATE)
     check_image = Unary(pb.CheckImageRequest, pb.CheckImageResponse, OPERATORS, ServedBy.UP_TO_DATE)
     explain_scaling = Unary(pb.ExplainScalingRequest, pb.ExplainScalingResponse, READERS)

@@ -110,6 +110,14 @@ class EventReader:
         if (left := left_data(task)) is not None and (before is None or left_data(before) is None):
             text = left_text(left, node_exists=left.node_id in self._present_nodes)
             yield self._of_data(at_ns, task, "started-without-data", left, text)
+        if task.files_left_on and (before is None or not before.files_left_on):
+            event = self._task(at_ns, task)
+            told = {
+                "node": event.attributes.get("node", ""),
+                "data-node": task.files_left_on,
+                "message": f"the files and anonymous volumes of its last run stay behind on {task.files_left_on}",
+            }
+            yield ClusterEvent(at_ns, "task", "started-without-files", task.id, event.name, told)
 
     def _of_data(self, at_ns: int, task: Task, action: str, missing: MissingData, text: str) -> ClusterEvent:
         event = self._task(at_ns, task)

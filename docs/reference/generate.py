@@ -151,6 +151,8 @@ def states_page() -> str:
             "files missing": row.files_missing,
             "tables in force": row.tables_in_force,
             "volumes free": row.volumes_free,
+            "files in use": row.files_in_use,
+            "outdated": row.outdated,
             "failed": row.failed,
             "job done": row.job_done,
         }
@@ -426,6 +428,32 @@ def _metric_row(name: str, kind: str, labels: Iterable[str], meaning: str) -> st
     return f"| `{name}` | {kind} | {named} | {meaning.removesuffix('.')} |"
 
 
+# --- single containers -----------------------------------------------------------------------------
+
+_DIFFERENCES_INTRO = """\
+These differences of [single containers](../how-to/use-docker-clients.md#run-single-containers) are meant.
+`tests/clients/test_like_dockerd.py` sends the same calls to Docker 20.10 and to Covey, and fails at any other difference
+in status codes, inspections, lists, logs or files. It does not compare times, addresses or the wording of errors. For
+options that Covey refuses, see [the fields of a new container](docker-api.md#fields-of-a-new-container).
+"""
+
+
+def container_differences_page() -> str:
+    """The list by which the comparison with dockerd excuses differences."""
+    from tests.support.docker_api.meant_differences import meant_differences
+
+    def table(docker: str, *, old: bool) -> list[str]:
+        rows = (each for each in meant_differences() if each.old_docker is old)
+        head = [f"| Covey | {docker} | Why |", "|---|---|---|"]
+        return [*head, *(f"| {each.covey} | {each.docker} | {each.reason} |" for each in rows)]
+
+    note = _NOTE.format(source="tests/support/docker_api/meant_differences.toml")
+    lines = ["# Where single containers differ from Docker's", "", note, "", _DIFFERENCES_INTRO]
+    lines += [*table("Docker", old=False), "", "## Differences from Docker 20.10 only", ""]
+    lines += ["Docker 20.10 has version 1.41 of the API, and Covey 1.50.", ""]
+    return "\n".join([*lines, *table("Docker 20.10", old=True)]) + "\n"
+
+
 # --- performance -----------------------------------------------------------------------------------
 
 _RESULTS = HERE / "performance.json"
@@ -448,6 +476,7 @@ def readme() -> str:
 
 PAGES: dict[str, Callable[[], str]] = {
     "cli.md": commands_page,
+    "container-differences.md": container_differences_page,
     "coveyd.md": coveyd_page,
     "limits.md": limits_page,
     "metrics.md": metrics_page,

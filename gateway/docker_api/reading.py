@@ -138,10 +138,10 @@ def _task(request: DockerRequest, wanted: str) -> object:
 
 def _shown_tasks(request: DockerRequest, tasks: Iterable[Task]) -> list[object]:
     networks = request.networks
-    return [_shown_task(request.tables, networks, task) for task in tasks]
+    return [shown_task(request.tables, networks, task) for task in tasks]
 
 
-def _shown_task(tables: StateTables, networks: Mapping[str, Network], task: Task) -> msgspec.Raw:
+def shown_task(tables: StateTables, networks: Mapping[str, Network], task: Task) -> msgspec.Raw:
     """Return the JSON of a task. It is cached until one of its parts changes: some clients ask for all tasks at once."""
     revision, service = tables.revision.get(task.revision_id), tables.service.get(task.service_id)
     endpoints = tuple(tables.endpoints_of.get(task.id, {}).values())

@@ -16,26 +16,6 @@ _COMPOSE_LABEL = "com.docker.compose.project"
 
 _REFUSALS = (
     (
-        "POST /networks/[^/]+/connect",
-        "a container keeps the networks that it was started with; use `docker run --network NETWORK`, "
-        "or for a service use `docker service update --network-add NETWORK SERVICE`",
-    ),
-    (
-        "POST /networks/[^/]+/disconnect",
-        "a container keeps the networks that it was started with; run it again without, "
-        "or for a service use `docker service update --network-rm NETWORK SERVICE`",
-    ),
-    (
-        "POST /containers/[^/]+/update",
-        "a container keeps the settings that it was started with; run it again with others, "
-        "or for a service use `docker service update`",
-    ),
-    (
-        "GET /containers/[^/]+/changes",
-        "Covey does not list the changed files of a container; `docker export CONTAINER | tar -tv` lists all, "
-        "with their times",
-    ),
-    (
         "(GET|POST|DELETE) /containers/[^/]+/checkpoints(/[^/]+)?",
         "Covey makes no checkpoints of containers; keep their data in a volume, which `covey volume backup` saves",
     ),

@@ -183,7 +183,8 @@ class DockerServer:
             containers = await local.list_containers(self._host, waits=False)
         except Unavailable:
             return info
-        return local.with_containers(info, containers)
+        here = local.LocalRequest(request, self._host, self._follower)
+        return await local.with_images(local.with_containers(info, containers), here)
 
     async def _info_of_cluster(self, request: web.BaseRequest) -> docker_json.DockerInfo:
         """Answer from the read model or, where no manager answers, from what this host knows itself."""

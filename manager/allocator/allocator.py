@@ -61,7 +61,8 @@ class Allocator:
         # Nodes for which the ingress network had no address left.
         self._nodes_without_address: set[str] = set()
         self._dirty_tasks: dict[str, None] = {}  # in the order in which they came
-        self._withholding: set[str] = set()  # services whose `unloaded` has changed
+        self._with_dirty_tasks: set[str] = set()  # services: the endpoints of all their tasks may change
+        self._one_offs: set[str] = set()  # revisions; only their networks can change
         self._leaving: dict[str, None] = {}  # tasks that are to stop: they must get no new connections
         self._blocked: dict[str, None] = {}
         self._retry_blocked = False  # something changed that may help the blocked
@@ -70,7 +71,7 @@ class Allocator:
     @property
     def busy(self) -> bool:
         """Tell whether there is something to look at now."""
-        dirty = self._dirty_networks or self._dirty_services or self._dirty_nodes or self._withholding
+        dirty = self._dirty_networks or self._dirty_services or self._dirty_nodes or self._with_dirty_tasks
         tasks = self._leaving or self._dirty_tasks or self._retries or (self._retry_blocked and self._blocked)
         return bool(dirty or tasks)
 
@@ -90,6 +91,8 @@ class Allocator:
                 self._retry_blocked = self._retry_blocked or after is None
             elif kind is Service:
                 self._observe_service(change.id, before, after)
+            elif kind is Revision:
+                self._observe_revision(change.id, after)
             elif kind is Network:
                 self._observe_network(change.id, after)
             elif kind is Node:
@@ -128,13 +131,21 @@ class Allocator:
         self._ports.observe(id, service)
         if isinstance(before, Service):
             if service is not None and service.unloaded != before.unloaded:
-                self._withholding.add(id)
+                self._with_dirty_tasks.add(id)
             if _may_help_blocked(before, service):
                 self._retry_blocked = True
             if service is not None and differ_in_addresses(before, service):
                 return  # the allocator's own write; what the service still lacks is known
         self._dirty_services.add(id)
         self._incomplete_services.discard(id)
+
+    def _observe_revision(self, id: str, after: object) -> None:
+        if not isinstance(after, Revision):
+            self._one_offs.discard(id)
+        elif after.spec.one_off is not None:
+            self._one_offs.add(id)
+            self._dirty_services.add(after.service_id)
+            self._with_dirty_tasks.add(after.service_id)
 
     def _observe_network(self, id: str, after: object) -> None:
         network = after if isinstance(after, Network) else None
@@ -281,9 +292,9 @@ class Allocator:
         return tuple(vips), lack
 
     def _plan_tasks(self, draft: Draft, now_ns: int, objects_max: int) -> None:
-        for id in sorted(self._withholding):
+        for id in sorted(self._with_dirty_tasks):
             self._dirty_tasks |= dict.fromkeys(task.id for task in draft.find(Task, BY_SERVICE, id))
-        self._withholding.clear()
+        self._with_dirty_tasks.clear()
         dirty = list(islice(self._dirty_tasks, objects_max))
         todo = list(dict.fromkeys((*self._leaving, *dirty)))
         self._leaving.clear()
@@ -292,7 +303,12 @@ class Allocator:
             self._dirty_tasks.pop(task_id, None)
             if task is not None and not task.meta.version:
                 continue  # it is being created, and has no endpoints yet
-            if endpoints.update_endpoints(draft, self._addresses, task_id):
+            has_left = (
+                task is not None
+                and task.revision_id in self._one_offs
+                and endpoints.follow_networks(draft, self._addresses, task, self._ingress_id, self._rng)
+            )
+            if endpoints.update_endpoints(draft, self._addresses, task_id) or has_left:
                 self._retry_blocked = True
                 self._dirty_services |= self._incomplete_services
                 self._dirty_nodes |= self._nodes_without_address

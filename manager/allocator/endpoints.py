@@ -9,10 +9,10 @@ from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
 from covey.model.network_options import LAN_DRIVERS
-from covey.model.objects import Endpoint, Network, Task
+from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.routes import uses_ingress
 from covey.model.specs import ServiceSpec
-from covey.model.states import EndpointState, HealthState
+from covey.model.states import EndpointState, HealthState, TaskState
 from manager.store.draft import Draft
 from manager.store.view import BY_TASK, View
 
@@ -28,7 +28,7 @@ def overlay_ids(spec: ServiceSpec) -> list[str]:
 def network_ids(spec: ServiceSpec, ingress_id: str) -> list[str]:
     """List the networks of a task with this spec, in the order of its interfaces."""
     networks = overlay_ids(spec)
-    if uses_ingress(spec.endpoint):
+    if uses_ingress(spec.endpoint) and predefined.kind_of(spec.task.networks) != predefined.NONE:
         networks.append(ingress_id)
     return networks
 
@@ -49,6 +49,24 @@ def update_endpoints(draft: Draft, addresses: AddressPools, task_id: str) -> boo
         if endpoint.state is not state:
             draft.put(replace(endpoint, state=state))
     return False
+
+
+def follow_networks(draft: Draft, addresses: AddressPools, task: Task, ingress_id: str, rng: Random) -> bool:
+    """Connect and disconnect the task of a one-off as its revision says now; tells whether addresses were freed.
+
+    If a network has no address left, the task stays without it. Its agent tells that to whoever waits for the change.
+    """
+    revision = draft.get(Revision, task.revision_id)
+    if revision is None or task.status.state.terminal:
+        return False
+    wanted = network_ids(revision.spec, ingress_id)
+    left = [each for each in draft.find(Endpoint, BY_TASK, task.id) if each.network_id not in wanted]
+    for endpoint in left:
+        draft.delete(Endpoint, endpoint.id)
+        addresses.observe_endpoint(endpoint.id, None)
+    if task.status.state >= TaskState.ASSIGNED:
+        create_endpoints(draft, addresses, task, wanted, rng)
+    return bool(left)
 
 
 def wanted_state(view: View, task: Task) -> EndpointState:

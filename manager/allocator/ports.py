@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import ResourceExhausted
-from covey.model.objects import Revision, Service, Task
+from covey.feature_level import SINGLE_CONTAINERS, cluster_level
+from covey.model.objects import Cluster, Revision, Service, Task
 from covey.model.reasons import UNTIL_REMOVED
 from covey.model.specs import PortConfig
 from covey.model.states import Protocol, PublishMode
@@ -79,8 +80,15 @@ def older_revisions(view: View, service: Service) -> list[Revision]:
 
 
 def wanted_ports(view: View, service: Service) -> tuple[PortConfig, ...]:
-    """List the ports to allocate: those of the stable revision, and those that canaries open on their hosts."""
+    """List the ports to allocate: those of the stable revision, and those that canaries open on their hosts.
+
+    A one-off task has its ports only while it is started. Those in host mode are opened with its container, before that.
+    """
+    if service.ended:
+        return ()
     stable = stable_revision(view, service).spec.endpoint.ports
+    if service.unstarted and cluster_level(view.all(Cluster)) >= SINGLE_CONTAINERS.level:
+        return tuple(port for port in stable if port.publish_mode is PublishMode.HOST)
     if service.trial is None:
         return stable
     known = {(_identity(port), port.published_port) for port in stable}
@@ -101,7 +109,10 @@ def claimed_ports(view: View, service: Service) -> list[PortConfig]:
     ports = with_numbers(wanted, service)
     if set(service.ports) - set(ports):
         ports += ports_still_used(service, wanted, ports, older_revisions(view, service))
-    ports += tuple(port for port in current_revision(view, service).spec.endpoint.ports if port not in wanted)
+    if not (service.unstarted or service.ended):
+        ports += tuple(
+            port for port in current_revision(view, service).spec.endpoint.ports if port not in wanted
+        )
     return [each for port in ports for each in port.opened() if each.published_port]
 
 

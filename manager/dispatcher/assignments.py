@@ -12,6 +12,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from covey.derived.stable_revision import current_revision
+from covey.feature_level import SINGLE_CONTAINERS
 from covey.model.access import access_of, merged, without_loosening
 from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.canaries import settings_revision_id
@@ -48,16 +49,21 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
     """Collect what a node needs: its tasks, their revisions, endpoints and networks, and its own labels.
 
     Tasks stay in the set after they have ended, until they are deleted, as people may still read their logs.
+    Orphaned ones do not, unless the node would then delete the files of a one-off task.
     """
     tasks, revisions = list[Task](), dict[str, Revision]()
     networks, endpoints = dict[str, Network](), dict[str, Endpoint]()
     node = view.get(Node, node_id)
     level = node.description.feature_level if node is not None else 1
     for task in view.find(Task, BY_NODE, node_id):
-        if task.status.state < TaskState.ASSIGNED or task.status.state is TaskState.ORPHANED:
+        if task.status.state < TaskState.ASSIGNED:
             continue
         revision = view.get(Revision, task.revision_id)
         assert revision is not None, f"task {task.id} has no revision {task.revision_id}"
+        if task.status.state is TaskState.ORPHANED and (
+            revision.spec.one_off is None or level < SINGLE_CONTAINERS.level
+        ):
+            continue
         status = TaskStatus(state=task.status.state)
         tasks.append(
             replace(

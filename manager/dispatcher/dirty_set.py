@@ -97,6 +97,9 @@ class DirtySet:
     def _add_service(self, view: View, change: Change) -> None:
         if _for_tasks(view, change.before) != _for_tasks(view, change.after):
             self.nodes.update(task.node_id for task in view.find(Task, BY_SERVICE, change.id))
+        if isinstance(changed := change.after, Revision) and changed.spec.one_off is not None:
+            self.nodes.update(task.node_id for task in view.find(Task, BY_SERVICE, changed.service_id))
+            self._add_rows(view.find(Endpoint, BY_SERVICE, changed.service_id))
         for item in (change.before, change.after):
             if isinstance(item, Service):
                 for network_id in _networks_of(view, item):
@@ -109,16 +112,18 @@ class DirtySet:
 
 
 def _for_tasks(view: View, item: object) -> object:
-    """Return what agents must learn at once for running tasks: whether to sample them, and who may connect.
+    """Return what agents must learn at once for running tasks: whether to sample them, who may connect, and the ports
+    that a one-off task gets at its start.
 
     The view may be ahead and lack a revision of the service as it was. Then that is unknown, and differs.
     """
     if not isinstance(item, Service):
-        return None, ()
+        return None, (), ()
     if any(view.get(Revision, id) is None for id in access_revision_ids(item)):
         return object()
     revision = view.get(Revision, settings_revision_id(item))
-    return revision and revision.spec.autoscale, access_in_force(view, item).allow_from
+    ports = item.ports if revision is not None and revision.spec.one_off is not None else ()
+    return revision and revision.spec.autoscale, access_in_force(view, item).allow_from, ports
 
 
 def _is_own_report(change: Change) -> bool:

@@ -9,8 +9,9 @@ from covey.model.access import merged
 from covey.model.addressing import is_ipv6
 from covey.model.canaries import preview_name
 from covey.model.expansion import hostname_of
-from covey.model.names import task_name
+from covey.model.names import SHORT_ID_CHARS, service_dns_name, task_dns_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
+from covey.model.one_offs import follows_docker
 from covey.model.routes import route_settings
 from covey.model.specs import PortConfig, ServiceSpec
 from covey.model.states import EndpointMode, EndpointState, HealthState, NodeState, PublishMode, TaskState
@@ -80,12 +81,15 @@ class RowBuilder:
     def service_row(self, service_id: str) -> ServiceRow | None:
         """Describe a service as its stable revision has it, if it is reached through this network.
 
-        One that is being removed is not: another service may already have its name and ports.
+        One that is being removed is not: another service may already have its name and ports. Nor is a container of
+        Docker's API that does not run: another may have its aliases.
         """
         service, network = self._view.get(Service, service_id), self._network
         if service is None or service.pending_delete:
             return None
         revision = stable_revision(self._view, service)
+        if (service.unstarted or service.ended) and follows_docker(revision.spec):
+            return None
         if network.spec.ingress:
             return self._ingress_row(service, revision.spec)
         is_here = any(each.target == network.id for each in revision.spec.task.networks)
@@ -135,7 +139,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         revision = view.get(Revision, task.revision_id) if task is not None else None
         if task is None or revision is None:
             return None
-        name = task_name(revision.spec, task)
+        name = task_dns_name(revision.spec, task)
         preview = preview_name(revision.spec, task)
         hostname = preview or _hostname(revision.spec, task, node)
     return EndpointRow(
@@ -186,9 +190,11 @@ def _service_row(service: Service, spec: ServiceSpec, network: Network) -> Servi
     aliases = [
         a for attachment in spec.task.networks if attachment.target == network.id for a in attachment.aliases
     ]
+    if spec.one_off is not None and spec.task.container.hostname:  # else its short id is its host name
+        aliases.append(service.id[:SHORT_ID_CHARS])
     return ServiceRow(
         service_id=service.id,
-        name=service.name,
+        name=service.name if network.spec.ingress else service_dns_name(service.name, service.id),
         aliases=tuple(aliases),
         mode=spec.endpoint.mode if virtual_ips else EndpointMode.DNSRR,
         virtual_ips=virtual_ips,

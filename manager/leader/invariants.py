@@ -200,7 +200,8 @@ def _endpoints(view: View) -> Iterator[str]:
             yield f"endpoint {endpoint.id} is {endpoint.state.name}, its task {state}"
     for task in view.all(Task):
         revision = view.get(Revision, task.revision_id)
-        if revision is not None and occupies_node(task):
+        # The endpoints of a one-off task follow a change of its networks one commit later.
+        if revision is not None and revision.spec.one_off is None and occupies_node(task):
             has = sorted(endpoint.network_id for endpoint in view.find(Endpoint, BY_TASK, task.id))
             if has != sorted(network_ids(revision.spec, ingress_id)):
                 yield f"task {task.id} has endpoints on {has}, not on the networks of its revision"

@@ -54,7 +54,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | | when a task that `rebalancer` moves to a better node hands over | `task_moves` |
 | 3 | how many slots there should be | `wanted_slots` (of a job: `jobs`, `schedules`) |
 | | when the run of a job has failed though its tasks have not | `time_limits`, `stalled_runs` |
-| | that a one-off task gets no other task, and when it is removed | `jobs` |
+| | that a one-off task gets no other task, and when it has ended | `one_offs` |
 | 4 | whether a task that ended is restarted, and after which delay | `restart`, `backoff` |
 | 5 | which canaries run, and when they are promoted | `canaries` |
 | | which old tasks are replaced by new ones | `rollout` |

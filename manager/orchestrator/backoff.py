@@ -7,6 +7,7 @@ is reset after a task that ran for a while, after one that completed, and in a n
 
 from covey import limits
 from covey.model.objects import Task
+from covey.model.one_offs import follows_docker
 from covey.model.quantity import delay_text
 from covey.model.states import TaskState
 from covey.statemachine.backoff import doubled
@@ -16,7 +17,9 @@ from .service_context import ServiceContext
 
 def quick_ends(ctx: ServiceContext, last: Task) -> int:
     """Count the quick failures in a row, up to and with `last`, which ended by itself."""
-    if last.status.state is TaskState.COMPLETE or last.id in ctx.tracker.stable_tasks:
+    # Docker's delay is short, and grows after successes too.
+    has_succeeded = last.status.state is TaskState.COMPLETE and not follows_docker(ctx.revision.spec)
+    if has_succeeded or last.id in ctx.tracker.stable_tasks:
         return 0
     return last.quick_ends + 1
 

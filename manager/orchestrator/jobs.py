@@ -1,4 +1,4 @@
-"""Jobs and one-off tasks: services whose tasks are meant to end. A job needs one completed task for each slot.
+"""Jobs: services whose tasks are meant to end. A job needs one completed task for each slot.
 
 Every revision of a job is an iteration, which runs the whole job again; of a scheduled job, every run is one. Tasks of an
 older iteration are told to stop and count for nothing. In the current iteration a slot is in one of these states:
@@ -11,13 +11,10 @@ older iteration are told to stop and count for nothing. In the current iteration
 A slot whose task is still stopping counts as working, so that the job never exceeds its concurrency limit.
 """
 
-from msgspec.structs import replace
-
 from covey.derived.slot_key import SlotKey
 from covey.model.jobs import extent
 from covey.model.objects import Task
-from covey.model.one_offs import starts_once
-from covey.model.states import TaskState
+from covey.model.states import RestartCondition, TaskState
 
 from . import restart
 from .service_context import ServiceContext
@@ -31,7 +28,10 @@ def is_done(ctx: ServiceContext, slot: Slot) -> bool:
 
 
 def proves_done(ctx: ServiceContext, task: Task) -> bool:
-    """Tell whether a task is a completion of the current iteration."""
+    """Tell whether a task is a completion of the current iteration. A one-off task that always restarts has none."""
+    spec = ctx.revision.spec
+    if spec.one_off is not None and spec.task.restart.condition is RestartCondition.ANY:
+        return False
     return ctx.is_job and task.status.state is TaskState.COMPLETE and not ctx.is_stale(task)
 
 
@@ -130,31 +130,3 @@ def _count_stopping(ctx: ServiceContext, slot: Slot) -> int:
             plan.wake_at(until_ms)
             return 1
     return 0
-
-
-# --- one-off tasks ---
-
-
-def is_started_by_hand(ctx: ServiceContext) -> bool:
-    """Tell whether only the control API creates and starts the tasks of a service (`covey.model.one_offs`).
-
-    So a command runs at most once for each request, whatever becomes of nodes and leaders. With a restart policy, a
-    one-off is a job or a replicated service like any other once it has been started.
-    """
-    return ctx.service.unstarted or starts_once(ctx.revision.spec)
-
-
-def note_one_off_ends(ctx: ServiceContext) -> None:
-    """Mark the tasks that have ended as handled. They are not restarted."""
-    for slot in ctx.slots.values():
-        ctx.set_desired(slot, slot.unhandled, TaskState.SHUTDOWN)
-
-
-def remove_ended_one_off(ctx: ServiceContext) -> None:
-    """Remove a one-off task that asks for it, once it has ended and no caller waits to hear how."""
-    one_off = ctx.revision.spec.one_off
-    if one_off is None or not one_off.auto_remove or ctx.service.leased:
-        return
-    if all(task.status.state.terminal for slot in ctx.slots.values() for task in slot.tasks):
-        ctx.service = replace(ctx.service, pending_delete=True)
-        ctx.plan.draft.put(ctx.service)

@@ -31,6 +31,7 @@ from . import (
     holds,
     jobs,
     lingering,
+    one_offs,
     reaper,
     restart,
     rollout,
@@ -400,8 +401,8 @@ class Orchestrator:
             time_limits.run_limited_job(ctx)
         elif ctx.service.stopped:
             _stop_service(ctx)
-        elif jobs.is_started_by_hand(ctx):
-            jobs.note_one_off_ends(ctx)
+        elif one_offs.is_started_by_hand(ctx):
+            one_offs.stop_restarts(ctx)
         elif ctx.is_job:
             jobs.run_job(ctx)
         else:
@@ -409,9 +410,9 @@ class Orchestrator:
             _run_service(ctx)
             draining = drain.replace_tasks(ctx) or moving
         silent_nodes.stop_replaced(ctx)
-        if not (ctx.service.stopped or jobs.is_started_by_hand(ctx)):
+        if not (ctx.service.stopped or one_offs.is_started_by_hand(ctx)):
             _start_ready_tasks(ctx)
-        jobs.remove_ended_one_off(ctx)
+        one_offs.note_end(ctx)
         reaper.delete_old(ctx)
         if (to_open := slots_to_open(ctx)) is not None:
             self._to_open[id] = to_open

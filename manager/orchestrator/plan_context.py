@@ -127,6 +127,7 @@ class PlanContext:
         *,
         after_ns: int = 0,
         run: int = 0,
+        restarts: int = 0,
     ) -> Task:
         """Write a new task of `revision` into the draft. It has the node of its slot, if that has one.
 
@@ -145,6 +146,7 @@ class PlanContext:
             quick_ends=quick_ends,
             missing_data=missing_data,
             run=run,
+            restarts=restarts,
         )
         self.draft.put(task)
         self.objects_left -= _objects_of(revision)

@@ -4,6 +4,7 @@ import sys
 
 from covey import limits
 from covey.model.objects import Revision, Task
+from covey.model.one_offs import may_have_files
 from covey.model.states import TaskState
 from manager.store.view import BY_SERVICE
 
@@ -50,14 +51,21 @@ def _trim_history(ctx: ServiceContext, slot: Slot, kept: int) -> None:
     assert last is not None, "a slot with too many tasks has some"
     bounded = ctx.restarts_max > 0
     counted = {task.id for task in restart.attempts(ctx, slot, last)} if bounded else set[str]()
+    needed = {last.id, *(_keeping_files(slot) if ctx.revision.spec.one_off is not None else ())}
     excess = len(slot.tasks) - kept
     for task in sorted(slot.tasks, key=lambda t: (t.id in counted, age_key(t))):
         if excess <= 0 or ctx.plan.exhausted:
             return
-        if task.status.state.terminal and task.id != last.id and not jobs.proves_done(ctx, task):
+        if task.status.state.terminal and task.id not in needed and not jobs.proves_done(ctx, task):
             ctx.plan.delete(task)
             slot.drop(task)
             excess -= 1
+
+
+def _keeping_files(slot: Slot) -> list[str]:
+    """List a task of a one-off for each node that has had any. Without one, a node deletes its files."""
+    tasks = sorted(slot.tasks, key=lambda task: (may_have_files(task), age_key(task)))
+    return list({task.node_id: task.id for task in tasks if task.node_id}.values())
 
 
 def _prune_revisions(ctx: ServiceContext) -> None:

@@ -232,8 +232,17 @@ class ServiceContext:
         if self.must_wait(revision) or slot.key in self.predecessors or self.has_silent_writer(slot):
             desired = min(desired, TaskState.READY)
         after_ns = max((each.meta.created_at_ns for each in slot.tasks), default=0)
+        restarted = slot.newest if revision.spec.one_off is not None else None
         task = self.plan.create(
-            revision, slot.key, desired, message, quick_ends, released, after_ns=after_ns, run=self.run
+            revision,
+            slot.key,
+            desired,
+            message,
+            quick_ends,
+            released,
+            after_ns=after_ns,
+            run=self.run,
+            restarts=0 if restarted is None else restarted.restarts + 1,
         )
         slot.put(task)
         return task

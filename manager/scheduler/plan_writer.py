@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey.model.missing_data import awaited_data
+from covey.model.names import node_name
 from covey.model.objects import Endpoint, MissingData, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason, with_reason
 from covey.model.released_texts import task_reason
@@ -54,6 +55,8 @@ class PlanWriter:
                 timeline = new_timelines[created_at_ns]
             status = with_reason(task, self._status)
             placed = replace(task, node_id=node_id, status=status, generic=generic, timeline=timeline)
+            if group.files_node is not None and group.files_node.id != node_id:
+                placed = replace(placed, files_left_on=node_name(group.files_node))
             has_waited = task.missing_data is not None and group.volumes is None  # for a backup
             self._draft.put(replace(placed, missing_data=None) if has_waited else placed)
             if on_networks:

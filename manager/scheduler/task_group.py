@@ -4,13 +4,16 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from covey.feature_level import SINGLE_CONTAINERS
+from covey.model.conditions import is_unreachable
 from covey.model.constraint import Constraint, parse_all
 from covey.model.names import place_name
-from covey.model.objects import Network, Revision, Service, Task
+from covey.model.objects import Network, Node, Revision, Service, Task
+from covey.model.one_offs import node_with_files, on_node
 from covey.model.placement_rules import full_names
 from covey.model.specs import Placement
-from covey.model.states import PublishMode
-from manager.store.view import BY_INGRESS, BY_NAME, View
+from covey.model.states import Availability, NodeState, PublishMode
+from manager.store.view import BY_INGRESS, BY_NAME, BY_SERVICE, View
 from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .demand import Demand, demand_of
@@ -49,6 +52,8 @@ class TaskGroup:
     """The local volumes of the tasks, if they have any. Then each task may need a node of its own."""
     data_nodes: DataNodes | None = None
     """The nodes to which the tasks that are being placed are confined by their volumes."""
+    files_node: Node | None = None
+    """The node that has the files of a one-off task."""
 
     @property
     def placement(self) -> Placement:
@@ -76,18 +81,36 @@ def read_group(view: View, key: GroupKey) -> TaskGroup | None:
     service, revision = view.get(Service, key[0]), view.get(Revision, key[1])
     if service is None or revision is None:
         return None
-    constraints = parse_all(revision.spec.task.placement.constraints)
+    spec, files_node = revision.spec, None
+    if spec.one_off is not None:
+        files_node = view.get(Node, node_with_files(view.find(Task, BY_SERVICE, service.id)))
+        if files_node is not None and _stays_on(files_node, service):
+            spec = on_node(spec, files_node.id)
+    constraints = parse_all(spec.task.placement.constraints)
     networks = _find_networks(view, service, revision)
     demand, volumes = demand_of(revision, service), volumes_of(view, service, revision)
-    return TaskGroup(service, revision, demand, constraints, networks, view, volumes=volumes)
+    return TaskGroup(
+        service, revision, demand, constraints, networks, view, volumes=volumes, files_node=files_node
+    )
+
+
+def _stays_on(node: Node, service: Service) -> bool:
+    """Tell whether a one-off task must run where its files are. Only its restart policy moves it, from a lost node."""
+    is_lost = (
+        node.status.state is NodeState.DOWN
+        or node.spec.availability is Availability.DRAIN
+        or is_unreachable(node)
+    )
+    return node.description.feature_level >= SINGLE_CONTAINERS.level and (service.unstarted or not is_lost)
 
 
 def _find_networks(view: View, service: Service, revision: Revision) -> tuple[Network, ...]:
     routes = revision.spec.endpoint.routes
-    if not (revision.spec.task.networks or service.ports or routes):
+    ports = revision.spec.endpoint.ports if service.unstarted else service.ports
+    if not (revision.spec.task.networks or ports or routes):
         return ()
     ids = {each.target for each in revision.spec.task.networks}
     found = [network for id in sorted(ids) if (network := view.get(Network, id)) is not None]
-    if routes or any(port.publish_mode is PublishMode.INGRESS for port in service.ports):
+    if routes or any(port.publish_mode is PublishMode.INGRESS for port in ports):
         found += view.find(Network, BY_INGRESS, True)
     return tuple(found)

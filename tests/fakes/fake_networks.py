@@ -11,7 +11,7 @@ from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
 from covey.model.audit import Finding
-from covey.model.objects import Network
+from covey.model.objects import Network, Subnet
 from covey.model.tables import NetworkTable
 
 
@@ -107,6 +107,10 @@ class FakeNetworks:
         """See `Networks.gateway_addresses`."""
         on_bridge = task_id in self.sandboxes and uses_gateway(self.sandboxes[task_id])
         return ("172.29.0.2",) if on_bridge else ()
+
+    def gateway_subnets(self) -> tuple[Subnet, ...]:
+        """See `Networks.gateway_subnets`."""
+        return (Subnet("172.29.0.0/16", "172.29.0.1"),)
 
     def interfaces(self) -> tuple[str, ...]:
         """See `Networks.interfaces`."""

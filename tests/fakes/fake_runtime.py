@@ -170,12 +170,23 @@ class FakeCommand:
             ended.cancel()
 
 
+class NoKeptFiles:
+    """The `KeptFiles` of a host whose containers have no files. Tests of those use the real runtime."""
+
+    def __init__(self) -> None:
+        self.containers = {}
+
+    async def adopt(self, container_ids, owner) -> None:
+        """There is nothing to keep."""
+
+
 class FakeRuntime:
     """Implements `Runtime` on a `FakeHost`."""
 
     def __init__(self, host: FakeHost | None = None, logs: Path = Path("/nonexistent")) -> None:
         self.host = host if host is not None else FakeHost()
         self.volumes = FakeVolumes(self.host.volumes)
+        self.kept = NoKeptFiles()
         self._logs = logs
         self._waiting: set[asyncio.Task[Exit]] = set()
 
@@ -237,6 +248,11 @@ class FakeRuntime:
         finally:
             task.cancel()
             self._waiting.discard(task)
+
+    async def update(self, container_id: str, limits, files) -> None:
+        """Note the limits."""
+        container = self._get(container_id)
+        container.spec = replace(container.spec, resources=limits or container.spec.resources)
 
     async def outlives_monitor(self, container_id: str) -> bool:
         """Wait for the end of the container or of its monitor."""

@@ -64,6 +64,16 @@ class FaultyRuntime:
         """See `Runtime.volumes`."""
         return self.inner.volumes
 
+    @property
+    def kept(self):
+        """Those of the inner runtime."""
+        return self.inner.kept
+
+    async def update(self, container_id: str, limits, files) -> None:
+        """As the inner runtime, unless told to fail."""
+        await self._before("update", container_id)
+        await self.inner.update(container_id, limits, files)
+
     async def open(self) -> None:
         """See `Runtime.open`."""
         error = await self._before("open", "")

@@ -10,6 +10,7 @@ from itertools import product
 
 from covey.model.addressing import mac
 from covey.model.objects import Network
+from covey.model.predefined import BRIDGE
 from covey.model.states import PublishMode
 
 from .. import names
@@ -161,7 +162,7 @@ def _gateway(facts: NetworkFacts) -> Netns:
     tasks = {task: each for task, each in facts.sandboxes.items() if uses_gateway(each)}
     ipv6 = any(Family.IPV6 in facts.families(each) for each in tasks.values())
     ports = [
-        _gateway_port(task, f"eth{len(each.attachments)}", gateway.task_addresses[task], size, ipv6=ipv6)
+        _gateway_port(task, f"eth{each.place_of(BRIDGE)}", gateway.task_addresses[task], size, ipv6=ipv6)
         for task, each in tasks.items()
     ]
     links = [Link(bridge, LinkKind.BRIDGE, size, gateway_mac(gateway.address)), *(link for link, _ in ports)]

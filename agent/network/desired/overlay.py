@@ -9,7 +9,6 @@ from ..state import BridgePort, Link, LinkKind, Netns, Vxlan
 from .facts import (
     NetworkFacts,
     NetworkHostInfo,
-    attachments_but_ingress,
     has_ipv6,
     local_vtep,
     mtu,
@@ -56,7 +55,7 @@ def desired(facts: NetworkFacts, name: str) -> Netns:
         links.append(Link(names.OVERLAY_VXLAN, LinkKind.VXLAN, size, master=bridge, port=uplink, vxlan=vxlan))
     bridge_fdb = []
     for task_id, attachment in members:
-        place = attachments_but_ingress(facts.sandboxes[task_id]).index(attachment)
+        place = facts.sandboxes[task_id].place_of(network.id)
         links.append(port := _task_link(task_id, network.id, place, size, ipv6=ipv6))
         bridge_fdb.append((port.name, mac(attachment.endpoint.number)))
     index = facts.table_index(network.id)

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from covey import limits
 from covey.model.addressing import mac
+from covey.model.predefined import BRIDGE
 from covey.model.states import Affinity
 from covey.model.tables import NetworkTable, ServiceRow
 
@@ -53,7 +54,7 @@ def uses_gateway(sandbox: Sandbox) -> bool:
     attached = attachments_but_ingress(sandbox)
     if sandbox.loopback_only or macvlan.default_route_attachment(sandbox) is not None:
         return False
-    return not attached or not all(each.network.spec.internal for each in attached)
+    return sandbox.on_bridge or not attached or not all(each.network.spec.internal for each in attached)
 
 
 def desired(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
@@ -96,7 +97,7 @@ def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
         for each in macvlan.routes(attachment, interface, facts.host)
     ]
     if uses_gateway(sandbox):
-        interface, gateway = f"eth{len(interfaces(sandbox))}", facts.gateway
+        interface, gateway = f"eth{sandbox.place_of(BRIDGE)}", facts.gateway
         links.append(gateway_link(task, interface, gateway.task_addresses[task], facts.host))
         for family in families:
             own, length = gateway.task_address_in(family, task), gateway.subnet_in(family).prefixlen
@@ -146,7 +147,7 @@ def interfaces(sandbox: Sandbox) -> list[tuple[Attachment, str]]:
     """The attachments with the names of their interfaces: in the order of the spec, ingress last."""
     ingress = ingress_attachment(sandbox)
     ordered = [*attachments_but_ingress(sandbox), *([ingress] if ingress else [])]
-    return [(attachment, f"eth{number}") for number, attachment in enumerate(ordered)]
+    return [(each, f"eth{sandbox.place_of(each.network.id)}") for each in ordered]
 
 
 def gateway_link(task: str, interface: str, own: str, host: NetworkHostInfo) -> Link:

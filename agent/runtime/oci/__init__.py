@@ -23,7 +23,9 @@ Also here:
 * `docker_socket.py` decides what a task gets that binds Docker's socket; `command_spec.py` what commands inherit.
 * `memory_files.py` keeps secrets and configs in memory; `secret_variables.py` gives some to processes as variables.
 * `interpreter.py` refuses a command whose interpreter or loader is missing.
-* `garbage.py` finds what containers that are gone left on the host.
+* `io/kept_store.py` keeps the files of one-off tasks from one container to the next, and `io/kept_logs.py` their logs.
+* `io/live_changes.py` pauses containers and changes their limits; `io/layer_changes.py` lists what they have written.
+* `io/trace_remover.py` removes a container. `garbage.py` finds what containers that are gone left on the host.
 * `io/log_rotation.py` keeps logs within their size limit.
 
 Rules:

@@ -78,6 +78,11 @@ class Bundle(Struct, frozen=True, gc=False):
         return self.directory / "upper"
 
     @property
+    def kept(self) -> Path:
+        """A link to the directory of its owner, if it has one. `upper` and `work` are there then."""
+        return self.directory / "kept"
+
+    @property
     def work(self) -> Path:
         """The working directory of overlayfs."""
         return self.directory / "work"

@@ -260,6 +260,27 @@ def forbid_forks(tree: CgroupHierarchy, path: str) -> None:
         (_place(tree, path) / name).write_text(value)
 
 
+def _freezer(trees: Sequence[CgroupHierarchy]) -> CgroupHierarchy:
+    return max(trees, key=lambda tree: ("freezer" in tree.controllers, tree.v2))
+
+
+def set_frozen(trees: Sequence[CgroupHierarchy], path: str, *, frozen: bool) -> None:
+    """Begin to freeze the processes in cgroup `path` and below, or let them go on."""
+    if (tree := _freezer(trees)).v2:
+        (_place(tree, path) / "cgroup.freeze").write_text("1" if frozen else "0")
+    else:
+        (_place(tree, path) / "freezer.state").write_text("FROZEN" if frozen else "THAWED")
+
+
+def is_frozen(trees: Sequence[CgroupHierarchy], path: str) -> bool:
+    """Whether all processes in cgroup `path` are frozen."""
+    tree = _freezer(trees)
+    name, line = ("cgroup.events", "frozen 1") if tree.v2 else ("freezer.state", "FROZEN")
+    with suppress(FileNotFoundError):
+        return line in (_place(tree, path) / name).read_text().splitlines()
+    return False
+
+
 def pids_limit_reached(trees: Sequence[CgroupHierarchy], path: str, spare: int = 0) -> int:
     """The limit on processes of cgroup `path` if it is reached, or no more than `spare` processes away; else 0."""
     for tree in trees:

@@ -1,5 +1,7 @@
 """What the runtime keeps in memory of one container."""
 
+# shell: waits until a container is unmounted
+
 import asyncio
 import os
 
@@ -14,7 +16,8 @@ class ContainerHandle:
     """A container's record, a pidfd of its first process (-1 once it has ended), and the task that waits for its exit.
 
     `unmounting` is the task that unmounts its file system after its end. `unstarted` is what to create again if it ends
-    before its start; None if it has been started, or a previous agent created it.
+    before its start; None if it has been started, or a previous agent created it. `owner_id` is that of
+    the one-off task whose files it has, if any.
     """
 
     def __init__(
@@ -24,6 +27,8 @@ class ContainerHandle:
         self.record = record
         self.pidfd = pidfd
         self.unstarted = unstarted
+        self.owner_id = bundle.kept.readlink().name if bundle.kept.is_symlink() else ""
+        self.is_paused = False
         self.exit: asyncio.Task[Exit] | None = None
         self.unmounting: asyncio.Task[None] | None = None
 
@@ -43,7 +48,7 @@ class ContainerHandle:
         started = record.phase in (RecordedPhase.STARTING, RecordedPhase.RUNNING)
         state = ContainerState.RUNNING if started else ContainerState.CREATED
         return ObservedContainer(
-            record.id, state, record.pid, None, record.stop_signal, record.pid_start, volumes
+            record.id, state, record.pid, None, record.stop_signal, record.pid_start, volumes, self.is_paused
         )
 
     @property
@@ -57,6 +62,13 @@ class ContainerHandle:
     def has_ended(self) -> bool:
         """Whether its first process has ended. Its exit may not be known yet."""
         return self.pidfd < 0 or process_start(self.record.pid) != self.record.pid_start
+
+    async def wait_unmounted(self) -> None:
+        """Wait until a container that has ended is unmounted."""
+        if self.exit is not None:
+            await asyncio.wait([self.exit])
+        if self.unmounting is not None:
+            await asyncio.wait([self.unmounting])
 
     def close_pidfd(self) -> None:
         """Close the pidfd, if it is open."""

@@ -1,8 +1,8 @@
 """Mounts and unmounts the overlay of a container.
 
 One mount(2) takes 0.7 ms; running a program for it would take 25. The option `volatile` (kernel 5.10) skips the sync of
-the upper layer at umount, which takes seconds on a busy disk. This is safe here, as a container's overlay is never
-mounted a second time.
+the upper layer at umount, which takes seconds on a busy disk. It also makes fsync(2) do nothing, so it is not
+for layers that are `durable`: those that outlive a power loss.
 
 The layers are mounted by links with short names, from their directory. The kernel accepts at most one page of options,
 and the OCI runtime reads those of all containers four times at each start: beside 100 others with nine layers, it would
@@ -13,6 +13,7 @@ import ctypes
 import errno
 import os
 import re
+import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -30,23 +31,33 @@ LAYERS_MAX = 500
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def mount_overlay(layers: Sequence[str], links: Path, upper: Path, work: Path, target: Path) -> None:
+def mount_overlay(
+    layers: Sequence[str], links: Path, upper: Path, work: Path, target: Path, *, durable: bool = False
+) -> None:
     """Mount `layers` (topmost first) below `upper` at `target`. Raises OSError, which names the target.
 
     It makes the directory `links` for links to the layers. From then on, this thread has a working directory and a umask
     of its own; both stay as they are.
     """
+    shutil.rmtree(work, ignore_errors=True)  # the kernel refuses one that a volatile mount has used
+    work.mkdir(mode=0o700, exist_ok=True)
+    names = link_layers(layers, links)
+    home = os.open(".", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        _enter_alone(links)
+        _mount_overlay(names, upper, work, target, durable=durable)
+    finally:
+        os.fchdir(home)
+        os.close(home)
+
+
+def link_layers(layers: Sequence[str], links: Path) -> list[str]:
+    """Make the directory `links`, with a link to each layer. Returns their names."""
     links.mkdir(mode=0o700)
     names = [str(number) for number in range(len(layers))]
     for name, layer in zip(names, layers, strict=True):
         (links / name).symlink_to(layer)
-    home = os.open(".", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        _enter_alone(links)
-        _mount_overlay(names, upper, work, target)
-    finally:
-        os.fchdir(home)
-        os.close(home)
+    return names
 
 
 def mount_layers(layers: Sequence[str], links: Path, target: Path) -> None:
@@ -69,10 +80,11 @@ def _enter_alone(directory: Path) -> None:
     os.chdir(directory)
 
 
-def _mount_overlay(layers: Sequence[str], upper: Path, work: Path, target: Path) -> None:
-    options = f"lowerdir={':'.join(layers)},upperdir={_escaped(upper)},workdir={_escaped(work)}"
+def _mount_overlay(layers: Sequence[str], upper: Path, work: Path, target: Path, *, durable: bool) -> None:
+    # With an index, the kernel would refuse a layer while somebody still reads a file of its last mount.
+    options = f"lowerdir={':'.join(layers)},upperdir={_escaped(upper)},workdir={_escaped(work)},index=off"
     try:
-        mount("overlay", target, "overlay", options + ",volatile")
+        mount("overlay", target, "overlay", options if durable else options + ",volatile")
     except OSError as error:
         if error.errno != errno.EINVAL:
             raise

@@ -26,13 +26,14 @@ from agent.runtime.runtime import (
     DetachedCommand,
     ExecResult,
     Exit,
+    FileChange,
     ObservedContainer,
 )
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
-from covey.io.process import ProcessResult, run
 from covey.io.syscalls import pidfd_send_signal
 from covey.io.waiting import cancel_and_wait, outlast
+from covey.model.specs import Resources
 
 from . import cgroups
 from .bundle import Bundle, ContainerRecord, RecordedPhase
@@ -44,11 +45,15 @@ from .io.attach_socket import attached
 from .io.bind_sources import BindSources
 from .io.conmon import conmon_argv, explain, launch, not_created, record_created, reopen_log, start_by_fifo
 from .io.container_exit import container_exit, open_process, outlives_conmon
-from .io.container_facts import read_facts
+from .io.container_facts import read_facts, read_notes
 from .io.container_files import files_of_ended, files_of_running
 from .io.executor import Executor
+from .io.kept_store import KeptStore
+from .io.layer_changes import layer_changes
+from .io.live_changes import freeze, set_limits, thaw
 from .io.log_rotation import rotate_logs
 from .io.programs import OciPrograms
+from .io.trace_remover import TraceRemover
 from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
 from .mounts import unmount
@@ -63,8 +68,6 @@ CONTAINER_STARTS_AT_ONCE = 4  # more would wait for each other, because of the k
 
 _R = TypeVar("_R")
 _log = logging.getLogger(__name__)
-_CLEAN_UP_TRIES = 50
-_CLEAN_UP_PAUSE_S = 0.02
 _KILLED = 128 + signals.SIGKILL
 _EXIT_NOTICE_S = 0.1
 _START_TRIES = 4
@@ -120,6 +123,10 @@ class OciRuntime:
         by_systemd = self._preparation.by_systemd
         self._programs = OciPrograms(self._host.layout, self._runtime_root, by_systemd=by_systemd)
         self._executor = Executor(self._host, self._programs, self._run_to_completion, self._place_conmon)
+        self._traces = TraceRemover(
+            self._host, self._runtime_root, self._programs, self._memory_files, self._volume_mounts
+        )
+        self.kept = KeptStore(state_dir / "kept", self._handles, self.volumes)
 
     @property
     def host(self) -> HostInfo:
@@ -134,6 +141,7 @@ class OciRuntime:
         inside = any(cgroups.is_below(path, self._cgroup_parent) for path in cgroups.own_cgroups())
         self._conmon_moves = not inside and not self._preparation.by_systemd
         await self._log_host()
+        await self.kept.open()
         directories = sorted(each for each in self._containers_dir.iterdir() if each.is_dir())
         self._memory_files.remove_all_but(each.name for each in directories)
         for directory in directories:
@@ -179,14 +187,19 @@ class OciRuntime:
             raise
 
     async def _create(self, container: Container, bundle: Bundle) -> int:
+        async with self.kept.lending(container) as kept:
+            return await self._create_with(container, bundle, kept)
+
+    async def _create_with(self, container: Container, bundle: Bundle, kept: Bundle | None) -> int:
         if not bundle.directory.exists():  # else it is refused below
             await self._bind_sources.wait_answering(container.mounts)
             if volume_names(container.mounts):
                 container = await self.volumes.use(container)
             await self._volume_mounts.mount(container)
         async with self._slots:
-            record = await asyncio.to_thread(self._prepare, container, bundle)
+            record = await asyncio.to_thread(self._prepare, container, bundle, kept)
             try:
+                await self.kept.note_prepared(container, bundle, record.volumes or ())
                 runtime = await self._programs.runtime()
                 argv = conmon_argv(
                     self._programs.conmon(),
@@ -204,7 +217,7 @@ class OciRuntime:
                 record = await asyncio.to_thread(record_created, bundle, record, container, pid)
             except (CoveyError, OSError) as error:
                 failure = await asyncio.to_thread(not_created, bundle.directory, error)
-                await self._clean_up(bundle)
+                await self._traces.remove(bundle)
                 raise failure from None
         self._watch(bundle, record, container)
         return pid
@@ -240,11 +253,12 @@ class OciRuntime:
             )
         async with self._slots:
             self._record_phase(handle, RecordedPhase.STARTING)
+            await self.kept.note_started(handle)
             fifo = None if handle.record.has_hooks else await self._programs.start_fifo(container_id)
             if fifo is not None:
                 error = await start_by_fifo(fifo, handle.pidfd)
             else:
-                done = await self._runtime("start", container_id)
+                done = await self._programs.run("start", container_id)
                 error = (done.stderr_tail or f"exit code {done.code}") if done.code else ""
             self._record_phase(handle, RecordedPhase.CREATED if error else RecordedPhase.RUNNING)
         return error
@@ -255,6 +269,27 @@ class OciRuntime:
         if handle.pidfd >= 0:
             with suppress(ProcessLookupError):
                 pidfd_send_signal(handle.pidfd, signal)
+            thaw(handle, self._host)
+
+    async def set_paused(self, container_id: str, *, paused: bool) -> None:
+        """See `Runtime.set_paused`."""
+        if paused:
+            await freeze(self._get(container_id), self._host)
+        else:
+            thaw(self._get(container_id), self._host)
+
+    async def update(self, container_id: str, limits: Resources | None, files: Mapping[str, str]) -> None:
+        """See `Runtime.update`. The files are written in place, as they are mounted."""
+        handle = self._get(container_id)
+        for name, text in files.items():
+            await asyncio.to_thread(handle.bundle.file(name).write_text, text)
+        if limits is not None:
+            await set_limits(handle, limits, self._host, self._programs)
+
+    async def changes(self, container_id: str) -> Sequence[FileChange]:
+        """See `Runtime.changes`."""
+        bundle = self._get(container_id).bundle
+        return await asyncio.to_thread(lambda: layer_changes(bundle.upper, read_notes(bundle).layers))
 
     async def wait(self, container_id: str) -> Exit:
         """See `Runtime.wait`."""
@@ -322,6 +357,8 @@ class OciRuntime:
         handle = self._get(container_id)
         if handle.record.phase is not RecordedPhase.RUNNING or handle.has_ended:
             raise FailedPrecondition(f"container {container_id} is not running: no command can run in it")
+        if handle.is_paused:
+            raise FailedPrecondition(f"container {container_id} is paused; unpause it first")
         # The command gets the same profile, so it must be loaded.
         await asyncio.to_thread(self._preparation.apparmor.profile)
         return handle
@@ -349,8 +386,9 @@ class OciRuntime:
             await asyncio.wait([handle.exit], timeout=limits.container_create_timeout_s)
         if handle is not None and handle.unmounting is not None:
             await asyncio.wait([handle.unmounting])  # it removes some of the same files
+            await self.kept.take_from_donor(handle)
         async with self._slots:
-            await self._clean_up(bundle)
+            await self._traces.remove(bundle)
         if handle is not None and handle.unmounting is not None:
             await asyncio.wait([handle.unmounting])  # or it could unmount the next container with this id
         if handle is not None:
@@ -397,11 +435,11 @@ class OciRuntime:
             raise NotFound(f"container {container_id} does not exist on this node")
         return handle
 
-    def _prepare(self, container: Container, bundle: Bundle) -> ContainerRecord:
+    def _prepare(self, container: Container, bundle: Bundle, kept: Bundle | None) -> ContainerRecord:
         """Make what the container needs on disk, or nothing of it. It blocks: call it in a thread."""
         existed = bundle.directory.exists()
         try:
-            return self._preparation.prepare(container, bundle)
+            return self._preparation.prepare(container, bundle, kept)
         except BaseException:
             if not existed:
                 self._volume_mounts.release(container.id)
@@ -410,10 +448,6 @@ class OciRuntime:
                     unmount(bundle.rootfs)
                     shutil.rmtree(bundle.directory)
             raise
-
-    async def _runtime(self, *arguments: str) -> ProcessResult:
-        argv = [*await self._programs.runtime(), *arguments]
-        return await run(argv, timeout_s=limits.container_create_timeout_s)
 
     def _place_conmon(self, pid: int) -> None:
         if self._conmon_moves:
@@ -436,19 +470,21 @@ class OciRuntime:
     def _ended(self, handle: ContainerHandle, exit: "asyncio.Task[Exit]") -> None:
         handle.close_pidfd()
         if not exit.cancelled():
-            handle.unmounting = self._run_to_completion(self._unmount(handle.bundle))
+            handle.unmounting = self._run_to_completion(self._unmount(handle))
 
-    async def _unmount(self, bundle: Bundle) -> None:
+    async def _unmount(self, handle: ContainerHandle) -> None:
         """Unmount an ended container, and remove its secrets and configs.
 
         Only its log and the files that it wrote are still needed, not the image's layers.
         """
+        bundle = handle.bundle
         try:
             await asyncio.to_thread(self._memory_files.remove, bundle.id)
             await asyncio.to_thread(unmount, bundle.rootfs)
             await asyncio.to_thread(self._volume_mounts.release, bundle.id)
-        except OSError as error:
-            _log.warning("could not unmount the file system of ended container %s: %s", bundle.id, error)
+            await self.kept.note_ended(handle)
+        except (CoveyError, OSError) as error:
+            _log.warning("could not unmount or keep the files of ended container %s: %s", bundle.id, error)
 
     async def _take_over(self, bundle: Bundle) -> None:
         """Take over a container of the previous agent.
@@ -457,7 +493,7 @@ class OciRuntime:
         """
         record = bundle.read_record() or ContainerRecord(bundle.id, RecordedPhase.CREATING, "", "")
         if record.phase is RecordedPhase.STARTING:
-            done = await self._runtime("state", bundle.id)
+            done = await self._programs.run("state", bundle.id)
             created = done.code == 0 and msgspec.json.decode(done.stdout, type=_Status).status == "created"
             record = msgspec.structs.replace(
                 record, phase=RecordedPhase.CREATED if created else RecordedPhase.RUNNING
@@ -468,57 +504,15 @@ class OciRuntime:
         self._watch(bundle, record)
         handle = self._handles[record.id]
         assert handle.exit is not None
+        cgroup = cgroups.location(record.cgroup)
+        handle.is_paused = handle.pidfd >= 0 and cgroups.is_frozen(self._host.trees, cgroup)
         try:
-            await self._executor.sweep(bundle, cgroups.location(record.cgroup))
+            if not handle.is_paused:
+                await self._executor.sweep(bundle, cgroup)
         except Unavailable as error:  # tried again before the next command
             _log.warning("container %s: %s", bundle.id, error)
         if handle.pidfd < 0:  # it has ended: have its exit ready for the first `list`
             await asyncio.wait([handle.exit])
-
-    async def _clean_up(self, bundle: Bundle) -> None:
-        """Remove every trace of a container, whatever its state.
-
-        If need be, the OCI runtime's `delete` comes first: it knows what it made.
-        """
-        record = bundle.read_record()
-        place = cgroups.location(record.cgroup) if record and record.cgroup else ""
-        is_plain = record is not None and place and not record.has_hooks
-        state = self._runtime_root / bundle.id
-        for left_mounted in state.glob("runc.*"):  # runc 1.1 mounts itself there, and may be killed meanwhile
-            await asyncio.to_thread(unmount, left_mounted)
-        if state.exists() and (not is_plain or await self._programs.must_delete()):
-            await self._runtime("delete", "--force", bundle.id)
-        left: Sequence[str] = ()
-        for _ in range(_CLEAN_UP_TRIES):
-            left = await asyncio.to_thread(self._remove_files, bundle, place)
-            if not left:
-                return
-            await asyncio.sleep(_CLEAN_UP_PAUSE_S)
-        raise Unavailable(
-            f"container {bundle.id} cannot be removed: {', '.join(left)} is still in use; try again"
-        )
-
-    def _remove_files(self, bundle: Bundle, cgroup: str) -> Sequence[str]:
-        """Kill what is left, remove cgroups, mounts and files. It blocks: call it in a thread.
-
-        Returns what is still in use. Call it again a moment later then.
-        """
-        if cgroup and cgroups.kill(self._host.trees, cgroup):
-            return [cgroup]
-        left = cgroups.remove(self._host.trees, cgroup) if cgroup else []
-        if left:
-            return left
-        self._memory_files.remove(bundle.id)
-        unmount(bundle.rootfs)
-        self._volume_mounts.release(bundle.id)
-        shutil.rmtree(self._runtime_root / bundle.id, ignore_errors=True)
-        try:
-            shutil.rmtree(bundle.directory)
-        except FileNotFoundError:
-            pass
-        except OSError as error:
-            return [str(error)]
-        return []
 
     async def audit(self, is_known: Callable[[str], bool]) -> AuditResult:
         """See `Runtime.audit`."""
@@ -539,13 +533,13 @@ class OciRuntime:
     async def _remove_unknown(self, id: str, is_known: Callable[[str], bool]) -> None:
         async with self._slots:
             if id not in self._handles and not is_known(id):  # it may have been created meanwhile
-                await asyncio.shield(self._run_to_completion(self._clean_up(self._bundle(id))))
+                await asyncio.shield(self._run_to_completion(self._traces.remove(self._bundle(id))))
 
     async def _unmount_ended(self, id: str) -> None:
         handle = self._handles.get(id)
         # Checked again: there may be a new container with this id meanwhile.
         if handle is not None and handle.rootfs is Rootfs.UNMOUNTED:
-            handle.unmounting = self._run_to_completion(self._unmount(handle.bundle))
+            handle.unmounting = self._run_to_completion(self._unmount(handle))
             await asyncio.shield(handle.unmounting)
 
     async def _remove_cgroups(self, paths: frozenset[str], is_known: Callable[[str], bool]) -> None:

@@ -80,8 +80,10 @@ class Preparation:
         """Whether systemd makes the cgroups. It does if it runs, and the parent is one of its slices."""
         return self._host.systemd and self._cgroup_parent.endswith(".slice")
 
-    def prepare(self, container: Container, bundle: Bundle) -> ContainerRecord:
+    def prepare(self, container: Container, bundle: Bundle, kept: Bundle | None = None) -> ContainerRecord:
         """Prepare `bundle` for the OCI runtime's `create`; returns the record that was written there.
+
+        The container writes to the layer in `kept`, if that is given.
 
         Raises `AlreadyExists`, `InvalidArgument` for an error in the container's spec, and `Unavailable` for an error
         of the disk or the kernel.
@@ -91,17 +93,17 @@ class Preparation:
         mounts, links = replace_sockets(
             container.mounts, self._gateway, lambda: is_served(Path(DOCKER_SOCKET))
         )
-        _check_sources(mounts)
+        _check_sources(mounts, container.made_sources)
         _warn_of_private_sources(container.id, mounts)
         try:
-            return self._prepare(replace(container, mounts=mounts), links, bundle, init)
+            return self._prepare(replace(container, mounts=mounts), links, bundle, init, kept or bundle)
         except OSError as error:
             full = error.errno in (errno.ENOSPC, errno.EDQUOT)
             remedy = "free some disk space" if full else "check the node"
             raise Unavailable(f"container {container.id} cannot be prepared: {error}; {remedy}") from error
 
     def _prepare(
-        self, container: Container, links: Sequence[SocketLink], bundle: Bundle, init: str
+        self, container: Container, links: Sequence[SocketLink], bundle: Bundle, init: str, files: Bundle
     ) -> ContainerRecord:
         try:
             bundle.directory.mkdir(mode=0o700)
@@ -119,13 +121,17 @@ class Preparation:
             shares_pids=bool(container.spec.pid_mode),
         )
         bundle.write_record(record)
-        for folder in (bundle.rootfs, bundle.work, bundle.exit_dir):
+        for folder in (bundle.rootfs, bundle.exit_dir):
             folder.mkdir(mode=0o700)
-        bundle.upper.mkdir()
-        bundle.upper.chmod(0o755)  # the container's own root directory, whatever our umask
+        if files != bundle:
+            bundle.kept.symlink_to(files.directory)
+        if not files.upper.exists():
+            files.upper.mkdir()
+            files.upper.chmod(0o755)  # the container's own root directory, whatever our umask
         layers = container.layers or (str(bundle.exit_dir),)  # an image without layers is an empty directory
         bundle.lower.write_bytes(msgspec.json.encode(layers))
-        mount_overlay(layers, bundle.layers, bundle.upper, bundle.work, bundle.rootfs)
+        durable = container.owner is not None and not container.owner.is_temporary
+        mount_overlay(layers, bundle.layers, files.upper, files.work, bundle.rootfs, durable=durable)
         self._link_sockets(links, bundle.rootfs)
         return self._specify(container, bundle, record, init)
 
@@ -307,10 +313,24 @@ def _check(container: Container, init: str) -> None:
             raise InvalidArgument(f"bind source {mount.source!r} of {mount.target} must be an absolute path")
 
 
-def _check_sources(mounts: Sequence[Mount]) -> None:
-    """Refuse a bind of what is not on this node."""
+def _make_source(path: Path) -> None:
+    for each in reversed((path, *path.parents)):
+        if not each.exists():
+            try:
+                each.mkdir(exist_ok=True)
+                each.chmod(0o755)
+            except OSError as error:
+                raise InvalidArgument(
+                    f"bind source {path} cannot be created: {error}; choose another"
+                ) from None
+
+
+def _check_sources(mounts: Sequence[Mount], made: Sequence[str]) -> None:
+    """Refuse a bind of what is not on this node, unless it is to be `made`."""
     for mount in mounts:
-        if mount.kind is MountKind.BIND and not os.path.exists(mount.source):
+        if mount.kind is MountKind.BIND and mount.source in made:
+            _make_source(Path(mount.source))
+        elif mount.kind is MountKind.BIND and not os.path.exists(mount.source):
             raise InvalidArgument(
                 f"bind source {mount.source} of {mount.target} does not exist on this node; create it there, "
                 "or constrain the service to nodes that have it"

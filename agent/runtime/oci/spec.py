@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey.errors import InvalidArgument
 from covey.model.node_access import HOST
-from covey.model.specs import Ulimit
+from covey.model.specs import Resources, Ulimit
 
 from .cgroups import CgroupLayout
 from .host_info import HostInfo
@@ -266,11 +266,28 @@ def _resources(container: Container, host: HostInfo) -> dict[str, object]:
             memory["swap"] = asked.memory_bytes  # memory and swap together: the limit is of both
         out["memory"] = memory
     if asked.nano_cpus and "cpu" in limits:
-        quota = asked.nano_cpus * _CPU_PERIOD_US // 1_000_000_000
-        out["cpu"] = {"quota": max(quota, _CPU_QUOTA_US_MIN), "period": _CPU_PERIOD_US}
+        out["cpu"] = {"quota": _quota_us(asked), "period": _CPU_PERIOD_US}
     if asked.pids and "pids" in limits:
         out["pids"] = {"limit": asked.pids}
     return out
+
+
+def _quota_us(asked: Resources) -> int:
+    return max(asked.nano_cpus * _CPU_PERIOD_US // 1_000_000_000, _CPU_QUOTA_US_MIN)
+
+
+def update_flags(asked: Resources, host: HostInfo) -> list[str]:
+    """The flags of the OCI runtime's `update` that set these limits, and lift the others."""
+    flags = {
+        "memory": [f"--memory={asked.memory_bytes or -1}"],
+        "swap": [f"--memory-swap={asked.memory_bytes or -1}"],
+        "cpu": [
+            f"--cpu-quota={_quota_us(asked) if asked.nano_cpus else -1}",
+            f"--cpu-period={_CPU_PERIOD_US}",
+        ],
+        "pids": [f"--pids-limit={asked.pids or -1}"],
+    }
+    return [flag for limit, each in flags.items() if limit in host.limits for flag in each]
 
 
 def _capabilities(container: Container, host: HostInfo, identity: ContainerUser) -> dict[str, Sequence[str]]:

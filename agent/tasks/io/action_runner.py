@@ -2,17 +2,20 @@
 
 import asyncio
 import logging
+import os
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from agent.dns.names import Names
+from agent.dns.resolv_conf import resolv_conf
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import Images, LocalImage
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.network.networks import Networks, Sandbox
 from agent.runtime.runtime import HOST_NETNS, CommandNotStarted, ExecResult, Exit, Runtime
+from agent.tasks.container_files import hosts_file, own_addresses
 from agent.tasks.events import (
     Action,
     ActionFailure,
@@ -33,6 +36,7 @@ from agent.tasks.events import (
     RemoveContainer,
     SignalContainer,
     StartContainer,
+    UpdateContainer,
 )
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.table_queue import ApplyUpdate, UpdateApplied
@@ -63,6 +67,7 @@ _ACTS: dict[type[Action], ActionKind] = {
     AttachNetwork: ActionKind.ATTACH,
     FetchFiles: ActionKind.FETCH,
     CreateContainer: ActionKind.CREATE,
+    UpdateContainer: ActionKind.UPDATE,
     StartContainer: ActionKind.START,
     ClosePorts: ActionKind.CLOSE_PORTS,
     DrainConnections: ActionKind.DRAIN,
@@ -163,6 +168,8 @@ class ActionRunner:
                 pid = await self._create(action)
                 self.forwarder.add(task_id, container.log_origin)
                 return pid
+            case UpdateContainer():
+                await self._update(action)
             case StartContainer(task_id):
                 await self.start_holds.wait_released(task_id)
                 return await self.runtime.start(task_id)
@@ -182,6 +189,8 @@ class ActionRunner:
 
     async def _pull(self, action: PullImage) -> LocalImage:
         """Pull the image, with the cluster's login if the service has no credentials of its own."""
+        if action.known is not None and await asyncio.to_thread(all, map(os.path.isdir, action.known.layers)):
+            return action.known
         if action.from_cluster:
             return await self.pull_from_cluster(action.reference)
         problems = list[str]()
@@ -228,6 +237,21 @@ class ActionRunner:
             await self.runtime.remove(action.task_id)
             raise
         return pid
+
+    async def _update(self, action: UpdateContainer) -> None:
+        task_id, files = action.task_id, dict[str, str]()
+        if action.sandbox is not None:
+            await self.networks.attach(action.sandbox)
+            addresses = own_addresses(action.sandbox, self.networks.gateway_addresses(task_id))
+            for facts in (await self.runtime.describe([task_id])).values():
+                files["hosts"] = hosts_file(facts.hostname, addresses, action.extra_hosts, action.node)
+            if action.resolver is None:
+                self.names.drop_resolver(task_id)
+            else:
+                self.names.set_resolver(action.resolver)
+                await self.names.wait_resolver(task_id)
+                files["resolv.conf"] = resolv_conf(action.resolver)
+        await self.runtime.update(task_id, action.limits, files)
 
     async def _drain(self, drain: DrainConnections) -> None:
         """Wait until the container's connections have ended, or the drain time is over."""

@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 
 async def stop_everything(runtime: Runtime, networks: Networks, database: Database) -> None:
-    """Stop and remove every container and network of this node.
+    """Stop and remove every container and network of this node. The files of one-off tasks stay.
 
     The next agent reports the tasks whose containers ran as stopped. After all have been tried, raises the first error.
     """

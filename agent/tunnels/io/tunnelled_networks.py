@@ -10,7 +10,7 @@ from agent.network.desired.facts import is_encrypted
 from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
-from covey.model.objects import Network
+from covey.model.objects import Network, Subnet
 from covey.model.tables import NetworkTable
 
 from ..tunnels import EncryptedNetwork, Tunnels
@@ -98,6 +98,10 @@ class TunnelledNetworks:
     def gateway_addresses(self, task_id: str) -> tuple[str, ...]:
         """See `Networks.gateway_addresses`."""
         return self._inner.gateway_addresses(task_id)
+
+    def gateway_subnets(self) -> tuple[Subnet, ...]:
+        """See `Networks.gateway_subnets`."""
+        return self._inner.gateway_subnets()
 
     def interfaces(self) -> tuple[str, ...]:
         """See `Networks.interfaces`."""

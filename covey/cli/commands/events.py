@@ -67,7 +67,8 @@ def events(
     """Print what happens in the cluster, as it happens.
 
     Services, nodes, networks, secrets and configs are created, updated and removed; tasks change their state.
-    Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`. The event `autoscale` says
+    Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`; a one-off task that has left
+    its node has `started-without-files`. The event `autoscale` says
     that a service has scaled itself, and why; `run`, that a run of a scheduled job has begun or ended.
     """
     times = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns()))

@@ -38,6 +38,7 @@ from ..show.docker_fields import NETWORK_HEADERS, network_fields
 from ..show.jsonable import json_array, jsonable
 from ..show.pretty import pretty
 from ..show.templates import ListTemplate
+from .container.one_off_changes import connect_network, disconnect_network
 
 SUBNET = ParsedType("subnet", subnet)
 PAIR = ParsedType("key=value", key_value)
@@ -46,6 +47,10 @@ PAIR = ParsedType("key=value", key_value)
 @click.group(cls=DockerCompatGroup)
 def network() -> None:
     """Manage networks."""
+
+
+network.add_command(connect_network)
+network.add_command(disconnect_network)
 
 
 def _ipam_driver(_ctx: click.Context, _parameter: click.Parameter, value: str) -> None:

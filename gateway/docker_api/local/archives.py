@@ -15,10 +15,11 @@ from covey.client.archives import send_archive
 from covey.client.node_calls import NodeCall
 from covey.errors import CoveyError, InvalidArgument
 from covey.v1.archives_pb2 import PathStatus, ReadArchive, ReadPathStatus, WriteArchive
+from covey.v1.containers_pb2 import ListFileChanges
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
 from ..docker_request import is_set
-from ..http_answers import HEADERS
+from ..http_answers import HEADERS, json_answer
 from .local_request import LocalRequest, LocalRoute
 
 log = logging.getLogger(__name__)
@@ -61,6 +62,16 @@ async def write_path(request: LocalRequest) -> web.StreamResponse:
     async with request.call(NodeCallRequest(task_id=container.id, write_archive=asked)) as call:
         await send_archive(call, _body(request.http))
     return web.Response(headers=HEADERS)
+
+
+async def list_changes(request: LocalRequest) -> web.StreamResponse:
+    """Answer `GET /containers/{id}/changes`."""
+    container = await request.find_container()
+    async with request.call(
+        NodeCallRequest(task_id=container.id, list_file_changes=ListFileChanges())
+    ) as call:
+        found = [each async for response in call.responses for each in response.file_changes.changes]
+    return json_answer(200, [{"Path": each.path, "Kind": each.kind} for each in found] or None)
 
 
 async def _send(request: LocalRequest, asked: ReadArchive) -> web.StreamResponse:
@@ -115,4 +126,5 @@ ROUTES: tuple[LocalRoute, ...] = (
     ("GET", "/containers/([^/]+)/archive", read_path),
     ("PUT", "/containers/([^/]+)/archive", write_path),
     ("GET", "/containers/([^/]+)/export", export),
+    ("GET", "/containers/([^/]+)/changes", list_changes),
 )

@@ -5,32 +5,37 @@ Services replace their containers. What only the managers can do with those of o
 
 # shell: asks the agent of this node
 
+import asyncio
 import re
 import time
 from collections.abc import AsyncGenerator
+from contextlib import nullcontext, suppress
 
 import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from covey import docker_json
-from covey.client.node_containers import ContainerStage, NodeContainer, node_containers
-from covey.client.views import LogLine
-from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey import docker_json, limits
+from covey.client.node_containers import (
+    ContainerStage,
+    NodeContainer,
+    log_lines,
+    log_request,
+    node_containers,
+)
+from covey.client.one_offs import OneOffs
+from covey.errors import InvalidArgument, NotFound
 from covey.model.one_offs import starts_once
 from covey.model.signals import signal_number
 from covey.parse.amounts import since_ns
 from covey.v1.containers_pb2 import (
     ContainerDetails,
     ContainerPhase,
-    ReadContainerLog,
     RemoveContainer,
     SignalContainer,
     StopContainer,
     WaitContainer,
 )
-from covey.v1.dispatcher_pb2 import LogOptions
-from covey.v1.logs_pb2 import LogStream
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.types_pb2 import RESTART_CONDITION_NONE
 
@@ -41,9 +46,10 @@ from ..filters import DockerFilters, labelled, parse_filters
 from ..http_answers import HEADERS, json_answer, stream_answer
 from ..log_frames import LogFormat, encode_line, log_format, log_options
 from ..membership import why_no_manager
+from ..reading import shown_task
 from . import one_offs
 from .container_filters import FILTERS, select
-from .local_request import LocalRequest, LocalRoute, id_of, is_one_off, list_containers, name_of
+from .local_request import LocalRequest, LocalRoute, has_process, id_of, is_one_off, list_containers, name_of
 
 _SECONDS_MAX = 10**9
 _WAITS = ("", "not-running", "next-exit", "removed")
@@ -58,7 +64,7 @@ async def _list(request: LocalRequest) -> web.StreamResponse:
     limit = query.get("limit", "") or "0"
     if not re.fullmatch(r"-?\d{1,9}", limit):
         raise InvalidArgument(f"invalid limit {limit!r}; use a number")
-    found = _with_ports(request, await request.containers(sizes=is_set(query, "size")))
+    found = _completed(request, await request.containers(sizes=is_set(query, "size")))
     wanted = select(found, filters, all=is_set(query, "all"), limit=int(limit))
     now_ns = time.time_ns()
     return json_answer(200, [docker_json.listed_container(each, now_ns) for each in wanted])
@@ -68,23 +74,38 @@ async def _inspect(request: LocalRequest) -> web.StreamResponse:
     found = await request.find_container()
     if is_set(request.query, "size"):
         (found,) = await list_containers(request.host, found.id, sizes=True, viewer=request.viewer)
-    return json_answer(200, docker_json.inspected_container(*_with_ports(request, [found])))
+    shown = docker_json.inspected_container(*_completed(request, [found]))
+    return json_answer(200, {**_as_task(request, found), **msgspec.to_builtins(shown)})
 
 
-def _with_ports(request: LocalRequest, containers: list[ContainerDetails]) -> list[NodeContainer]:
-    """Translate containers. Those of one-off tasks get the numbers that the managers have chosen for their ports."""
+def _as_task(request: LocalRequest, container: ContainerDetails) -> dict[str, object]:
+    """Return the fields of a task, if a manager was asked by its id.
 
-    def numbered(container: NodeContainer) -> NodeContainer:
-        spec, service = (
-            container.revision.spec,
-            request.follower.tables.service.get(container.task.service_id),
-        )
-        if spec.one_off is None or service is None or not service.ports:
+    `docker inspect ID` asks for a container first, and the id of a task also finds its container. So it gets both.
+    """
+    tables, wanted = request.follower.tables, request.wanted[0]
+    task = tables.task.get(container.id if container.id.startswith(wanted) else wanted)
+    if task is None or wanted == name_of(container):
+        return {}
+    return msgspec.json.decode(shown_task(tables, tables.network, task), type=dict[str, object])
+
+
+def _completed(request: LocalRequest, containers: list[ContainerDetails]) -> list[NodeContainer]:
+    """Translate containers. One-off tasks get what only managers know: their networks, and the numbers of their ports."""
+    tables = request.follower.tables
+
+    def completed(container: NodeContainer) -> NodeContainer:
+        spec, service = container.revision.spec, tables.service.get(container.task.service_id)
+        if spec.one_off is None or service is None:
             return container
-        spec = replace(spec, endpoint=replace(spec.endpoint, ports=service.ports))
-        return replace(container, revision=replace(container.revision, spec=spec))
+        spec = replace(spec, endpoint=replace(spec.endpoint, ports=service.ports or spec.endpoint.ports))
+        named = filter(None, (tables.network.get(each.target) for each in spec.task.networks))
+        networks = {each.id: each for each in (*container.networks, *named)}
+        return replace(
+            container, revision=replace(container.revision, spec=spec), networks=tuple(networks.values())
+        )
 
-    return [numbered(each) for each in node_containers(containers)]
+    return [completed(each) for each in node_containers(containers)]
 
 
 # --- the start and end of containers ---------------------------------------------------------------
@@ -102,15 +123,20 @@ async def _stop_container(request: LocalRequest, container: ContainerDetails) ->
         if not re.fullmatch(r"-?\d{1,12}", grace):
             raise InvalidArgument(f"invalid timeout {grace!r}; use a number of seconds")
         stop.grace_ms = min(int(grace), _SECONDS_MAX) * 1000
+    if not _is_active(container):
+        return False
     if _restarts(container):
         if stop.signal:
             raise InvalidArgument("a container with --restart gets its own stop signal; leave out --signal")
         await one_offs.stop_restarts(request, container, stop.grace_ms if grace else None)
-    elif container.phase == ContainerPhase.CONTAINER_PHASE_RUNNING:
-        await _run(request, NodeCallRequest(task_id=container.id, stop_container=stop))
     else:
-        return False
+        with suppress(WrongState):  # it has just ended by itself
+            await request.perform(NodeCallRequest(task_id=container.id, stop_container=stop))
     return True
+
+
+def _is_active(container: ContainerDetails) -> bool:
+    return container.restarting or container.phase == ContainerPhase.CONTAINER_PHASE_RUNNING
 
 
 def _restarts(container: ContainerDetails) -> bool:
@@ -122,16 +148,17 @@ async def _restart(request: LocalRequest) -> web.StreamResponse:
     container = await request.find_container()
     if not is_one_off(container) and container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
         raise _cannot_start(container)
-    if container.revision.spec.one_off.auto_remove:
-        raise WrongState(
-            f"{name_of(container)} has --rm, so its end would remove it; stop it, and run it again"
-        )
-    if is_one_off(container):
-        await one_offs.check_manager(request, "start", name_of(container))
-    stopped = await _stop_container(request, container)
-    if is_one_off(container):
-        has_ended = stopped or container.phase == ContainerPhase.CONTAINER_PHASE_EXITED
-        await one_offs.start(request, id_of(container), name_of(container), container.id if has_ended else "")
+    if not is_one_off(container):
+        await _stop_container(request, container)
+        return _done(204)
+    id, name = id_of(container), name_of(container)
+    async with request.manager(one_offs.on_manager("start", name)) as cluster:
+        # With --rm, only the lease keeps it until the start, which takes that over.
+        async with (
+            OneOffs(cluster).holding(id) if container.revision.spec.one_off.auto_remove else nullcontext()
+        ):
+            await _stop_container(request, container)
+        await one_offs.start(request, id, name)
     return _done(204)
 
 
@@ -141,12 +168,13 @@ async def _start(request: LocalRequest) -> web.StreamResponse:
     except NotFound:
         found = await one_offs.find_without_container(request)
         return _done(204 if await one_offs.start(request, found.id, found.name) else 304)
-    if container.phase == ContainerPhase.CONTAINER_PHASE_RUNNING:
+    if container.paused:
+        raise WrongState(f"cannot start a paused container; use `docker unpause {name_of(container)}`")
+    if _is_active(container):
         return _done(304)
     if not is_one_off(container):
         raise _cannot_start(container)
-    ended = container.id if container.phase == ContainerPhase.CONTAINER_PHASE_EXITED else ""
-    return _done(204 if await one_offs.start(request, id_of(container), name_of(container), ended) else 304)
+    return _done(204 if await one_offs.start(request, id_of(container), name_of(container)) else 304)
 
 
 def _cannot_start(container: ContainerDetails) -> NotServed:
@@ -160,16 +188,21 @@ def _cannot_start(container: ContainerDetails) -> NotServed:
 async def _kill(request: LocalRequest) -> web.StreamResponse:
     container = await request.find_container()
     number = _signal(request.query.get("signal") or "KILL")
-    if container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
+    if not _is_active(container):
         raise WrongState(
-            f"Cannot kill container: {request.wanted[0]}: container {container.id} is not running"
+            f"Cannot kill container: {request.wanted[0]}: container {id_of(container)} is not running"
         )
-    if number == signal_number("KILL") and _restarts(container):
+    kills = number == signal_number("KILL")
+    if container.restarting or (kills and _restarts(container)):
         await one_offs.stop_restarts(request, container, 0)
-    else:
-        await _run(
-            request, NodeCallRequest(task_id=container.id, signal_container=SignalContainer(signal=number))
-        )
+        return _done(204)
+    await request.perform(
+        NodeCallRequest(task_id=container.id, signal_container=SignalContainer(signal=number))
+    )
+    if kills:
+        with suppress(NotFound, TimeoutError):  # it had --rm; or it hangs in the kernel, and ends when it can
+            async with asyncio.timeout(limits.rpc_timeout_s):
+                await request.perform(NodeCallRequest(task_id=container.id, wait_container=WaitContainer()))
     return _done(204)
 
 
@@ -181,39 +214,27 @@ def _signal(text: str) -> int:
 
 
 async def _remove(request: LocalRequest) -> web.StreamResponse:
-    force = is_set(request.query, "force")
+    force, volumes = is_set(request.query, "force"), is_set(request.query, "v")
     if is_set(request.query, "link"):
         raise InvalidArgument("containers have no links; leave out --link")
     try:
         container = await request.find_container()
     except NotFound:
         found = await one_offs.find_without_container(request)
-        await one_offs.remove(request, found.id, found.name, force=force)
+        await one_offs.remove(request, found.id, found.name, force=force, volumes=volumes)
         return _done(204)
-    if container.phase == ContainerPhase.CONTAINER_PHASE_RUNNING and not force:
+    if _is_active(container) and not force:
         raise WrongState(
             f"cannot remove container {name_of(container)!r}: container is running: stop the container before removing "
             "or force remove"
         )
     if is_one_off(container):  # the managers may not know yet that it has ended
-        await one_offs.remove(
-            request, id_of(container), name_of(container), force=force or not _restarts(container)
-        )
+        await one_offs.remove(request, id_of(container), name_of(container), force=True, volumes=volumes)
     else:
-        await _run(
-            request, NodeCallRequest(task_id=container.id, remove_container=RemoveContainer(force=force))
+        await request.perform(
+            NodeCallRequest(task_id=container.id, remove_container=RemoveContainer(force=force))
         )
     return _done(204)
-
-
-async def _run(request: LocalRequest, asked: NodeCallRequest) -> None:
-    """Have the agent do something with a container. What its state does not allow any more is `WrongState`."""
-    try:
-        async with request.call(asked) as call:
-            async for _ in call.responses:
-                pass
-    except FailedPrecondition as error:
-        raise WrongState(str(error)) from error
 
 
 def _done(status: int) -> web.Response:
@@ -224,26 +245,46 @@ async def _wait(request: LocalRequest) -> web.StreamResponse:
     container, condition = await request.find_container(), request.query.get("condition", "")
     if condition not in _WAITS:
         raise InvalidArgument(f"invalid condition {condition!r}; use {', '.join(_WAITS[1:])}")
-    has_ended = container.phase == ContainerPhase.CONTAINER_PHASE_EXITED
 
-    async def exit_code() -> AsyncGenerator[bytes, None]:
+    async def answer() -> AsyncGenerator[bytes, None]:
         yield b""  # clients wait for the headers before they start what ends the container
-        awaited: ContainerDetails | None = container
-        if condition == "next-exit" and has_ended and is_one_off(container):
-            awaited = await one_offs.next_container(request, container)
-        if awaited is None:
-            yield msgspec.json.encode({"StatusCode": container.exit_code}) + b"\n"
-            return
-        asked = NodeCallRequest(
-            task_id=awaited.id, wait_container=WaitContainer(removed=condition == "removed")
-        )
-        async with request.call(asked) as call:
-            async for response in call.responses:
-                known = response.exited.HasField("code")
-                code = response.exited.code if known else docker_json.UNKNOWN_EXIT_CODE
-                yield msgspec.json.encode({"StatusCode": code}) + b"\n"
+        if is_one_off(container):
+            code = await _wait_for_one_off(request, container, condition)
+        else:
+            code = await _exit_code(request, container.id, removed=condition == "removed")
+        yield msgspec.json.encode({"StatusCode": code}) + b"\n"
 
-    return await stream_answer(request.http, "application/json", exit_code())
+    return await stream_answer(request.http, "application/json", answer())
+
+
+async def _wait_for_one_off(request: LocalRequest, container: ContainerDetails, condition: str) -> int:
+    """Return the exit code of the run that a condition means: for `removed`, the last one."""
+    code = _last_exit_code(container)
+    if condition in ("", "not-running") and not _is_active(container):
+        return code
+    found = container if has_process(container) else await one_offs.next_container(request, container)
+    while found is not None:
+        code = await _exit_code(request, found.id) if has_process(found) else _last_exit_code(found)
+        if condition != "removed":
+            return code
+        found = await one_offs.next_container(request, found)
+    await one_offs.until_removed(request, id_of(container))
+    return code
+
+
+def _last_exit_code(container: ContainerDetails) -> int:
+    is_unknown = container.phase == ContainerPhase.CONTAINER_PHASE_EXITED and not container.HasField(
+        "exit_code"
+    )
+    return docker_json.UNKNOWN_EXIT_CODE if is_unknown else container.exit_code
+
+
+async def _exit_code(request: LocalRequest, task_id: str, *, removed: bool = False) -> int:
+    async with request.call(
+        NodeCallRequest(task_id=task_id, wait_container=WaitContainer(removed=removed))
+    ) as call:
+        (exited,) = [response.exited async for response in call.responses]
+    return exited.code if exited.HasField("code") else docker_json.UNKNOWN_EXIT_CODE
 
 
 async def _prune(request: LocalRequest) -> web.StreamResponse:
@@ -270,9 +311,9 @@ async def _pruned(request: LocalRequest, container: NodeContainer, manages: bool
     spec = container.revision.spec
     try:
         if spec.one_off is None and container.phase is ContainerStage.EXITED:
-            await _run(request, NodeCallRequest(task_id=container.id, remove_container=RemoveContainer()))
+            await request.perform(NodeCallRequest(task_id=container.id, remove_container=RemoveContainer()))
         elif spec.one_off is not None and container.phase is not ContainerStage.RUNNING and manages:
-            if spec.one_off.auto_remove:  # it is about to start, or to be removed
+            if spec.one_off.auto_remove or container.restarting:  # it is about to start, or to be removed
                 return False
             ended = starts_once(spec) and container.phase is ContainerStage.EXITED
             await one_offs.remove(request, container.task.service_id, spec.name, force=ended)
@@ -296,15 +337,7 @@ async def _logs(request: LocalRequest) -> web.StreamResponse:
     container, query = await request.find_container(), request.query
     options, until_ns = log_options(query), time_ns(query.get("until", ""))
     form = log_format(query, "", container.revision.spec.task.container.tty)
-    selection = LogOptions(
-        follow=options.follow,
-        tail=options.tail,
-        since_ns=options.since_ns,
-        no_stdout=options.no_stdout,
-        no_stderr=options.no_stderr,
-    )
-    asked = ReadContainerLog(options=selection, until_ns=until_ns)
-    lines = _lines(request, NodeCallRequest(task_id=container.id, read_container_log=asked), form)
+    lines = _lines(request, log_request(container.id, options, until_ns), form)
     kind = "multiplexed" if form.frames else "raw"
     return await stream_answer(request.http, f"application/vnd.docker.{kind}-stream", lines)
 
@@ -315,52 +348,7 @@ async def _lines(
     yield b""  # the headers, before the first line is there
     async with request.call(asked) as call:
         async for response in call.responses:
-            yield b"".join(
-                encode_line(
-                    LogLine(
-                        each.task_id,
-                        each.node_id,
-                        each.at_ns,
-                        each.stream == LogStream.LOG_STREAM_STDERR,
-                        each.data,
-                        each.partial,
-                    ),
-                    form,
-                )
-                for each in response.log_lines.records
-            )
-
-
-# --- what services do ------------------------------------------------------------------------------
-
-
-async def _refuse_name(request: LocalRequest) -> web.StreamResponse:
-    container = await request.find_container()
-    if is_one_off(container):
-        raise NotServed(
-            f"{name_of(container)} keeps its name; remove it, and run it again with another --name"
-        )
-    raise NotServed(
-        f"container {name_of(container)} is called like its task; to give it a name in the cluster's DNS, use a network "
-        "alias: covey service update --network-add name=NETWORK,alias=NAME"
-    )
-
-
-async def _refuse_pause(request: LocalRequest) -> web.StreamResponse:
-    stop = _command("stop", await request.find_container())
-    raise NotServed(f"a paused container would still get requests; stop it for a while with `{stop}`")
-
-
-async def _refuse_unpause(request: LocalRequest) -> web.StreamResponse:
-    container = await request.find_container()
-    raise WrongState(
-        f"Container {name_of(container)} is not paused, as Covey pauses none; "
-        f"if it was stopped, use `{_command('start', container)}`"
-    )
-
-
-def _command(verb: str, container: ContainerDetails) -> str:
-    return f"{'docker' if is_one_off(container) else 'covey service'} {verb} {container.revision.spec.name}"
+            yield b"".join(encode_line(each, form) for each in log_lines(response))
 
 
 ROUTES: tuple[LocalRoute, ...] = (
@@ -372,9 +360,6 @@ ROUTES: tuple[LocalRoute, ...] = (
     ("POST", "/containers/([^/]+)/start", _start),
     ("POST", "/containers/([^/]+)/kill", _kill),
     ("POST", "/containers/([^/]+)/wait", _wait),
-    ("POST", "/containers/([^/]+)/rename", _refuse_name),
-    ("POST", "/containers/([^/]+)/pause", _refuse_pause),
-    ("POST", "/containers/([^/]+)/unpause", _refuse_unpause),
     ("POST", "/containers/prune", _prune),
     ("DELETE", "/containers/([^/]+)", _remove),
 )

@@ -14,18 +14,19 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.connection import open_socket
 from covey.client.host import Host
 from covey.client.node_calls import NodeCall, call_agent
-from covey.errors import InvalidArgument, NotFound, Unavailable
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.ids import is_id
 from covey.io.unix_socket import is_served
 from covey.io.waiting import poll_until
 from covey.model.names import container_name
 from covey.model.objects import Revision, Task
-from covey.v1.containers_pb2 import ContainerDetails, ListContainers
+from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, ListContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import from_message
 
 from ...callers import find_caller
 from ...follower import Follower
+from ..errors import WrongState
 from ..http_answers import read_body
 from ..membership import is_node, why_no_manager
 
@@ -61,6 +62,15 @@ class LocalRequest:
         async with open_socket(self.host, "agent") as channel, call_agent(channel, request) as call:
             yield call
 
+    async def perform(self, request: NodeCallRequest) -> None:
+        """Have the agent do something with a container. What its state does not allow any more is `WrongState`."""
+        try:
+            async with self.call(request) as call:
+                async for _ in call.responses:
+                    pass
+        except FailedPrecondition as error:
+            raise WrongState(str(error)) from error
+
     @asynccontextmanager
     async def manager(self, instead: str = "") -> AsyncIterator[ClusterClient]:
         """Connect to this host's manager, in the name of the client. `instead` says what to do if it has none."""
@@ -71,10 +81,9 @@ class LocalRequest:
             yield cluster
 
     async def containers(self, *, sizes: bool = False) -> list[ContainerDetails]:
-        """Return all containers of this node; of a one-off task, the newest. A host that is in no cluster has none."""
+        """Return all containers of this node, the oldest first. A host that is in no cluster has none."""
         found = await list_containers(self.host, sizes=sizes, viewer=self.viewer)
-        found.sort(key=lambda each: each.created_ns)
-        return list({id_of(each): each for each in found}.values())
+        return sorted(found, key=lambda each: each.created_ns)
 
     async def find_container(self) -> ContainerDetails:
         """Return the container that the path names: by its id, its name, or the beginning of its id.
@@ -87,7 +96,7 @@ class LocalRequest:
         if is_id(id):
             with suppress(NotFound):
                 containers = await list_containers(self.host, id)
-                if found := [each for each in containers if wanted in (each.id, name_of(each))]:
+                if found := [each for each in containers if wanted in (id, name_of(each))]:
                     return found[0]
         containers = await self.containers()
         # The newest: the container of a removed one-off task may still be stopping when its name is used again.
@@ -157,6 +166,13 @@ def name_of(container: ContainerDetails) -> str:
 def is_one_off(container: ContainerDetails) -> bool:
     """Return whether a container is that of a one-off task."""
     return container.revision.spec.HasField("one_off")
+
+
+def has_process(container: ContainerDetails) -> bool:
+    """Return whether the container of its task runs, or waits for its start."""
+    if is_one_off(container):
+        return container.prepared or container.phase == ContainerPhase.CONTAINER_PHASE_RUNNING
+    return container.phase != ContainerPhase.CONTAINER_PHASE_EXITED
 
 
 def id_of(container: ContainerDetails) -> str:

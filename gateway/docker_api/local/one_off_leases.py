@@ -16,7 +16,7 @@ from covey import limits
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_offs import NotStarted, OneOffs
-from covey.errors import NotFound
+from covey.errors import NotFound, Refused
 from covey.io import call_errors
 
 log = logging.getLogger(__name__)
@@ -49,8 +49,8 @@ def hold_until_started(host: Host, service_id: str, task_id: str) -> None:
 
 
 @asynccontextmanager
-async def held_by_caller(host: Host, service_id: str) -> AsyncIterator[None]:
-    """Keep a container while the block lasts, and remove it then."""
+async def held_by_caller(host: Host, service_id: str, detached: asyncio.Event) -> AsyncIterator[None]:
+    """Keep a container while the block lasts, and remove it then. If the caller has `detached`, it goes on instead."""
     _ATTACHED.add(service_id)
     try:
         await _stop_holding(service_id)
@@ -60,7 +60,17 @@ async def held_by_caller(host: Host, service_id: str) -> AsyncIterator[None]:
                 await answered.wait()
     finally:
         _ATTACHED.discard(service_id)
-        await remove_anyway(host, service_id)
+        if detached.is_set():
+            await asyncio.wait(
+                [_in_background(f"release container {service_id}", _release(host, service_id))]
+            )
+        else:
+            await remove_anyway(host, service_id)
+
+
+async def _release(host: Host, service_id: str) -> None:
+    async with connect(host) as cluster:
+        await OneOffs(cluster).release(service_id)
 
 
 @asynccontextmanager
@@ -73,7 +83,7 @@ async def held_while_starting(host: Host, runs: OneOffs, service_id: str) -> Asy
             yield
         if service_id not in _ATTACHED:
             await runs.release(service_id)
-    except (NotStarted, asyncio.CancelledError):
+    except (Refused, asyncio.CancelledError):
         await remove_anyway(host, service_id)
         raise
     finally:

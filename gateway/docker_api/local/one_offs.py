@@ -1,13 +1,13 @@
 """One-off tasks as Docker's containers: their start, their input and output, and their end.
 
-Clients know such a container by the id and the name of its service. Each start after the first has a new task with a new
-container, and the newest one stands for all.
+Clients know such a container by the id and the name of its service. Each start after the first has a new task, which
+gets the files of the last. The agent lists them as one container.
 """
 
 # shell: asks the manager and the agent of this node
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Coroutine, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, nullcontext, suppress
 
 from aiohttp import web
@@ -17,19 +17,19 @@ from covey.client.node_calls import NodeCall
 from covey.client.one_offs import IsService, NotStarted, OneOffs, OneOffTask, attach_request
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
-from covey.io.waiting import cancel_and_wait, poll_until
+from covey.io.waiting import cancel_and_wait
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, OneOffState
-from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, WatchContainers
+from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, WaitContainer, WatchContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.types_pb2 import TASK_STATE_STARTING
 
 from ..docker_request import is_set
 from ..errors import WrongState
 from ..membership import why_no_manager
-from .hijack import Hijacked, HijackedStream, hijack
-from .local_request import LocalRequest, id_of, list_containers, name_of
+from .hijack import Hijacked, HijackedStream, detach_keys, hijack
+from .local_request import LocalRequest, has_process, id_of, is_one_off, name_of
 from .one_off_leases import held_by_caller, held_while_starting
 
-_REMOVAL_CHECK_S = 0.05
 _WORDS = {NO_COMMAND: "executable file not found", NOT_EXECUTABLE: "permission denied"}
 """The `docker` command takes its exit code from these words in a message."""
 
@@ -43,14 +43,20 @@ def start_error(error: NotStarted) -> CoveyError:
     return InvalidArgument(str(error) if words in str(error) else f"{error} ({words})")
 
 
-def _on_manager(verb: str, name: str) -> str:
+def on_manager(verb: str, name: str) -> str:
+    """Say what to do on a host without a manager."""
     return f"{name} is a one-off task of the cluster; use `covey {verb} {name}` on a manager"
 
 
-async def check_manager(request: LocalRequest, verb: str, name: str) -> None:
-    """Raise `Unavailable` unless this host has a manager, before something is done by half."""
-    async with request.manager(_on_manager(verb, name)):
-        pass
+async def until_ends_are_known(
+    request: LocalRequest, runs: OneOffs, containers: Iterable[ContainerDetails]
+) -> None:
+    """Wait until the managers know of those of these containers that have just ended on this node."""
+    for each in containers:
+        known = request.follower.tables.task.get(each.id)
+        has_run = each.task.status.state >= TASK_STATE_STARTING and is_one_off(each)
+        if has_run and not has_process(each) and not (known and known.status.state.terminal):
+            await runs.wait_ended(id_of(each), each.id)
 
 
 async def find_without_container(request: LocalRequest) -> OneOffTask:
@@ -68,17 +74,15 @@ async def find_without_container(request: LocalRequest) -> OneOffTask:
 # --- the start -------------------------------------------------------------------------------------
 
 
-async def start(request: LocalRequest, id: str, name: str, ended_task_id: str = "") -> bool:
-    """Start a container, and wait until its command runs. Returns False if it ran already.
-
-    `ended_task_id` has ended on this node, which the managers may not know yet.
-    """
-    async with request.manager(_on_manager("start", name)) as cluster:
+async def start(request: LocalRequest, id: str, name: str) -> bool:
+    """Start a container, and wait until its command runs. Returns False if it ran already."""
+    async with request.manager(on_manager("start", name)) as cluster:
         runs = OneOffs(cluster)
-        if ended_task_id:
-            await runs.wait_ended(id, ended_task_id)
+        await until_ends_are_known(
+            request, runs, await request.containers()
+        )  # its own, and who had its ports
         found = await runs.get(id)
-        if found.state in (OneOffState.RUNNING, OneOffState.RESTARTING):
+        if found.state.is_active:
             return False
         removes = found.spec.one_off is not None and found.spec.one_off.auto_remove
         try:
@@ -90,6 +94,8 @@ async def start(request: LocalRequest, id: str, name: str, ended_task_id: str = 
                 await _until_attached(id)
                 await runs.start(task_id)
                 await runs.wait_started(id, task_id)
+                if found.spec.endpoint.ports:
+                    await request.follower.read()  # so that the next inspection has their numbers
         except NotStarted as error:
             raise start_error(error) from error
     return True
@@ -108,22 +114,12 @@ async def next_container(request: LocalRequest, ended: ContainerDetails) -> Cont
         async for response in call.responses:
             # The first one is empty, and says that none is missed from now on.
             event = response.container_event
-            if event.kind and (event.id != id_of(ended) or event.action not in ("create", "destroy")):
+            if event.kind and (event.id != id_of(ended) or event.action not in ("prepare", "destroy")):
                 continue
             found = next((each for each in await request.containers() if id_of(each) == id_of(ended)), None)
-            if found is not None and found.id != ended.id:
+            if found is None or has_process(found) or found.started_ns != ended.started_ns:
                 return found
-            # The old one can go before the new one comes.
-            if found is None and not await _exists(request, id_of(ended)):
-                return None
     raise Unavailable("the agent of this node has ended; try again")
-
-
-async def _exists(request: LocalRequest, id: str) -> bool:
-    if await why_no_manager(request.host):
-        return False
-    async with request.manager() as cluster:
-        return any(each.id == id for each in await OneOffs(cluster).list())
 
 
 # --- input and output ------------------------------------------------------------------------------
@@ -136,11 +132,13 @@ async def attach(request: LocalRequest, container: ContainerDetails) -> web.Stre
         is_set(request.query, "stdin") and spec.task.container.open_stdin,
         not spec.task.container.tty,
     )
+    keys = detach_keys(request.query.get("detachKeys", ""))
     async with AsyncExitStack() as stack:
-        if container.phase != ContainerPhase.CONTAINER_PHASE_EXITED:
+        detached = asyncio.Event()
+        if has_process(container):
             unstarted = container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING
             if unstarted and spec.one_off.auto_remove and not await why_no_manager(request.host):
-                await stack.enter_async_context(held_by_caller(request.host, id))
+                await stack.enter_async_context(held_by_caller(request.host, id, detached))
             call = await stack.enter_async_context(_attached(request, container.id, stdin=stdin))
             stream = await _hijack(request, stack, frames)
         elif not is_set(request.query, "stream"):
@@ -156,7 +154,8 @@ async def attach(request: LocalRequest, container: ContainerDetails) -> web.Stre
             finally:
                 attached.set()
                 del _ATTACHING[attached]
-        await _converse(request, stream, call, stdin=stdin)
+        feeding = _feed(stream, call, b"" if frames else keys, detached) if stdin else None
+        await _converse(request, stream, call, feeding)
     return Hijacked()
 
 
@@ -176,9 +175,17 @@ async def _attached(
         yield call
 
 
-async def _converse(request: LocalRequest, stream: HijackedStream, call: NodeCall, *, stdin: bool) -> None:
+async def _feed(stream: HijackedStream, call: NodeCall, keys: bytes, detached: asyncio.Event) -> None:
+    if await stream.feed(call, keys):
+        detached.set()
+        stream.close()
+
+
+async def _converse(
+    request: LocalRequest, stream: HijackedStream, call: NodeCall, feed: Coroutine[None, None, None] | None
+) -> None:
     stdout, stderr = (is_set(request.query, name) for name in ("stdout", "stderr"))
-    feeding = [asyncio.create_task(stream.feed(call))] if stdin else []
+    feeding = [asyncio.create_task(feed)] if feed else []
     try:
         while (response := await call_errors.unless_failed(feeding, anext(call.responses, None))) is not None:
             await stream.write_output(response, stdout=stdout, stderr=stderr)
@@ -199,22 +206,27 @@ async def resize_terminal(request: LocalRequest, task_id: str, rows: int, column
 
 async def stop_restarts(request: LocalRequest, container: ContainerDetails, grace_ms: int | None) -> None:
     """Stop a container that has a restart policy. Only the managers can keep it from starting again."""
-    async with request.manager(_on_manager("stop", name_of(container))) as cluster:
+    async with request.manager(on_manager("stop", name_of(container))) as cluster:
         await OneOffs(cluster).stop(id_of(container), grace_ms)
 
 
-async def remove(request: LocalRequest, id: str, name: str, *, force: bool) -> None:
+async def remove(request: LocalRequest, id: str, name: str, *, force: bool, volumes: bool = False) -> None:
     """Remove a one-off task, and wait until this node has no container of it."""
-    async with request.manager(_on_manager("rm", name)) as cluster:
+    async with request.manager(on_manager("rm", name)) as cluster:
         try:
-            await OneOffs(cluster).remove(id, force=force)
+            await OneOffs(cluster).remove(id, force=force, volumes=volumes)
         except FailedPrecondition as error:
             raise WrongState(str(error)) from error
 
-    async def is_gone() -> bool:
-        return id not in map(id_of, await list_containers(request.host))
-
-    if not await poll_until(is_gone, _REMOVAL_CHECK_S, limits.task_action_timeout_s):
+    try:
+        async with asyncio.timeout(limits.task_action_timeout_s):
+            await until_removed(request, id)
+    except TimeoutError:
         raise Unavailable(
             f"{name} is removed, but this node still has its container; `covey system audit --local` says why"
-        )
+        ) from None
+
+
+async def until_removed(request: LocalRequest, id: str) -> None:
+    """Wait until this node has nothing of a one-off task, however long that takes."""
+    await request.perform(NodeCallRequest(wait_container=WaitContainer(one_off_id=id)))

@@ -2,17 +2,30 @@
 
 import re
 
-from . import archives, cluster_images, containers, disk_usage, images, one_off_create, usage, volumes
+from . import (
+    archives,
+    bridge,
+    cluster_images,
+    containers,
+    disk_usage,
+    images,
+    one_off_changes,
+    one_off_create,
+    usage,
+    volumes,
+)
 from . import exec as exec_routes
 from .local_request import LocalHandler, LocalRoute
 
 _ROUTES: tuple[LocalRoute, ...] = (
     *archives.ROUTES,
+    *bridge.ROUTES,
     *cluster_images.ROUTES,
     *containers.ROUTES,
     *disk_usage.ROUTES,
     *exec_routes.ROUTES,
     *images.ROUTES,
+    *one_off_changes.ROUTES,
     *one_off_create.ROUTES,
     *usage.ROUTES,
     *volumes.ROUTES,

@@ -1,29 +1,40 @@
 """Creates and starts the tasks of one-off tasks in a draft, as people ask."""
 
+from collections.abc import Sequence
 from random import Random
 
 from msgspec.structs import replace
 
 from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.feature_level import SINGLE_CONTAINERS
 from covey.ids import new_id
-from covey.model.objects import Meta, Revision, Service, Task, TaskStatus
-from covey.model.one_offs import newest_task
+from covey.model.names import node_name
+from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
+from covey.model.one_offs import newest_task, node_with_files
 from covey.model.specs import ServiceSpec
-from covey.model.states import TaskState
-from manager.control.services.changes import get_service, put_service
+from covey.model.states import Availability, NodeState, TaskState
+from manager.allocator.ports import services_naming
+from manager.control.services.changes import check_ports, get_service, put_service
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 
 
 def create(
-    draft: Draft, spec: ServiceSpec, rng: Random, now_ns: int, author: str = "", *, leased: bool = False
+    draft: Draft,
+    spec: ServiceSpec,
+    rng: Random,
+    now_ns: int,
+    author: str = "",
+    *,
+    leased: bool = False,
+    wording: str = "",
 ) -> Task:
     """Store a one-off task, and return its task, which is only to be prepared. The spec has been validated."""
     if spec.one_off is None:
         raise InvalidArgument("one-off: the spec is that of a service; use `covey service create`")
-    service = put_service(draft, spec, rng, author)
+    service = put_service(draft, spec, rng, author, docker_wording=wording)
     draft.put(replace(service, unstarted=True))
     if leased:
         set_leased(draft, service.id, leased=True)
@@ -36,24 +47,44 @@ def prepare(
     """Return the task that waits for its start. If all have ended, make one."""
     if leased:
         set_leased(draft, service_id, leased=True)
-    service, current = _get(draft, service_id)
+    service, current = get_one_off(draft, service_id)
     tasks = draft.find(Task, BY_SERVICE, service.id)
     last = newest_task(tasks)
     assert last is not None, "the newest task of a slot is never deleted"
     if service.unstarted and last.desired_state.wants_up and not last.status.state.terminal:
         return last
+    _require_files(draft, service.name, tasks)
     if not all(task.status.state.terminal for task in tasks):
         raise FailedPrecondition(
             f"{service.name} has not ended; `covey service ps {service.name}` shows its state"
         )
+    check_ports(draft, current.spec, None)
     # A plan that restarts it at this moment conflicts with these writes.
     for task in tasks:
         if task.desired_state.wants_up:
             draft.put(replace(task, desired_state=TaskState.SHUTDOWN))
     revision = next_revision(service, current, current.spec, rng, force=True, author=author)
     draft.put(revision)
-    draft.put(replace(adopt(service, current, revision), stopped=False, unstarted=True))
+    draft.put(replace(adopt(service, current, revision), stopped=False, unstarted=True, ended=False))
     return _put_task(draft, revision, rng, now_ns, last.meta.created_at_ns)
+
+
+def _require_files(draft: Draft, name: str, tasks: Sequence[Task]) -> None:
+    """Refuse a start while the node with the files takes no tasks. One of an older release keeps no files."""
+    if not (node_id := node_with_files(tasks)):
+        return
+    node, anew = draft.get(Node, node_id), f"`covey rm {name}` and `covey run` begin without them"
+    if node is None:
+        raise FailedPrecondition(f"the files of {name} were on a node that has been removed; {anew}")
+    if node.description.feature_level < SINGLE_CONTAINERS.level:
+        return
+    where = f"the files of {name} are on node {node_name(node)}"
+    if node.status.state is NodeState.DOWN:
+        raise FailedPrecondition(f"{where}, which is down; start it when the node is back, or {anew}")
+    if node.spec.availability is not Availability.ACTIVE:
+        raise FailedPrecondition(
+            f"{where}, which takes no tasks; use `covey node update --availability active {node_name(node)}` first"
+        )
 
 
 def start(draft: Draft, task_id: str) -> None:
@@ -61,9 +92,14 @@ def start(draft: Draft, task_id: str) -> None:
     task = draft.get(Task, task_id)
     if task is None:
         raise NotFound(f"there is no task {task_id!r}; `covey ps --all` lists one-off tasks")
-    service, revision = _get(draft, task.service_id)
+    service, revision = get_one_off(draft, task.service_id)
     waits = task.desired_state is TaskState.READY and not task.status.state.terminal
     if waits and service.unstarted and not service.stopped:
+        check_ports(draft, revision.spec, None)
+        for other in services_naming(
+            draft, {port.published_port for port in revision.spec.endpoint.ports} - {0}
+        ):
+            draft.require(other)  # so that it cannot start at the same time
         desired = TaskState.COMPLETE if revision.spec.mode.kind.job else TaskState.RUNNING
         draft.put(replace(task, desired_state=desired))
         draft.put(replace(service, unstarted=False))
@@ -71,7 +107,7 @@ def start(draft: Draft, task_id: str) -> None:
 
 def set_leased(draft: Draft, service_id: str, *, leased: bool) -> None:
     """Begin or end the lease of a one-off task."""
-    service, revision = _get(draft, service_id)
+    service, revision = get_one_off(draft, service_id)
     if leased and not (revision.spec.one_off and revision.spec.one_off.auto_remove):
         raise FailedPrecondition(
             f"{service.name} is kept after its end; only a task with --rm can have a lease"
@@ -79,7 +115,8 @@ def set_leased(draft: Draft, service_id: str, *, leased: bool) -> None:
     draft.put(replace(service, leased=leased))
 
 
-def _get(draft: Draft, service_id: str) -> tuple[Service, Revision]:
+def get_one_off(draft: Draft, service_id: str) -> tuple[Service, Revision]:
+    """Return a one-off task that can be changed, with its current revision."""
     service = get_service(draft, service_id)
     revision = current_revision(draft, service)
     if revision.spec.one_off is None:

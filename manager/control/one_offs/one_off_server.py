@@ -8,10 +8,15 @@ import time
 from contextlib import suppress
 from random import Random
 
+from msgspec.structs import replace
+
 from covey.errors import Conflict
-from covey.feature_level import ONE_OFFS
+from covey.feature_level import ONE_OFFS, SINGLE_CONTAINERS
 from covey.model.objects import Service
+from covey.model.one_offs import mode_for
+from covey.model.specs import ServiceSpec
 from covey.v1 import control_pb2 as pb
+from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.services.changes import remove_service
@@ -20,7 +25,7 @@ from manager.control.services.spec_checker import RequireFeature, SpecChecker
 from manager.store.draft import Draft
 from manager.store.store import Store
 
-from . import changes
+from . import changes, updates
 from .leases import Leases
 
 LEASE_CHECK_MS = 2_000
@@ -48,6 +53,7 @@ class OneOffServer:
             bind(ControlService.prepare_one_off, self._prepare),
             bind(ControlService.start_one_off, self._start),
             bind(ControlService.lease_one_off, self._lease),
+            bind(ControlService.change_one_off, self._change),
         ]
 
     async def _create(self, request: pb.CreateOneOffRequest, caller: Caller) -> pb.CreateOneOffResponse:
@@ -57,7 +63,13 @@ class OneOffServer:
         )
         task = await self._store.update(
             lambda draft: changes.create(
-                draft, spec, self._rng, time.time_ns(), self._author(draft, caller), leased=request.leased
+                draft,
+                spec,
+                self._rng,
+                time.time_ns(),
+                self._author(draft, caller),
+                leased=request.leased,
+                wording=request.docker_wording,
             )
         )
         return pb.CreateOneOffResponse(service_id=task.service_id, task_id=task.id, warnings=warnings)
@@ -80,6 +92,17 @@ class OneOffServer:
         self._leases.renew(id)
         await self._store.update(lambda draft: changes.set_leased(draft, id, leased=not request.release))
         return pb.LeaseOneOffResponse()
+
+    async def _change(self, request: pb.ChangeOneOffRequest, caller: Caller) -> pb.ChangeOneOffResponse:
+        self._require_feature(*SINGLE_CONTAINERS)
+        spec = from_message(request.spec, ServiceSpec)
+        self._specs.check(replace(spec, mode=mode_for(spec.task.restart)))
+        await self._store.update(
+            lambda draft: updates.change(
+                draft, request.service_id, request.version, spec, request.docker_wording
+            )
+        )
+        return pb.ChangeOneOffResponse()
 
     def _author(self, draft: Draft, caller: Caller) -> str:
         return author_of(draft, caller, self._node_id)

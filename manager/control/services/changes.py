@@ -12,14 +12,15 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
-from covey.feature_level import DOCKER_WORDING, cluster_level
+from covey.feature_level import DOCKER_WORDING, SINGLE_CONTAINERS, cluster_level
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.access import with_limits_kept
 from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
-from covey.model.objects import Cluster, Network, Node, Revision, Service, UpdateStatus
+from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
+from covey.model.one_offs import follows_docker, is_over
 from covey.model.routes import uses_ingress
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
 from covey.model.stacks import StackMaker, maker_of, stack_of
@@ -84,9 +85,9 @@ def put_service(
     require_login(draft, spec, None)
     refer_to_image(draft, spec)
     service_id = new_id(rng)
-    revision = first_revision(service_id, with_files(draft, _with_networks(draft, spec)), rng, author=author)
+    revision = first_revision(service_id, with_files(draft, with_networks(draft, spec)), rng, author=author)
     service = adopt(Service(id=service_id, name=spec.name), None, revision)
-    draft.put(_with_wording(draft, revision, docker_wording))
+    draft.put(with_wording(draft, revision, docker_wording))
     draft.put(service)
     return service
 
@@ -124,7 +125,7 @@ def update_service(
         spec = replace(spec, mode=mode)  # also if the candidate is to scale itself
     if spec == current.spec and not (scale and mode != stable_revision(draft, service).spec.mode):
         if docker_wording:
-            draft.put(_with_wording(draft, current, docker_wording))
+            draft.put(with_wording(draft, current, docker_wording))
             draft.touch(_updated_to_same(resume(service)))
         elif (after := resume(service)) != service:
             draft.put(after)
@@ -134,7 +135,7 @@ def update_service(
     require_login(draft, spec, current.spec)
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
-    revision = _with_wording(draft, revision, docker_wording)
+    revision = with_wording(draft, revision, docker_wording)
     service = after_update(draft, service, current.spec, spec)
     service = trials.adopt_update(draft, service, current, revision, scale=scale)
     if service.schedule is not None and spec.task.force_update > current.spec.task.force_update:
@@ -163,7 +164,7 @@ def _updated_to_same(service: Service) -> Service:
     return replace(service, previous_revision_id=service.revision_id, update_status=status)
 
 
-def _with_wording(view: View, revision: Revision, wording: str) -> Revision:
+def with_wording(view: View, revision: Revision, wording: str) -> Revision:
     """Add how a Docker client wrote the spec, once all managers can store that."""
     if not wording or cluster_level(view.all(Cluster)) < DOCKER_WORDING.level:
         return revision
@@ -186,7 +187,7 @@ def requested_spec(draft: Draft, current: Revision, spec: ServiceSpec, *, force:
             "mode: the mode of a service cannot be changed; remove the service and create it again",
             field="mode",
         )
-    spec = _with_networks(draft, _with_credentials(with_kept_replicas(spec, current.spec), current.spec))
+    spec = with_networks(draft, _with_credentials(with_kept_replicas(spec, current.spec), current.spec))
     spec = with_files(draft, spec, files_of(current.spec))
     if force:
         spec = replace(spec, task=replace(spec.task, force_update=current.spec.task.force_update + 1))
@@ -226,7 +227,7 @@ def roll_back_service(
     if automatic:
         revision = replace(revision, spec=with_limits_kept(revision.spec, current.spec))
     revision = with_present_files(draft, current, revision)
-    spec = _with_networks(draft, revision.spec)  # they may have been removed
+    spec = with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)
     require_login(draft, spec, current.spec)
@@ -325,8 +326,8 @@ def _refuse_one_off(view: View, service: Service) -> None:
     """Refuse to change a one-off task as a service, which would run its command again."""
     if current_revision(view, service).spec.one_off is not None:
         raise FailedPrecondition(
-            f"{service.name} is a one-off task; `covey start {service.name}` runs it again, and for other settings "
-            "use `covey rm` and `covey run`"
+            f"{service.name} is a one-off task; `covey start {service.name}` runs it again, and `covey update` "
+            "changes its limits and restart policy; for other settings use `covey rm` and `covey run`"
         )
 
 
@@ -342,7 +343,7 @@ def get_service(draft: Draft, service_id: str) -> Service:
     return trials.after_promotion(service)
 
 
-def _with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
+def with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
     """Return the spec with its networks given by id. Refuses networks that a service cannot use."""
     attachments, networks = [], []
     for attachment in spec.task.networks:
@@ -420,7 +421,8 @@ def claim_endpoint(
     """Refuse the new ports, routes and backups of a service that it cannot have because of others, or of older nodes."""
     require_upgraded_nodes(draft.all(Node), spec.endpoint, (before or ServiceSpec()).endpoint)
     require_able_nodes(draft, spec, before)
-    check_ports(draft, spec, before, together)
+    if not follows_docker(spec):  # such a container may be created while another still has its port
+        check_ports(draft, spec, before, together)
     claim_routes(draft, spec, before, together)
 
 
@@ -434,7 +436,12 @@ def check_ports(
     new = (port for port in spec.endpoint.ports if before is None or port not in before.endpoint.ports)
     numbered = [each for port in new for each in port.opened() if each.published_port]
     for other in services_naming(view, {port.published_port for port in numbered}):
-        if other.name == spec.name or other.name in together or other.pending_delete:
+        if (
+            other.name == spec.name
+            or other.name in together
+            or other.pending_delete
+            or _has_just_ended(view, other)
+        ):
             continue
         for port in claimed_ports(view, other):
             if any(map(port.excludes, numbered)):
@@ -442,11 +449,19 @@ def check_ports(
                 raise ResourceExhausted(f"port {text} is taken by {_holder_text(view, other, spec)}")
 
 
+def _has_just_ended(view: View, service: Service) -> bool:
+    """Tell whether this is a one-off task whose ports the next plan frees."""
+    spec = current_revision(view, service).spec
+    frees = spec.one_off is not None and cluster_level(view.all(Cluster)) >= SINGLE_CONTAINERS.level
+    return frees and is_over(service, spec, view.find(Task, BY_SERVICE, service.id))
+
+
 def _holder_text(view: View, holder: Service, asking: ServiceSpec) -> str:
     """Name the service that has a port, and say how `asking` gets that."""
     spec, name = current_revision(view, holder).spec, holder.name
     if spec.one_off is not None:
-        return f"the one-off task {name}, also after its end; remove it with `covey rm {name}`, or publish another one"
+        verb = "stop" if cluster_level(view.all(Cluster)) >= SINGLE_CONTAINERS.level else "rm"
+        return f"the one-off task {name}; free it with `covey {verb} {name}`, or publish another one"
     remedy = "publish another one"
     if stack_of(spec.labels) and stack_of(spec.labels) == stack_of(asking.labels) and asking.one_off is None:
         flag = "--remove-orphans" if maker_of(spec.labels) is StackMaker.COMPOSE else "--prune"

@@ -101,7 +101,7 @@ def test_create_start_wait_and_prune(dev: DevCluster, api: Path) -> None:
         done = docker(api, "start", "-ai", "job", stdin="run\n")
         assert (done.returncode, done.stdout, done.stderr) == (4, f"run {number}\n", "")
     assert shown(api, "wait", id) == ["4"]
-    assert shown(api, "logs", "job") == ["run 2"]
+    assert shown(api, "logs", "job") == ["run 1", "run 2"]
 
     (running,) = shown(api, "run", "-d", "--rm", dev.tools, "idle")
     assert shown(api, "exec", running, "echo", "inside") == ["inside"]

@@ -18,6 +18,7 @@ from covey.validation.validate import check_service
 from manager.control import nodes, services
 from manager.control.files.changes import update_file
 from manager.control.one_offs import changes as one_off_changes
+from manager.control.one_offs import updates as one_off_updates
 from manager.control.rebalancing import request_rebalance
 from manager.control.services.changes import promote_service
 from manager.control.stacks.deploy import WantedStack, deploy_stack
@@ -163,7 +164,18 @@ def run(operator: "Operator", draft: Draft) -> Typed | None:
 
     def start_it(_operator: "Operator", draft: Draft) -> Typed:
         one_off_changes.start(draft, task.id)
-        return Typed("start one-off", spec.name)
+        return Typed("start one-off", spec.name, then=lambda: operator.type_after(200, limit_it))
+
+    def limit_it(_operator: "Operator", draft: Draft) -> Typed:
+        _, revision = one_off_changes.get_one_off(draft, task.service_id)
+        resources = revision.spec.task.resources
+        limited = replace(
+            revision.spec.task, resources=replace(resources, limits=replace(resources.limits, pids=50))
+        )
+        one_off_updates.change(
+            draft, task.service_id, revision.meta.version, replace(revision.spec, task=limited)
+        )
+        return Typed("update one-off", spec.name)
 
     return Typed("run", spec.name, then=lambda: operator.type_after(200, start_it))
 

@@ -7,18 +7,28 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument
+from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Service, Task
-from covey.model.one_offs import as_one_off
-from covey.model.specs import ContainerSpec, RestartPolicy, ServiceSpec, TaskSpec
+from covey.model.objects import Endpoint, Service, Task
+from covey.model.one_offs import as_one_off, connected, disconnected, with_restart
+from covey.model.specs import (
+    ContainerSpec,
+    EndpointSpec,
+    NetworkAttachmentSpec,
+    PortConfig,
+    RestartPolicy,
+    ServiceSpec,
+    TaskSpec,
+)
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import Availability, NodeState, RestartCondition, SilenceState, TaskState
-from manager.control.one_offs import changes
+from manager.control.one_offs import changes, updates
 from manager.control.one_offs.leases import Leases
 from manager.control.services import changes as service_changes
 from manager.control.stacks.deploy import WantedStack, deploy_stack
+from manager.dispatcher.assignments import assignment_set
 from manager.store.draft import Draft
+from manager.store.view import BY_TASK
 from tests.support.planners.planner_cluster import PlannerCluster
 
 PLAIN = ServiceSpec(name="once", task=TaskSpec(container=ContainerSpec(image="tools:1")))
@@ -126,7 +136,7 @@ def test_a_task_outlives_the_silence_of_its_node() -> None:
     world.set_node(task.node_id, NodeState.DOWN)
     world.run(5)
     assert now(world, task).silence is SilenceState.KEPT
-    with pytest.raises(FailedPrecondition, match="has not ended"):
+    with pytest.raises(FailedPrecondition, match="which is down"):
         prepare(world, task)
     world.set_node(task.node_id, NodeState.READY)
     world.run(1)
@@ -208,3 +218,96 @@ def test_a_deploy_neither_prunes_it_nor_takes_it_over() -> None:
     assert not world.service(task.service_id).pending_delete
     with pytest.raises(AlreadyExists, match="covey rm once"):
         deploy("once")
+
+
+def end(world: PlannerCluster, task: Task, state: TaskState = S.COMPLETE) -> None:
+    world.report(now(world, task), state)
+    world.run(1)
+
+
+def change(world: PlannerCluster, task: Task, edit: Callable[[ServiceSpec], ServiceSpec]) -> None:
+    revision = world.revision(task.service_id)
+    world.write(
+        lambda draft: updates.change(draft, task.service_id, revision.meta.version, edit(revision.spec))
+    )
+    world.run(1)
+
+
+def test_every_start_is_on_the_node_with_the_files() -> None:
+    world = cluster_of("b")
+    task = start(world, create(world, as_one_off(PLAIN)))
+    world.create(replace(PLAIN, name="other"))
+    world.run(1)
+    world.node("a")
+    world.describe("a", feature_level=FEATURE_LEVEL)
+    for state in (S.FAILED, *[S.REJECTED] * 8):  # more than the history has room for
+        end(world, task, state)
+        task = start(world, prepare(world, task))
+        assert (task.node_id, task.files_left_on) == ("b", "")
+
+
+def test_a_restart_leaves_a_lost_node_which_keeps_the_files() -> None:
+    world = cluster_of("a", "b")
+    first = start(world, create(world, as_one_off(PLAIN, restart=RestartPolicy(delay_ns=0))))
+    world.silent.add(first.node_id)
+    world.set_node(first.node_id, NodeState.DOWN)
+    world.run(5)
+    (moved,) = world.live(first.service_id)
+    assert (moved.files_left_on, moved.restarts) == (first.node_id, 1)
+    world.now_ms += limits.orphan_after_ms
+    for _ in range(8):
+        end(world, *world.live(first.service_id))
+    assert now(world, first).status.state is S.ORPHANED
+    assert [each.id for each in assignment_set(world.tables, first.node_id).tasks] == [first.id]
+
+
+def test_a_port_is_taken_at_the_start_and_free_after_the_end() -> None:
+    world = cluster_of("a")
+    spec = replace(PLAIN, endpoint=EndpointSpec(ports=(PortConfig(target_port=80, published_port=8080),)))
+    first = start(world, create(world, as_one_off(spec, as_docker=True)))
+    second = create(world, as_one_off(replace(spec, name="second"), as_docker=True))
+    world.run(1)
+    assert now(world, second).status.state is S.READY
+    with pytest.raises(ResourceExhausted, match="covey stop once"):
+        start(world, second)
+    world.report(first, S.COMPLETE)
+    start(world, second)
+    assert [len(world.service(each.service_id).ports) for each in (first, second)] == [0, 1]
+
+
+@pytest.mark.parametrize("before", [None, RestartPolicy(RestartCondition.ON_FAILURE), RestartPolicy()])
+def test_the_last_policy_decides_and_starts_nothing_that_has_ended(before: RestartPolicy | None) -> None:
+    world = cluster_of("a")
+    task = start(world, create(world, as_one_off(PLAIN, restart=before)))
+    change(world, task, lambda spec: with_restart(spec, RestartPolicy()))
+    assert [each.id for each in world.tasks(task.service_id)] == [task.id]
+    end(world, task)
+    assert [each.status.state for each in world.live(task.service_id)] == [S.READY]
+    change(world, task, lambda spec: with_restart(spec, None))
+    change(world, task, lambda spec: with_restart(spec, RestartPolicy()))
+    world.new_leader()
+    world.run(20)
+    assert (world.live(task.service_id), world.service(task.service_id).ended) == ([], True)
+
+
+def test_its_endpoints_follow_its_networks() -> None:
+    world = cluster_of("a")
+    network = world.network("back")
+    task = start(world, create(world, as_one_off(PLAIN)))
+    change(world, task, lambda spec: connected(spec, NetworkAttachmentSpec(network), "back"))
+    (endpoint,) = world.tables.find(Endpoint, BY_TASK, task.id)
+    assert (endpoint.network_id, endpoint.node_id, endpoint.state.name) == (network, "a", "ACTIVE")
+    change(world, task, lambda spec: disconnected(spec, network, "back"))
+    assert not world.tables.find(Endpoint, BY_TASK, task.id)
+    assert not world.service(task.service_id).virtual_ips
+    assert [each.id for each in world.running(task.service_id)] == [task.id]
+
+
+def test_other_changes_and_those_on_an_older_node_are_refused() -> None:
+    world = cluster_of("a")
+    task = start(world, create(world, as_one_off(PLAIN)))
+    with pytest.raises(InvalidArgument, match="only the name"):
+        change(world, task, lambda spec: replace(spec, labels={"a": "b"}))
+    world.describe("a", feature_level=4)
+    with pytest.raises(FailedPrecondition, match="upgrade a first"):
+        change(world, task, lambda spec: replace(spec, name="other"))

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from agent.runtime.oci.bundle import Bundle, ContainerNotes, RecordedPhase
 from agent.runtime.oci.spec import INIT_TARGET
@@ -33,14 +34,21 @@ class _Process(Struct, frozen=True):
 class _BoundPath(Struct, frozen=True):
     destination: str
     source: str = ""
+    type: str = ""
+    options: tuple[str, ...] = ()
 
 
-class _ContainerSpecification(Struct, frozen=True):
+class _Root(Struct, frozen=True):
+    readonly: bool = False
+
+
+class StoredSpecification(Struct, frozen=True):
     """The part of the OCI specification that is needed."""
 
     hostname: str = ""
     process: _Process = _Process()
     mounts: tuple[_BoundPath, ...] = ()
+    root: _Root = _Root()
 
 
 def read_facts(bundles: Sequence[Bundle], *, sizes: bool) -> dict[str, ContainerFacts]:
@@ -57,21 +65,30 @@ def _read(bundle: Bundle, *, sizes: bool) -> ContainerFacts | None:
     try:
         if not stat.S_ISREG((status := bundle.config.lstat()).st_mode):
             return None  # it is being created, and the link leads to its secrets
-        spec = msgspec.json.decode(bundle.config.read_bytes(), type=_ContainerSpecification)
+        spec = read_specification(bundle)
     except (FileNotFoundError, msgspec.DecodeError):
         return None
-    record, notes, process = bundle.read_record(), _notes(bundle), spec.process
+    record = bundle.read_record()
     started_ns, finished_ns = 0, _written_ns(bundle.exit_code)
     if record is not None and record.phase is RecordedPhase.RUNNING:
         started_ns = _written_ns(bundle.record)
         if finished_ns:  # a container that ends at once may do so before its start is recorded
             started_ns = min(started_ns, finished_ns)
+    facts = facts_of(spec, read_notes(bundle), bundle.upper if sizes else None)
+    return replace(facts, created_ns=status.st_mtime_ns, started_ns=started_ns, finished_ns=finished_ns)
+
+
+def read_specification(bundle: Bundle) -> StoredSpecification:
+    """Read a container's OCI specification. Until the container is created, that has its secret variables."""
+    return msgspec.json.decode(bundle.config.read_bytes(), type=StoredSpecification)
+
+
+def facts_of(spec: StoredSpecification, notes: ContainerNotes, upper: Path | None = None) -> ContainerFacts:
+    """Describe a container, without times. With its `upper` layer, sizes are measured, which blocks."""
+    process = spec.process
     args = process.args[2:] if process.args[:1] == (INIT_TARGET,) else process.args
-    written = _size(bundle.upper) if sizes else 0
+    written = _size(upper) if upper else 0
     return ContainerFacts(
-        created_ns=status.st_mtime_ns,
-        started_ns=started_ns,
-        finished_ns=finished_ns,
         args=args,
         env=process.env,
         cwd=process.cwd,
@@ -85,11 +102,12 @@ def _read(bundle: Bundle, *, sizes: bool) -> ContainerFacts | None:
         entrypoint=notes.entrypoint,
         log_origin=notes.log_origin,
         written_bytes=written,
-        total_bytes=written + sum(map(_layer_size, notes.layers)) if sizes else 0,
+        total_bytes=written + sum(map(_layer_size, notes.layers)) if upper else 0,
     )
 
 
-def _notes(bundle: Bundle) -> ContainerNotes:
+def read_notes(bundle: Bundle) -> ContainerNotes:
+    """Read what only people need to know of a container."""
     try:
         return msgspec.json.decode(bundle.notes.read_bytes(), type=ContainerNotes)
     except (FileNotFoundError, msgspec.DecodeError):

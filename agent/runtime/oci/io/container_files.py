@@ -6,21 +6,23 @@ together again in a namespace that ends with the calling thread.
 """
 
 import ctypes
-import json
 import os
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
 
 from agent.runtime.oci.bundle import Bundle
-from agent.runtime.oci.mounts import BIND_RECURSIVE, mount, mount_layers
+from agent.runtime.oci.mounts import BIND_RECURSIVE, link_layers, mount, mount_layers, mount_overlay, unmount
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io.rooted_paths import open_below
 
+from .container_facts import StoredSpecification, read_specification
+
 _CLONE_FS, _CLONE_NEWNS = 0x200, 0x20000
+_REMOUNT_READ_ONLY = 0x1021  # MS_BIND, MS_REMOUNT and MS_RDONLY
 _SLAVE_RECURSIVE = 0x84000  # mount(2): unmounting on the host still counts here
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -70,8 +72,7 @@ def files_of_ended(bundle: Bundle) -> Iterator[int]:
             "copy from a task that runs"
         ) from None
     try:
-        _check(_libc.unshare(_CLONE_NEWNS))
-        mount("none", Path("/"), "", flags=_SLAVE_RECURSIVE)
+        _leave_host_mounts()
         mount_layers([str(bundle.upper), *layers], bundle.layers, bundle.rootfs)
         root = os.open(bundle.rootfs, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     except OSError as error:
@@ -79,22 +80,70 @@ def files_of_ended(bundle: Bundle) -> Iterator[int]:
             f"the files of ended container {bundle.id} cannot be read: {error}; its image may have been removed"
         ) from error
     try:
-        _mount_sources(bundle, root)
+        _mount_sources(read_specification(bundle), root)
         yield root
     finally:
         os.close(root)
 
 
-def _mount_sources(bundle: Bundle, root: int) -> None:
-    """Mount the volumes and directories that the container had, as far as they are still there."""
-    for each in json.loads(bundle.config.read_bytes())["mounts"]:
-        if each["type"] == "bind" and os.path.exists(each["source"]):
-            with suppress(OSError):
-                target = open_below(root, each["destination"], os.O_PATH)
-                try:
-                    mount(each["source"], Path(f"/proc/self/fd/{target}"), "", flags=BIND_RECURSIVE)
-                finally:
-                    os.close(target)
+@contextmanager
+def files_of_kept(
+    files: Bundle, layers: Sequence[str], spec: StoredSpecification, *, writable: bool
+) -> Iterator[int]:
+    """Open the root directory of a one-off task that has no container now. The thread must end after the block."""
+    # What only this thread needs is in a tmpfs, so several can read at once.
+    own = Bundle(files.rootfs)
+    try:
+        _leave_host_mounts()
+        own.directory.mkdir(mode=0o700, exist_ok=True)
+        mount("tmpfs", own.directory, "tmpfs")
+        for folder in (own.rootfs, own.exit_dir):
+            folder.mkdir()
+        layers = layers or (str(own.exit_dir),)
+        if writable and not spec.root.readonly:
+            mount_overlay(layers, own.layers, files.upper, files.work, own.rootfs, durable=True)
+        else:
+            link_layers(layers, own.layers)
+            mount_layers([str(files.upper), *layers], own.layers, own.rootfs)
+        root = os.open(own.rootfs, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+    except OSError as error:
+        raise Unavailable(
+            f"the files of container {files.id} cannot be opened: {error}; start it first"
+        ) from error
+    try:
+        _mount_sources(spec, root)
+        yield root
+    finally:
+        os.close(root)
+        unmount(own.rootfs)
+
+
+def _leave_host_mounts() -> None:
+    _check(_libc.unshare(_CLONE_NEWNS))
+    mount("none", Path("/"), "", flags=_SLAVE_RECURSIVE)
+
+
+def _mount_sources(spec: StoredSpecification, root: int) -> None:
+    """Mount the volumes and directories that the container had, as far as they are still there.
+
+    The places of the others become read-only: the next start would hide what is written there.
+    """
+    for each in spec.mounts:
+        is_there = each.type == "bind" and os.path.exists(each.source)
+        with suppress(FileNotFoundError, NotADirectoryError):  # it lies in one of those others
+            _mount_below(root, each.destination, each.source if is_there else "", BIND_RECURSIVE)
+            if not is_there or "ro" in each.options:
+                _mount_below(root, each.destination, "", _REMOUNT_READ_ONLY)
+
+
+def _mount_below(root: int, path: str, source: str, flags: int) -> None:
+    """Mount `source` at a path of the container; without one, the path itself."""
+    target = open_below(root, path, os.O_PATH)
+    try:
+        place = f"/proc/self/fd/{target}"
+        mount(source or place, Path(place), "", flags=flags)
+    finally:
+        os.close(target)
 
 
 def _check(result: int) -> None:

@@ -9,7 +9,7 @@ from agent.runtime.oci.cgroups import CgroupLayout
 from agent.runtime.oci.oci_program import OciProgram, choose_program
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
-from covey.io.process import find_program, require_program, run
+from covey.io.process import ProcessResult, find_program, require_program, run
 
 
 class OciPrograms:
@@ -29,6 +29,10 @@ class OciPrograms:
     async def runtime(self) -> Sequence[str]:
         """The OCI runtime with its options. Raises `Unavailable` if there is none."""
         return ((await self._choose()).path, *self._options)
+
+    async def run(self, *arguments: str) -> ProcessResult:
+        """Run a command of the OCI runtime."""
+        return await run([*await self.runtime(), *arguments], timeout_s=limits.container_create_timeout_s)
 
     async def start_fifo(self, container_id: str) -> Path | None:
         """The fifo at which a container that runc has created waits for its start; None with other runtimes."""

@@ -63,7 +63,7 @@ def cp(host: Host, source: str, target: str, archive: bool, follow_link: bool, q
     async def work() -> int:
         async with open_manager(host) as channel:
             place = places[0] if places[0].task else places[1]
-            task = await find_task(ClusterClient(channel), place.task, ended=place is places[0])
+            task = await find_task(ClusterClient(channel), place.task, ended=True)
             copy = _Copy(channel, task.id, *places, archive, follow_link)
             return await (copy.download() if places[0].task else copy.upload())
 

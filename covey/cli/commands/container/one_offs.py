@@ -4,7 +4,7 @@ import time
 
 import click
 
-from covey.cli.app import for_each, print_notes, run
+from covey.cli.app import for_each, print_notes, print_warnings, run
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.options import (
     BoundedInt,
@@ -27,11 +27,11 @@ from covey.errors import FailedPrecondition
 from covey.model.names import node_name
 from covey.model.one_offs import OneOffState
 
-_ACTIVE = (OneOffState.RUNNING, OneOffState.RESTARTING)
-_NAMES = click.argument("names", nargs=-1, required=True, metavar="NAME...")
+NAMES = click.argument("names", nargs=-1, required=True, metavar="NAME...")
 
 
-async def _find(runs: OneOffs, name: str, verb: str) -> OneOffTask:
+async def find_one_off(runs: OneOffs, name: str, verb: str) -> OneOffTask:
+    """Return a one-off task. For a service, the error names `covey service VERB`."""
     try:
         return await runs.get(name)
     except IsService as error:
@@ -56,7 +56,7 @@ def ps(
 
     async def work() -> None:
         async with connect(host) as cluster:
-            found = [each for each in await OneOffs(cluster).list() if everything or each.state in _ACTIVE]
+            found = [each for each in await OneOffs(cluster).list() if everything or each.state.is_active]
             found = [each for each in found if _wanted(each, filters)]
             if quiet and not isinstance(form, ListTemplate):
                 click.echo("".join(f"{each.id}\n" for each in found), nl=False)
@@ -84,14 +84,14 @@ def _wanted(item: OneOffTask, filters: Filters) -> bool:
 
 
 @click.command(epilog=example("covey stop demo", "covey stop -t 0 demo"))
-@_NAMES
+@NAMES
 @click.option(
     "-t",
     "--timeout",
     "--time",
     "seconds",
     type=BoundedInt(0, 86_400),
-    help="Kill it after so many seconds, if that is before its --stop-timeout is over.",
+    help="Kill it after so many seconds, in place of its --stop-timeout.",
 )
 @click.pass_obj
 def stop(host: Host, names: tuple[str, ...], seconds: int | None) -> None:
@@ -103,7 +103,7 @@ def stop(host: Host, names: tuple[str, ...], seconds: int | None) -> None:
 
             async def act(name: str) -> str:
                 await runs.stop(
-                    (await _find(runs, name, "stop")).id, None if seconds is None else seconds * 1000
+                    (await find_one_off(runs, name, "stop")).id, None if seconds is None else seconds * 1000
                 )
                 return name
 
@@ -113,14 +113,14 @@ def stop(host: Host, names: tuple[str, ...], seconds: int | None) -> None:
 
 
 @click.command(epilog=example("covey start demo", "covey start -a report"))
-@_NAMES
+@NAMES
 @click.option("-a", "--attach", is_flag=True, help="Show its output, and exit with its exit code.")
 @click.option("-i", "--interactive", is_flag=True, help="Attach, and pass stdin on, if it was run with -i.")
 @click.pass_obj
 def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -> int:
     """Run one-off tasks again that have ended.
 
-    Each gets a new container, perhaps on another node. Of its files, only those in named volumes are still there.
+    Each runs on the node that has its files, and finds them as it has left them.
     """
     if attach or interactive:
         first, *others = names
@@ -133,8 +133,10 @@ def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -
             runs = OneOffs(cluster)
 
             async def act(name: str) -> str:
-                found = await _find(runs, name, "start")
-                if found.state not in _ACTIVE:
+                found = await find_one_off(runs, name, "start")
+                if found.state is OneOffState.PAUSED:
+                    raise FailedPrecondition(f"{name} is paused; use `covey unpause {name}`")
+                if not found.state.is_active:
                     await (await _prepared(runs, found)).detached()
                 return name
 
@@ -147,8 +149,8 @@ def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -
 async def _start_attached(host: Host, name: str, interactive: bool) -> int:
     async with connect(host) as cluster:
         runs = OneOffs(cluster)
-        found = await _find(runs, name, "start")
-        if found.state in _ACTIVE:
+        found = await find_one_off(runs, name, "start")
+        if found.state.is_active:
             raise FailedPrecondition(
                 f"{name} is {found.state}; use `covey logs -f {name}` or `covey exec -it {name} sh`"
             )
@@ -158,15 +160,16 @@ async def _start_attached(host: Host, name: str, interactive: bool) -> int:
 
 
 async def _prepared(runs: OneOffs, found: OneOffTask) -> TaskRun:
+    print_warnings(await runs.start_warnings(found))
     return TaskRun(runs, found.spec, found.id, await runs.prepare_again(found.id))
 
 
 @click.command(epilog=example("covey rm report", "covey rm -f demo"))
-@_NAMES
+@NAMES
 @click.option("-f", "--force", is_flag=True, help="Kill it if it runs.")
-@click.option("-v", "--volumes", is_flag=True, hidden=True, expose_value=False)  # anonymous ones always go
+@click.option("-v", "--volumes", is_flag=True, help="Remove its anonymous volumes, too.")
 @click.pass_obj
-def rm(host: Host, names: tuple[str, ...], force: bool) -> None:
+def rm(host: Host, names: tuple[str, ...], force: bool, volumes: bool) -> None:
     """Remove one-off tasks, with their containers and logs."""
 
     async def work() -> None:
@@ -174,7 +177,7 @@ def rm(host: Host, names: tuple[str, ...], force: bool) -> None:
             runs = OneOffs(cluster)
 
             async def act(name: str) -> str:
-                await runs.remove((await _find(runs, name, "rm")).id, force=force)
+                await runs.remove((await find_one_off(runs, name, "rm")).id, force=force, volumes=volumes)
                 return name
 
             await for_each(names, act)
@@ -195,7 +198,10 @@ def container() -> None:
 @click.pass_obj
 def prune(host: Host, force: bool) -> None:
     """Remove all one-off tasks that have ended."""
-    if not (force or click.confirm("Remove all one-off tasks that have ended, with their logs?", err=True)):
+    if not (
+        force
+        or click.confirm("Remove all one-off tasks that have ended, with their files and logs?", err=True)
+    ):
         return
 
     async def work() -> None:

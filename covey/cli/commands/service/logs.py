@@ -78,7 +78,7 @@ def logs(
             sources = await SourceNames.read(cluster, service_id, no_resolve, no_task_ids, no_trunc)
             of_run = None if number is None else await _tasks_of_run(cluster, service_id, target, number)
             async with aclosing(cluster.logs(wanted, service_id, task_id)) as lines:
-                await _print(lines if of_run is None else _only(lines, of_run), sources, timestamps, raw)
+                await print_lines(lines if of_run is None else _only(lines, of_run), sources, timestamps, raw)
 
     run(work)
 
@@ -98,9 +98,10 @@ async def _only(lines: AsyncIterator[LogLine | str], task_ids: set[str]) -> Asyn
             yield line
 
 
-async def _print(
+async def print_lines(
     lines: AsyncIterator[LogLine | str], sources: "SourceNames", timestamps: bool, raw: bool
 ) -> None:
+    """Print the lines of logs, and the warnings between them."""
     writer = LogWriter(sys.stdout.buffer, sys.stderr.buffer, same_file())
     async for line in lines:
         if isinstance(line, str):

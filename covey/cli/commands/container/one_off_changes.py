@@ -1,0 +1,119 @@
+"""`covey rename`, `update`, `pause`, `unpause`, `network connect` and `disconnect`: changes of one-off tasks."""
+
+from collections.abc import Awaitable, Callable, Sequence
+
+import click
+from msgspec.structs import replace
+
+from covey.cli.app import for_each, run
+from covey.cli.options import ParsedType, example
+from covey.cli.service_options import COUNT, CPUS, SIZE
+from covey.client.cluster import connect
+from covey.client.host import Host
+from covey.client.one_off_changes import OneOffChanges
+from covey.client.one_offs import OneOffs
+from covey.model.objects import Revision
+from covey.model.one_offs import with_restart
+from covey.model.specs import RestartPolicy, ServiceSpec
+from covey.parse.container import restart_policy
+
+from .one_offs import NAMES, find_one_off
+
+
+def _change(
+    host: Host, names: Sequence[str], for_services: str, change: Callable[[OneOffChanges], Awaitable[None]]
+) -> None:
+    """Change each of these, and print its name. `for_services` is the command of `covey service` to use for those."""
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+
+            async def act(name: str) -> str:
+                found = await find_one_off(OneOffs(cluster), name, for_services)
+                await change(OneOffChanges(cluster, found.id))
+                return name
+
+            await for_each(names, act)
+
+    run(work)
+
+
+@click.command(epilog=example("covey rename demo old-demo"))
+@click.argument("name")
+@click.argument("new_name")
+@click.pass_obj
+def rename(host: Host, name: str, new_name: str) -> None:
+    """Give a one-off task another name, also in DNS."""
+    _change(
+        host, [name], f"update --network-add name=NETWORK,alias={new_name}", lambda it: it.rename(new_name)
+    )
+
+
+@click.command(epilog=example("covey update --restart always -m 512m demo"))
+@NAMES
+@click.option(
+    "--restart",
+    type=ParsedType("policy", restart_policy),
+    help="When to start it again: no, on-failure[:ATTEMPTS], always or unless-stopped.",
+)
+@click.option(
+    "-m", "--memory", "--limit-memory", "memory_bytes", type=SIZE, help="Limit its memory; 0: no limit."
+)
+@click.option("--cpus", "--limit-cpu", "nano_cpus", type=CPUS, help="Limit its CPUs; 0: no limit.")
+@click.option("--pids-limit", "--limit-pids", "pids", type=COUNT, help="Limit its processes; 0: no limit.")
+@click.pass_context
+def update(
+    ctx: click.Context, /, names: tuple[str, ...], restart: RestartPolicy | None, **given: int | None
+) -> None:
+    """Change the restart policy or the limits of one-off tasks, without restarting them."""
+    limits = {name: value for name, value in given.items() if value is not None}
+    has_policy = ctx.get_parameter_source("restart") is click.core.ParameterSource.COMMANDLINE
+    if not (limits or has_policy):
+        raise click.UsageError(
+            "name a change: --restart, --memory, --cpus or --pids-limit; for a service, use covey service update"
+        )
+
+    def edit(revision: Revision) -> tuple[ServiceSpec, str]:
+        spec = with_restart(revision.spec, restart) if has_policy else revision.spec
+        resources = replace(spec.task.resources, limits=replace(spec.task.resources.limits, **limits))
+        return replace(spec, task=replace(spec.task, resources=resources)), ""
+
+    _change(ctx.obj, names, "update", lambda it: it.change(edit))
+
+
+@click.command(epilog=example("covey pause demo"))
+@NAMES
+@click.pass_obj
+def pause(host: Host, names: tuple[str, ...]) -> None:
+    """Freeze the processes of one-off tasks."""
+    _change(host, names, "stop", lambda it: it.set_paused(paused=True))
+
+
+@click.command(epilog=example("covey unpause demo"))
+@NAMES
+@click.pass_obj
+def unpause(host: Host, names: tuple[str, ...]) -> None:
+    """Let paused one-off tasks go on."""
+    _change(host, names, "start", lambda it: it.set_paused(paused=False))
+
+
+@click.command("connect", epilog=example("covey network connect --alias db backend demo"))
+@click.argument("network")
+@click.argument("name")
+@click.option(
+    "--alias", "aliases", multiple=True, metavar="NAME", help="Give it a further name on the network."
+)
+@click.pass_obj
+def connect_network(host: Host, network: str, name: str, aliases: tuple[str, ...]) -> None:
+    """Connect a one-off task to a network, also while it runs."""
+    _change(host, [name], f"update --network-add {network}", lambda it: it.connect(network, aliases))
+
+
+@click.command("disconnect", epilog=example("covey network disconnect backend demo"))
+@click.argument("network")
+@click.argument("name")
+@click.option("-f", "--force", is_flag=True, hidden=True, expose_value=False)  # Docker's; nothing needs force
+@click.pass_obj
+def disconnect_network(host: Host, network: str, name: str) -> None:
+    """Take a one-off task off a network, also while it runs."""
+    _change(host, [name], f"update --network-rm {network}", lambda it: it.disconnect(network))

@@ -1,0 +1,69 @@
+"""Changes a one-off task in a draft, without a new task: its name, networks, restart policy and limits.
+
+Its revisions, one for each start, are changed in place. The allocator and its agent follow that, and nothing restarts.
+"""
+
+from msgspec.structs import replace
+
+from covey.errors import Conflict, FailedPrecondition, InvalidArgument
+from covey.feature_level import SINGLE_CONTAINERS
+from covey.model import predefined
+from covey.model.names import node_name
+from covey.model.objects import Node, Revision, Task, VolumeLocation
+from covey.model.one_offs import is_over, newest_task
+from covey.model.specs import ServiceSpec
+from manager.control.services.changes import with_networks, with_wording
+from manager.store.draft import Draft
+from manager.store.view import BY_SERVICE
+
+from .changes import get_one_off
+
+
+def changed_spec(spec: ServiceSpec, wanted: ServiceSpec) -> ServiceSpec:
+    """Return `spec` with the changes of `wanted`. Raises `InvalidArgument` if that has others than are possible."""
+    task = replace(
+        spec.task,
+        networks=wanted.task.networks,
+        restart=wanted.task.restart,
+        resources=replace(spec.task.resources, limits=wanted.task.resources.limits),
+    )
+    changed = replace(spec, name=wanted.name, task=task)
+    # Callers cannot read the credentials.
+    container = replace(wanted.task.container, registry_auth=task.container.registry_auth)
+    if changed != replace(wanted, task=replace(wanted.task, container=container)):
+        raise InvalidArgument(
+            f"only the name, networks, restart policy and limits of {spec.name} can change; for other settings, "
+            "remove it and run it again"
+        )
+    return changed
+
+
+def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wording: str = "") -> None:
+    """Give a one-off task a validated spec. Raises `Conflict` unless its revision still has this `version`."""
+    service, revision = get_one_off(draft, service_id)
+    if revision.meta.version != version:
+        raise Conflict(f"{service.name} was changed by somebody else in the meantime; repeat the command")
+    before, tasks = revision.spec, draft.find(Task, BY_SERVICE, service.id)
+    spec = with_networks(draft, changed_spec(before, wanted))
+    kinds = {predefined.kind_of(each.task.networks) for each in (before, spec)}
+    if predefined.HOST in kinds and len(kinds) > 1:
+        raise InvalidArgument(
+            f"{service.name} cannot join or leave the network host; run it again with another --network"
+        )
+    _require_upgraded_node(draft, service.name, newest_task(tasks))
+    for each in draft.find(Revision, BY_SERVICE, service.id):
+        if each.id == revision.id or any(task.revision_id == each.id for task in tasks):
+            draft.put(with_wording(draft, replace(each, spec=spec), wording))
+    # A new policy must not start what has ended, and a plan that still goes by the old one must be refused.
+    draft.touch(replace(service, name=spec.name, ended=service.ended or is_over(service, before, tasks)))
+    for location in draft.find(VolumeLocation, BY_SERVICE, service.name):
+        claims = (replace(c, service=spec.name) if c.service == service.name else c for c in location.claims)
+        draft.put(replace(location, claims=tuple(dict.fromkeys(claims))))
+
+
+def _require_upgraded_node(draft: Draft, name: str, task: Task | None) -> None:
+    node = draft.get(Node, task.node_id) if task is not None and task.node_id else None
+    if node is not None and node.description.feature_level < SINGLE_CONTAINERS.level:
+        raise FailedPrecondition(
+            f"{name} can be changed once its node runs this release; upgrade {node_name(node)} first"
+        )
