@@ -27,14 +27,20 @@ def stop_restarts(ctx: ServiceContext) -> None:
         ctx.set_desired(slot, (*slot.unhandled, *prepared), TaskState.SHUTDOWN)
 
 
+def restart_after_success(ctx: ServiceContext) -> None:
+    """Have the policy applied to a task that has completed, if a job's was changed to `always`."""
+    for slot in ctx.slots.values() if ctx.revision.spec.one_off else ():
+        ended = (task for task in slot.tasks if task.desired_state.wants_up and task.status.state.terminal)
+        slot.unhandled = tuple(task for task in ended if not proves_done(ctx, task))
+
+
 def note_end(ctx: ServiceContext) -> None:
     """Mark a one-off task whose last run is over. With `auto_remove`, remove it once no caller waits to hear how."""
     one_off, service = ctx.revision.spec.one_off, ctx.service
     if one_off is None or ctx.plan.exhausted:
         return
     for slot in ctx.slots.values():
-        awaits_restart = not all(proves_done(ctx, task) for task in slot.unhandled)
-        if awaits_restart or not all(task.status.state.terminal for task in slot.tasks):
+        if slot.unhandled or not all(task.status.state.terminal for task in slot.tasks):
             return
     if one_off.auto_remove and not service.leased:
         ctx.service = replace(service, pending_delete=True)

@@ -97,7 +97,7 @@ class Orchestrator:
                 self._observe_service(change.id, before, after)
             elif kind is Node:
                 self._observe_node(change.id, before, after)
-            elif isinstance(after, Revision) and new_scaling(before, after):
+            elif isinstance(after, Revision) and (after.spec.one_off or new_scaling(before, after)):
                 self._dirty[after.service_id] = None
             elif kind is VolumeLocation:
                 self._moves.observe(change.id, after if isinstance(after, VolumeLocation) else None)
@@ -404,6 +404,7 @@ class Orchestrator:
         elif one_offs.is_started_by_hand(ctx):
             one_offs.stop_restarts(ctx)
         elif ctx.is_job:
+            one_offs.restart_after_success(ctx)
             jobs.run_job(ctx)
         else:
             moving = task_moves.advance(ctx)

@@ -59,14 +59,18 @@ def prepare(
             f"{service.name} has not ended; `covey service ps {service.name}` shows its state"
         )
     check_ports(draft, current.spec, None)
-    # A plan that restarts it at this moment conflicts with these writes.
-    for task in tasks:
-        if task.desired_state.wants_up:
-            draft.put(replace(task, desired_state=TaskState.SHUTDOWN))
+    mark_handled(draft, tasks)
     revision = next_revision(service, current, current.spec, rng, force=True, author=author)
     draft.put(revision)
     draft.put(replace(adopt(service, current, revision), stopped=False, unstarted=True, ended=False))
     return _put_task(draft, revision, rng, now_ns, last.meta.created_at_ns)
+
+
+def mark_handled(draft: Draft, ended: Sequence[Task]) -> None:
+    """Keep the restart policy from acting on these tasks. A plan that does so at this moment conflicts."""
+    for task in ended:
+        if task.desired_state.wants_up:
+            draft.put(replace(task, desired_state=TaskState.SHUTDOWN))
 
 
 def _require_files(draft: Draft, name: str, tasks: Sequence[Task]) -> None:

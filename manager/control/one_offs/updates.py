@@ -16,7 +16,7 @@ from manager.control.services.changes import with_networks, with_wording
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 
-from .changes import get_one_off
+from .changes import get_one_off, mark_handled
 
 
 def changed_spec(spec: ServiceSpec, wanted: ServiceSpec) -> ServiceSpec:
@@ -55,7 +55,9 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
         if each.id == revision.id or any(task.revision_id == each.id for task in tasks):
             draft.put(with_wording(draft, replace(each, spec=spec), wording))
     # A new policy must not start what has ended, and a plan that still goes by the old one must be refused.
-    draft.touch(replace(service, name=spec.name, ended=service.ended or is_over(service, before, tasks)))
+    ended = service.ended or is_over(service, before, tasks)
+    draft.touch(replace(service, name=spec.name, ended=ended))
+    mark_handled(draft, tasks if ended else ())
     for location in draft.find(VolumeLocation, BY_SERVICE, service.name):
         claims = (replace(c, service=spec.name) if c.service == service.name else c for c in location.claims)
         draft.put(replace(location, claims=tuple(dict.fromkeys(claims))))

@@ -113,7 +113,7 @@ def test_a_start_needs_the_node_with_the_files(dev: DevCluster, tmp_path: Path) 
     dev.covey(
         "run", "-d", "--name=db", "--constraint=node.role==worker", "-v", "/data", dev.tools, *COUNTS_RUNS
     )
-    (task,) = dev.running("db")
+    (task,) = dev.tasks("db")
     dev.until("the first run", lambda: dev.covey("logs", "db") == "2\n")
     dev.covey("stop", "-t", "0", "db")
     (tmp_path / "runs").write_text("x\n" * 10)

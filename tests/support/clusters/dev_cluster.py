@@ -230,7 +230,7 @@ class DevCluster:
         )
 
     def until_audit_is_clean(self) -> None:
-        clean = f"No problems on {len(self.config.nodes)} nodes"
+        clean = f"No problems on {len(self.config.nodes)} node"
         self.until("a clean audit", lambda: clean in self.covey("system", "audit"))
 
     def reset(self) -> None:

@@ -263,6 +263,7 @@ def test_a_restart_leaves_a_lost_node_which_keeps_the_files() -> None:
 
 def test_a_port_is_taken_at_the_start_and_free_after_the_end() -> None:
     world = cluster_of("a")
+    world.network("ingress", ingress=True)
     spec = replace(PLAIN, endpoint=EndpointSpec(ports=(PortConfig(target_port=80, published_port=8080),)))
     first = start(world, create(world, as_one_off(spec, as_docker=True)))
     second = create(world, as_one_off(replace(spec, name="second"), as_docker=True))
