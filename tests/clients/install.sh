@@ -1,27 +1,33 @@
 #!/usr/bin/env bash
-# Installs the programs of other projects that the tests run into build/clients and build/clients-pypi, unless they are
-# there. Whoever has them elsewhere names their folders in COVEY_CLIENTS; then nothing is installed.
+# Installs the programs of other projects that the tests run into build/clients, clients-pypi and clients-npm, unless they
+# are there. Whoever has them elsewhere names their folders in COVEY_CLIENTS; then nothing is installed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 [[ -z ${COVEY_CLIENTS:-} ]] || exit 0
 
-from_conda_forge=(traefik docker-cli docker-compose buildah netavark seaweedfs)
-from_pypi=(ansible docker requests jsondiff)
+from_conda_forge=(traefik docker-cli docker-compose buildah netavark seaweedfs opentofu terraform-provider-docker)
+from_pypi=(ansible docker requests jsondiff testcontainers apache-airflow-providers-docker jupyterhub dockerspawner)
+from_npm=(testcontainers)
+node='nodejs>=22.22'  # for those alone, so it is kept off the tests' PATH
 stamp=build/clients/.covey-setup
-want="$PWD ${from_conda_forge[*]} ${from_pypi[*]}"
+want="$PWD ${from_conda_forge[*]} ${from_pypi[*]} ${from_npm[*]} $node"
 [[ ! -r $stamp || $(<"$stamp") != "$want" ]] || exit 0
 
 if ! command -v micromamba >/dev/null; then
     printf 'install.sh: micromamba is needed to install %s from conda-forge.\n' "${from_conda_forge[*]}" >&2
-    printf 'Install micromamba, or name the folders that have these programs and Ansible in COVEY_CLIENTS.\n' >&2
+    printf 'Install micromamba, or name the folders that have all programs of this script in COVEY_CLIENTS.\n' >&2
     exit 1
 fi
 
-printf 'creating build/clients and build/clients-pypi\n'
-rm -rf build/clients build/clients-pypi
-CONDA_PKGS_DIRS=$PWD/build/clients-downloads micromamba create --yes --quiet \
-    --prefix "$PWD/build/clients" --override-channels --channel conda-forge "${from_conda_forge[@]}"
-.venv/bin/python -m venv build/clients-pypi
-build/clients-pypi/bin/pip -qq --disable-pip-version-check --no-input install --no-compile "${from_pypi[@]}"
+printf 'installing the programs of other projects into build/\n'
+rm -rf build/clients build/clients-pypi build/clients-npm
+export CONDA_PKGS_DIRS=$PWD/build/clients-downloads
+create=(micromamba create --yes --quiet --override-channels --channel conda-forge)
+"${create[@]}" --prefix "$PWD/build/clients" "${from_conda_forge[@]}"
+.venv/bin/python -m venv --without-pip build/clients-pypi
+.venv/bin/uv pip install --quiet --python build/clients-pypi/bin/python "${from_pypi[@]}"
+"${create[@]}" --prefix "$PWD/build/clients-npm" "$node"
+PATH=$PWD/build/clients-npm/bin:$PATH npm install --loglevel=error --ignore-scripts --no-audit --no-fund \
+    --no-update-notifier --prefix build/clients-npm "${from_npm[@]}"
 printf '%s' "$want" >"$stamp"

@@ -10,6 +10,7 @@ import pytest
 
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
+from tests.clients.single_host import SingleHost
 from tests.support.clusters.dev_cluster import DevCluster, boot_hosts, remove_cluster
 from tests.support.docker_api.docker_command import docker
 from tests.support.docker_api.real_programs import program
@@ -72,3 +73,22 @@ def test_ansible_creates_services_once(dev: DevCluster, tmp_path: Path) -> None:
     dev.covey("service", "update", "--detach", "--drain-time", "1s", "full")
     changed, output = play(api, tmp_path, "services.yml", image=f"{dev.web}:1")
     assert changed == 0, output
+
+
+def test_ansible_creates_containers_once(host: SingleHost, tmp_path: Path) -> None:
+    given = {"image": host.image, "checked_image": host.checked_image, "folder": str(tmp_path / "missing")}
+    changed, output = play(host.api, tmp_path, "containers.yml", **given)
+    assert changed == 7, output
+    assert host.inspect("checked")["State"]["Health"]["Status"] == "healthy"
+    assert host.inspect("only.created")["State"]["Status"] == "created"
+    assert host.fetch("http://127.0.0.1:8080/") == host.fetch("http://www/", "checked") == "hello"
+    first = host.containers()
+
+    changed, output = play(host.api, tmp_path, "containers.yml", **given)
+    assert changed == 0, output
+
+    changed, output = play(host.api, tmp_path, "container_changes.yml")
+    assert changed == 3, output
+    assert host.containers() == first
+    assert host.inspect("plain")["HostConfig"]["RestartPolicy"]["Name"] == "always"
+    assert host.fetch("http://later/", "full") == "hello"

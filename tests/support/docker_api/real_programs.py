@@ -15,6 +15,7 @@ HOW_TO_INSTALL = f"Run `make client-programs` without {FOLDERS}, or add the prog
 _INSTALLED = (
     CHECKOUT / "build/clients/bin",
     CHECKOUT / "build/clients-pypi/bin",
+    CHECKOUT / "build/clients-npm",
 )  # by tests/clients/install.sh
 
 
@@ -30,3 +31,11 @@ def program(name: str) -> Path:
     if found is None:
         pytest.fail(f"{name} is not installed. {HOW_TO_INSTALL}", False)
     return Path(found)
+
+
+def node_modules(package: str) -> Path:
+    """The folder `node_modules` that has a package of npm. Without one the test fails."""
+    for folder in search_path().split(os.pathsep):
+        if Path(folder, "node_modules", package).is_dir():
+            return Path(folder, "node_modules")
+    pytest.fail(f"{package} is not installed for Node. {HOW_TO_INSTALL}", False)
