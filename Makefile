@@ -53,7 +53,7 @@ faults: setup  ## faults at random on real clusters (as root); COVEY_FAULTS_PERC
 overload: setup  ## managers with 1,000 stand-ins for agents, which fill the processors (as root)
 	@$(LONG) $(PYTEST) -s -m overload tests/e2e
 
-clients: setup client-programs  ## the real Traefik, docker, Compose and Ansible against Covey (as root)
+clients: setup client-programs  ## the real Traefik, docker, Ansible, Testcontainers and others against Covey (as root)
 	@$(LONG) $(PYTEST) -p tests.support.runs.failures_at_once --durations=10 $(call tests,clients)
 
 client-programs: python  ## install those programs and SeaweedFS into build/, unless COVEY_CLIENTS names folders that have them

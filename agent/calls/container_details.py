@@ -114,7 +114,13 @@ class ContainerDescriber:
                 record.status.err,
                 exit_code_of(replace(record.task, status=record.status)),
             )
-        if record.only_shows_health and shown.exit is not None:
+        # Its end may not be saved yet.
+        details.finished_ns = (
+            facts.finished_ns if shown.exit is None else max(facts.finished_ns, facts.started_ns)
+        )
+        if last is None:
+            details.ClearField("health")
+        elif record.only_shows_health and shown.exit is not None:
             details.health.MergeFrom(ContainerHealth(state="HEALTH_STATE_UNHEALTHY"))
         return details
 

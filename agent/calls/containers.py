@@ -11,8 +11,10 @@ from typing import Any
 from agent.logs.log_reader import log_records, read_runs
 from agent.runtime.runtime import ContainerFacts, ContainerState, Exit, ObservedContainer
 from agent.session.messages import LogSelection
-from agent.tasks.events import GraceGiven, PauseChanged
+from agent.tasks.events import PauseChanged, StopPlanned
+from agent.tasks.lifecycle import Goal
 from agent.tasks.one_offs import runs_by_owner
+from agent.tasks.restore import grace_period_ms
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
@@ -136,10 +138,21 @@ class ContainerOperations:
         grace_ms = record.grace_ms if record is not None else limits.stop_grace_ns // 1_000_000
         if wanted.HasField("grace_ms"):
             grace_ms = wanted.grace_ms
-            if self._node.owner_of(container.id):
-                self._node.tell_tasks(GraceGiven(container.id, grace_ms if grace_ms >= 0 else _FOREVER_MS))
         number = _checked(wanted.signal or signal_number(container.stop_signal))
-        yield _exited(await self._finish(self._stop(container.id, number, grace_ms)))
+        if not wanted.awaits_managers or record is None or record.goal >= Goal.STOP:
+            yield _exited(await self._finish(self._stop(container.id, number, grace_ms)))
+            return
+        usual = StopPlanned(
+            container.id, container.stop_signal, grace_period_ms(self._node.tasks.revision_of(record))
+        )
+        self._node.tell_tasks(
+            StopPlanned(container.id, str(int(number)), grace_ms if grace_ms >= 0 else _FOREVER_MS)
+        )
+        try:
+            yield NodeCallResponse()
+            yield _exited(await self._node.runtime.wait(container.id))
+        finally:
+            self._node.tell_tasks(usual)
 
     async def _stop(self, container_id: str, signal: int, grace_ms: int) -> Exit:
         runtime = self._node.runtime

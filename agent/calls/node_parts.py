@@ -12,7 +12,7 @@ from agent.images.images import Images
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.runtime.runtime import Runtime
-from agent.tasks.events import GraceGiven, PauseChanged
+from agent.tasks.events import PauseChanged, StopPlanned
 from agent.tasks.io.start_holds import StartHolds
 from agent.tasks.kept_volumes import VolumesToKeep
 from agent.tasks.node_tasks import NodeTasks
@@ -43,7 +43,7 @@ class NodeParts:
     events: NodeEvents = field(default_factory=NodeEvents)
     wait_saved: Callable[[], Awaitable[None]] = _saved_at_once
     container_removed: Callable[[str], None] = lambda _id: None
-    tell_tasks: Callable[[PauseChanged | GraceGiven], None] = lambda _event: None
+    tell_tasks: Callable[[PauseChanged | StopPlanned], None] = lambda _event: None
     kept_volumes: Callable[[], VolumesToKeep] = VolumesToKeep
     blobs: BlobStore | None = None
     cluster_blobs: ClusterBlobs | None = None

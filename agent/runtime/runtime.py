@@ -278,8 +278,8 @@ class FileChange(NamedTuple):
     kind: ChangeKind
 
 
-class LastRun(Struct, frozen=True, gc=False):
-    """The container that was started last, and how it has ended. Times are UTC."""
+class ContainerRun(Struct, frozen=True, gc=False):
+    """The container that was started last, and how it has ended. Until then, `finished_ns` is of the one before."""
 
     container_id: str
     started_ns: int
@@ -294,7 +294,7 @@ class KeptContainer(Struct, frozen=True):
     created_ns: int
     volumes: tuple[str, ...] = ()
     anonymous: tuple[str, ...] = ()
-    last_run: LastRun | None = None
+    last_run: ContainerRun | None = None
 
 
 class KeptFiles(Protocol):

@@ -140,10 +140,11 @@ class PauseChanged(Struct, frozen=True):
     paused: bool
 
 
-class GraceGiven(Struct, frozen=True):
-    """Somebody stops a container with a grace period of their own. The managers' stop must not cut that short."""
+class StopPlanned(Struct, frozen=True):
+    """Somebody has chosen how a container is to be stopped, once the managers ask for that."""
 
     task_id: str
+    signal: str
     grace_ms: int
 
 
@@ -179,7 +180,7 @@ Event = (
     | MonitorEnded
     | ContainerRemoved
     | PauseChanged
-    | GraceGiven
+    | StopPlanned
     | NetworkReady
     | TasksWithdrawn
     | ProbeFinished

@@ -38,7 +38,6 @@ from .events import (
     Event,
     FailureKind,
     ForgetStatus,
-    GraceGiven,
     LimitPorts,
     MonitorEnded,
     NetworkAssigned,
@@ -51,6 +50,7 @@ from .events import (
     RestoreNetworks,
     SaveRow,
     StateRestored,
+    StopPlanned,
     TasksWithdrawn,
     UpdateResolver,
     WallClock,
@@ -150,9 +150,9 @@ class NodeTasks:
                 self._container_removed(task_id)
             case PauseChanged():
                 self._pause_changed(event)
-            case GraceGiven(task_id, grace_ms):
-                if task_id in self.records:
-                    self.records[task_id].give_grace(grace_ms, self.now_ms)
+            case StopPlanned(task_id, signal, grace_ms):
+                if (record := self.records.get(task_id)) is not None:
+                    record.stop_signal, record.grace_ms = signal, grace_ms
             case NetworkReady(network_id):
                 self._network_ready(network_id)
             case TasksWithdrawn(task_ids):

@@ -157,12 +157,6 @@ class TaskRecord:
         """Whether it has a health check without consequences."""
         return self.one_off is not None and self.one_off.health is not HealthState.NONE
 
-    def give_grace(self, grace_ms: int, now_ms: int) -> None:
-        """Replace the grace period, also if it has begun."""
-        self.grace_ms = grace_ms
-        if self.kill_at_ms:
-            self.kill_at_ms = now_ms + grace_ms
-
     def _stop_phase(self, now_ms: int) -> StopPhase:
         if self.killed:
             return StopPhase.KILLED

@@ -14,7 +14,7 @@ import builtins
 import signal
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from typing import NamedTuple
 
 from covey import limits
@@ -287,17 +287,23 @@ class OneOffs:
 
     # --- stopping and removing ---
 
-    async def stop(self, service_id: str, grace_ms: int | None = None) -> None:
-        """Stop a one-off task, also its restarts, and wait for its end. `grace_ms` replaces its grace period."""
-        tasks = await self._cluster.tasks(service_id=service_id)
-        await self._cluster.stop_service(service_id)
-        for task in filter(_may_run, tasks) if grace_ms is not None else ():
-            await self._on_node(
-                NodeCallRequest(task_id=task.id, stop_container=StopContainer(grace_ms=grace_ms))
-            )
-        for task in await self._cluster.tasks(service_id=service_id):
-            if not task.status.state.terminal:
-                await self.wait_ended(service_id, task.id)
+    async def stop(self, service_id: str, grace_ms: int | None = None, *, stop_signal: int = 0) -> None:
+        """Stop a one-off task, also its restarts, and wait for its end. The arguments replace its own settings."""
+        how = StopContainer(grace_ms=grace_ms, signal=stop_signal, awaits_managers=True)
+        tasks = (
+            await self._cluster.tasks(service_id=service_id) if grace_ms is not None or stop_signal else ()
+        )
+        async with AsyncExitStack() as calls:
+            for task in (each for each in tasks if each.node_id and not each.status.state.terminal):
+                with suppress(NotFound, FailedPrecondition):  # its container does not run
+                    request = NodeCallRequest(task_id=task.id, stop_container=how)
+                    await anext(
+                        (await calls.enter_async_context(call_node(self._channel, request))).responses, None
+                    )
+            await self._cluster.stop_service(service_id)
+            for task in await self._cluster.tasks(service_id=service_id):
+                if not task.status.state.terminal:
+                    await self.wait_ended(service_id, task.id)
 
     async def signal(self, task_id: str, number: int) -> None:
         """Send a signal to the command of a task, if it runs."""

@@ -155,12 +155,14 @@ class HealthResult(_message.Message):
     def __init__(self, started_ns: _Optional[int] = ..., ended_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., output: _Optional[str] = ...) -> None: ...
 
 class StopContainer(_message.Message):
-    __slots__ = ("grace_ms", "signal")
+    __slots__ = ("grace_ms", "signal", "awaits_managers")
     GRACE_MS_FIELD_NUMBER: _ClassVar[int]
     SIGNAL_FIELD_NUMBER: _ClassVar[int]
+    AWAITS_MANAGERS_FIELD_NUMBER: _ClassVar[int]
     grace_ms: int
     signal: int
-    def __init__(self, grace_ms: _Optional[int] = ..., signal: _Optional[int] = ...) -> None: ...
+    awaits_managers: bool
+    def __init__(self, grace_ms: _Optional[int] = ..., signal: _Optional[int] = ..., awaits_managers: _Optional[bool] = ...) -> None: ...
 
 class SignalContainer(_message.Message):
     __slots__ = ("signal",)

@@ -18,6 +18,10 @@ def check_one_off(spec: ServiceSpec) -> None:
         raise InvalidArgument(
             "mode: a one-off task is a single task; for more, use `covey service create`", field="mode"
         )
+    if unknown := set(spec.one_off.made_sources) - {each.source for each in container.mounts}:
+        raise InvalidArgument(
+            f"made-sources: {min(unknown)!r} is the source of no mount; leave it out", field="mount"
+        )
     if spec.depends_on:
         raise InvalidArgument(
             "depends-on: a one-off task waits for no services; start those first", field="depends-on"

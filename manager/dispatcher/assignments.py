@@ -64,19 +64,7 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
             revision.spec.one_off is None or level < SINGLE_CONTAINERS.level
         ):
             continue
-        status = TaskStatus(state=task.status.state)
-        tasks.append(
-            replace(
-                task,
-                meta=_NO_META,
-                desired_state=desired_on_node(task),
-                lingers=False,
-                status=status,
-                timeline=_NO_TIMELINE,
-                missing_data=None,
-                silence=SilenceState.NONE,
-            )
-        )
+        tasks.append(_for_agent(task))
         if revision.id not in revisions:
             revisions[revision.id] = _with_allow_list(_with_current_settings(revision, view), view, level)
         for endpoint in view.find(Endpoint, BY_TASK, task.id):
@@ -96,6 +84,19 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
             replace(endpoints[id], meta=_NO_META, state=EndpointState.JOINING) for id in sorted(endpoints)
         ),
         nodes=_for_templates(node),
+    )
+
+
+def _for_agent(task: Task) -> Task:
+    return replace(
+        task,
+        meta=_NO_META,
+        desired_state=desired_on_node(task),
+        lingers=False,
+        status=TaskStatus(state=task.status.state),
+        timeline=_NO_TIMELINE,
+        missing_data=None,
+        silence=SilenceState.NONE,
     )
 
 

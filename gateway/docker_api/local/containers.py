@@ -126,9 +126,7 @@ async def _stop_container(request: LocalRequest, container: ContainerDetails) ->
     if not _is_active(container):
         return False
     if _restarts(container):
-        if stop.signal:
-            raise InvalidArgument("a container with --restart gets its own stop signal; leave out --signal")
-        await one_offs.stop_restarts(request, container, stop.grace_ms if grace else None)
+        await one_offs.stop_restarts(request, container, stop)
     else:
         with suppress(WrongState):  # it has just ended by itself
             await request.perform(NodeCallRequest(task_id=container.id, stop_container=stop))
@@ -194,7 +192,7 @@ async def _kill(request: LocalRequest) -> web.StreamResponse:
         )
     kills = number == signal_number("KILL")
     if container.restarting or (kills and _restarts(container)):
-        await one_offs.stop_restarts(request, container, 0)
+        await one_offs.stop_restarts(request, container, StopContainer(signal=number))
         return _done(204)
     await request.perform(
         NodeCallRequest(task_id=container.id, signal_container=SignalContainer(signal=number))

@@ -19,7 +19,13 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFou
 from covey.io import call_errors
 from covey.io.waiting import cancel_and_wait
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, OneOffState
-from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, WaitContainer, WatchContainers
+from covey.v1.containers_pb2 import (
+    ContainerDetails,
+    ContainerPhase,
+    StopContainer,
+    WaitContainer,
+    WatchContainers,
+)
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.types_pb2 import TASK_STATE_STARTING
 
@@ -204,10 +210,11 @@ async def resize_terminal(request: LocalRequest, task_id: str, rows: int, column
 # --- the end ---------------------------------------------------------------------------------------
 
 
-async def stop_restarts(request: LocalRequest, container: ContainerDetails, grace_ms: int | None) -> None:
+async def stop_restarts(request: LocalRequest, container: ContainerDetails, how: StopContainer) -> None:
     """Stop a container that has a restart policy. Only the managers can keep it from starting again."""
     async with request.manager(on_manager("stop", name_of(container))) as cluster:
-        await OneOffs(cluster).stop(id_of(container), grace_ms)
+        grace_ms = how.grace_ms if how.HasField("grace_ms") else None
+        await OneOffs(cluster).stop(id_of(container), grace_ms, stop_signal=how.signal)
 
 
 async def remove(request: LocalRequest, id: str, name: str, *, force: bool, volumes: bool = False) -> None:

@@ -181,7 +181,7 @@ def remove_file(draft: Draft, file_id: str) -> StoredFile:
         noun = file.spec.kind.name.lower()
         raise FailedPrecondition(
             f"{noun} {file.spec.name} is used by {listed(users)}; take it from them first: "
-            f"covey service update --{noun}-rm {file.spec.name} SERVICE"
+            f"covey service update --{noun}-rm {file.spec.name} SERVICE, or remove a one-off task: covey rm NAME"
         )
     for content in draft.find(FileContent, BY_FILE, file.id):
         draft.delete(FileContent, content.id)

@@ -93,7 +93,7 @@ def test_the_life_of_a_named_task(dev: DevCluster) -> None:
         b"",
     )
     assert covey(dev, "start", "-a", "a") == (0, b"2\n", b"")
-    assert covey(dev, "logs", "-f", "a") == (0, b"2\n", b"")
+    assert covey(dev, "logs", "-f", "a") == (0, b"1\n2\n", b"")
     assert covey(dev, "run", "--name", "a", dev.tools, "true")[0] == 125
     dev.covey("run", "-d", "--name", "w", "-p", "8080:80", "--restart", "always", f"{dev.web}:1")
     dev.until("its port", lambda: dev.answers("w2", 8080))

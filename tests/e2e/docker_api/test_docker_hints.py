@@ -3,7 +3,6 @@
 import io
 import json
 import re
-import shlex
 import subprocess
 import sys
 import tarfile
@@ -33,16 +32,17 @@ ROUND = {
     "port made": "",
     "cp made:/etc/hosts hosts": "",
     "export -o files.tar made": "",
-    "diff made": "`docker export CONTAINER",
+    "diff made": "",
     "commit made": "`covey build`",
-    "pause made": "`docker stop made`",
-    "unpause made": "`docker start made`",
-    "rename made other": "another --name",
-    "update --cpus 1 made": "run it again",
+    "pause made": "",
+    "unpause made": "",
+    "rename made other": "",
+    "rename other made": "",
+    "update --cpus 1 made": "",
     "checkpoint ls made": "experimental",
     "network create -d overlay front": "",
-    "network connect front made": "`docker run --network NETWORK`",
-    "network disconnect front made": "--network-rm",
+    "network connect front made": "",
+    "network disconnect front made": "",
     "network inspect front": "",
     "network ls": "",
     "network rm front": "",
@@ -114,6 +114,13 @@ def test_a_stopped_task_is_not_started_with_a_sentence(dev: DevCluster) -> None:
     dev.create("web", "--constraint=node.role==manager", f"{dev.web}:1")
     (id,) = shown(api, "ps", "-q")
     assert "`covey service start web`" in docker(api, "unpause", id).stderr
+    for change in (
+        ("pause", id),
+        ("rename", id, "x"),
+        ("update", "--cpus=1", id),
+        ("network", "connect", "bridge", id),
+    ):
+        assert re.search("`(covey|docker) service .* web`", docker(api, *change).stderr)
     shown(api, "stop", id)
     assert "`docker service update --force web`" in docker(api, "start", "-a", id).stderr
 
@@ -121,27 +128,21 @@ def test_a_stopped_task_is_not_started_with_a_sentence(dev: DevCluster) -> None:
 def test_networks_of_one_host(dev: DevCluster, tmp_path: Path) -> None:
     api = dev.paths.docker_socket("m1")
     flags = ("--internal", "--ipv6", "--subnet", "10.8.0.0/24", "--label", "team=a b")
-    advised = re.search("`docker (.+)`", docker(api, "network", "create", *flags, "inner").stderr)
-    assert advised is not None
-    shown(api, *shlex.split(advised[1]))
+    shown(api, "network", "create", *flags, "inner")
     form = "{{.Internal}} {{.EnableIPv6}} {{(index .IPAM.Config 0).Subnet}} {{.Labels.team}}"
     assert shown(api, "network", "inspect", "-f", form, "inner") == ["true true 10.8.0.0/24 a b"]
 
     stack = f"services: {{web: {{image: '{dev.web}:1', networks: [back]}}}}\nnetworks: {{back: {{driver: bridge}}}}"
     (tmp_path / "stack.yml").write_text(stack)
-    assert (
-        "`covey stack deploy`"
-        in docker(api, "stack", "deploy", "-c", "stack.yml", "app", folder=tmp_path).stderr
-    )
+    shown(api, "stack", "deploy", "-c", "stack.yml", "app", folder=tmp_path)
+    dev.until_ready("app_web")
     dev.covey("network", "create", "-d", "bridge", "outer")
     assert dev.covey("inspect", "-f", "{{.Driver}}", "outer").strip() == "overlay"
 
 
-def test_the_hints_for_export_and_diff_work(dev: DevCluster) -> None:
+def test_the_hint_for_export_works(dev: DevCluster) -> None:
     dev.covey("run", "-d", "--name=made", dev.tools, "sh", "-c", "echo x > /new; exec idle")
-    dev.until(
-        "the file", lambda: "/new" in dev.covey("exec", "made", "find", "/", "-xdev", "-mmin", "-60").split()
-    )
+    dev.until("the file", lambda: "/new" in dev.covey("diff", "made").split())
     assert "made" in dev.covey("container", "ls")
     covey = [sys.executable, "-m", "covey.cli", "-H", f"unix://{dev.paths.socket('m1')}", "cp", "made:/", "-"]
     archive = subprocess.run(covey, capture_output=True, check=True, timeout=120).stdout

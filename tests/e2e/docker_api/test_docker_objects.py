@@ -33,7 +33,6 @@ def refused(api: Path, *arguments: str, stdin: str = "") -> str:
 
 def test_networks(dev: DevCluster) -> None:
     api = dev.paths.docker_socket("m1")
-    assert "docker network create -d overlay front" in refused(api, "network", "create", "front")
     subnet = ("--subnet", "10.8.0.0/24", "--gateway", "10.8.0.5", "--aux-address", "router=10.8.0.9")
     shown(api, "network", "create", "-d", "overlay", "--attachable", *subnet, "--label", "tier=1", "front")
     assert "network front already exists" in refused(api, "network", "create", "-d", "overlay", "front")

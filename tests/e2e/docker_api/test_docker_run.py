@@ -163,16 +163,20 @@ def test_signals_and_callers_that_die(dev: DevCluster, api: Path) -> None:
 @pytest.mark.campaign
 def test_what_cannot_run_leaves_nothing(dev: DevCluster, api: Path) -> None:
     for words, code, says in (
-        (f"{dev.tools} nosuch", 127, "executable file not found"),
-        (f"{dev.tools} /etc", 126, "permission denied"),
+        (f"--rm {dev.tools} nosuch", 127, "executable file not found"),
+        (f"--rm {dev.tools} /etc", 126, "permission denied"),
         (f"--privileged --pid=host {dev.tools}", 125, "m1 does not allow --privileged and --pid host"),
         (f"--network=nosuch {dev.tools}", 125, "there is no network 'nosuch'"),
-        (f"-v /nosuch:/x {dev.tools}", 125, "/nosuch"),
-        (f"--name=a.b {dev.tools}", 125, "not a valid name"),
+        (f"--mount=type=bind,src=/nosuch,dst=/x {dev.tools}", 125, "/nosuch"),
+        (f"--name=a:b {dev.tools}", 125, "not a valid name"),
         (f"{dev.web}:nosuch", 125, "no such image or tag"),
     ):
         done = docker(api, "run", *words.split())
         assert (done.returncode, says in done.stderr) == (code, True), done.stderr
+    # Without --rm it stays, as in Docker: people copy the command in, or files out.
+    assert docker(api, "run", "--name=stays", dev.tools, "nosuch").returncode == 127
+    assert shown(api, "ps", "-a", "--filter=name=stays", "--format={{.State}}") == ["created"]
+    shown(api, "rm", "stays")
     assert "use `covey run --constraint" in docker(dev.paths.docker_socket("w1"), "run", dev.tools).stderr
     dev.until_none("one-off tasks", lambda: left(dev))
 

@@ -26,7 +26,7 @@ class Node:
     def __init__(self, root: Path) -> None:
         self.runtime = FakeRuntime()
         self.runtime.host.files["a"] = root
-        parts: Any = type("Parts", (), {"runtime": self.runtime})
+        parts: Any = type("Parts", (), {"runtime": self.runtime, "owner_of": lambda _task_id: ""})
         self.operations = ArchiveOperations(parts).operations()
 
     async def call(self, *requests: NodeCallRequest) -> list[NodeCallResponse]:

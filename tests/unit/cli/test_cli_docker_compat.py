@@ -64,8 +64,8 @@ def test_boolean_flags_after_a_name_can_have_values() -> None:
         ("compose commit", "covey compose up --build"),
         ("exec --privileged web sh", "--privileged: commands have the capabilities of their container"),
         (
-            "network connect a b",
-            "There is no `covey network connect`: use covey service update --network-add",
+            "route add a b",
+            "There is no `covey route add`: use covey service update --route-add",
         ),
         ("login -p secret docker.io", "use --password-stdin"),
         ("image history web:1", "skopeo inspect --config"),

@@ -470,6 +470,8 @@ BAD: dict[str, object] = {
     "task.networks[].aliases": ("a b",),
     "grants": ("everything",),
     "one_off.auto_remove": True,  # with restarts
+    "one_off.as_docker": None,
+    "one_off.made_sources": ("/not/mounted",),
     "task.container.open_stdin": None,
     "task.container.stdin_once": True,
     "task.placement.constraints": ("x > 3",),

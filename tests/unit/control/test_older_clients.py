@@ -9,6 +9,7 @@ from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,
     FileReference,
+    OneOff,
     ServiceSpec,
     TaskSpec,
 )
@@ -20,6 +21,7 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 
 SPEC = ServiceSpec(
+    one_off=OneOff(as_docker=True, made_sources=("/srv",)),
     name="web",
     task=TaskSpec(
         container=ContainerSpec(

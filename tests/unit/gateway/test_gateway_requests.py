@@ -62,8 +62,8 @@ def test_an_outdated_update_is_refused_in_words_that_programs_know() -> None:
 
 
 def test_what_no_node_serves_is_refused_with_a_command() -> None:
-    with pytest.raises(NotServed, match="docker service update --network-add"):
-        check_served("POST", "/networks/front/connect", "")
+    with pytest.raises(NotServed, match="`covey volume backup`"):
+        check_served("POST", "/containers/db/checkpoints", "")
     with pytest.raises(NotServed, match="`covey build`"):
         check_served("POST", "/build", "Docker-Client/28.2.2 (linux)")
     with pytest.raises(NotServed, match="`covey compose up`"):

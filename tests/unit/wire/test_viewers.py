@@ -76,7 +76,7 @@ def test_the_requests_of_dockers_api_of_viewers() -> None:
         *("/info", "/system/df", "/services", "/services/x", "/tasks", "/tasks/x", "/nodes", "/nodes/x"),
         *("/networks", "/networks/x", "/configs", "/plugins", "/plugins/x/json", "/volumes", "/volumes/x"),
         *("/containers/json", "/containers/x/json", "/containers/x/logs", "/containers/x/stats"),
-        *("/images/json", "/images/x/json", "/images/x/history"),
+        *("/images/json", "/images/x/json", "/images/x/history", "/networks/bridge"),
     }
     for each in asked:
         authorize_docker(Caller(Role.OPERATOR), *each)

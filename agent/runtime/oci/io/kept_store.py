@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from agent.runtime.node_volumes import NodeVolumes, VolumeRecord
 from agent.runtime.oci.bundle import Bundle, ContainerNotes
 from agent.runtime.oci.container_handle import ContainerHandle
-from agent.runtime.runtime import Container, ContainerFacts, FileChange, KeptContainer, LastRun, Owner
+from agent.runtime.runtime import Container, ContainerFacts, ContainerRun, FileChange, KeptContainer, Owner
 from covey import limits
 from covey.errors import NotFound, Unavailable
 from covey.io.files import sync_directory, write_atomic
@@ -135,9 +135,11 @@ class KeptStore:
     async def note_started(self, handle: ContainerHandle) -> None:
         """Save that a container is about to be started."""
         if handle.owner_id in self._records:
-            await self._save_run(handle.owner_id, LastRun(handle.record.id, time.time_ns()))
+            last = self.containers[handle.owner_id].last_run
+            begun = ContainerRun(handle.record.id, time.time_ns(), last.finished_ns if last else 0)
+            await self._save_run(handle.owner_id, begun)
 
-    async def _save_run(self, owner_id: str, last: LastRun) -> None:
+    async def _save_run(self, owner_id: str, last: ContainerRun) -> None:
         record = self._records[owner_id]
         await self._save(replace(record, container=replace(record.container, last_run=last)))
 
@@ -167,7 +169,7 @@ class KeptStore:
         facts = await asyncio.to_thread(read_facts, [each.bundle for each in handles], sizes=False)
         if facts and not (self._directory / owner.id / "upper").exists():
             donor = self._handles[max(facts, key=container_ids.index)]
-            runs = [LastRun(id, each.started_ns) for id, each in facts.items() if each.started_ns]
+            runs = [ContainerRun(id, each.started_ns) for id, each in facts.items() if each.started_ns]
             created_ns = min(each.created_ns for each in facts.values())
             kept = KeptContainer(
                 owner, created_ns, donor.record.volumes or (), last_run=runs[-1] if runs else None
@@ -217,7 +219,7 @@ class KeptStore:
             facts = await asyncio.to_thread(facts_of, record.specification, record.notes, self._upper(record))
         else:
             facts = facts_of(record.specification, record.notes)
-        last = record.container.last_run or LastRun("", 0)
+        last = record.container.last_run or ContainerRun("", 0)
         return replace(
             facts,
             created_ns=record.container.created_ns,

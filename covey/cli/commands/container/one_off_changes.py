@@ -6,15 +6,16 @@ import click
 from msgspec.structs import replace
 
 from covey.cli.app import for_each, run
-from covey.cli.options import ParsedType, example
-from covey.cli.service_options import COUNT, CPUS, SIZE
+from covey.cli.options import BoundedInt, ParsedType, example
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_off_changes import OneOffChanges
 from covey.client.one_offs import OneOffs
 from covey.model.objects import Revision
 from covey.model.one_offs import with_restart
+from covey.model.quantity import size_bytes
 from covey.model.specs import RestartPolicy, ServiceSpec
+from covey.parse.amounts import nano_cpus
 from covey.parse.container import restart_policy
 
 from .one_offs import NAMES, find_one_off
@@ -57,10 +58,27 @@ def rename(host: Host, name: str, new_name: str) -> None:
     help="When to start it again: no, on-failure[:ATTEMPTS], always or unless-stopped.",
 )
 @click.option(
-    "-m", "--memory", "--limit-memory", "memory_bytes", type=SIZE, help="Limit its memory; 0: no limit."
+    "-m",
+    "--memory",
+    "--limit-memory",
+    "memory_bytes",
+    type=ParsedType("bytes", size_bytes),
+    help="Limit its memory; 0: no limit.",
 )
-@click.option("--cpus", "--limit-cpu", "nano_cpus", type=CPUS, help="Limit its CPUs; 0: no limit.")
-@click.option("--pids-limit", "--limit-pids", "pids", type=COUNT, help="Limit its processes; 0: no limit.")
+@click.option(
+    "--cpus",
+    "--limit-cpu",
+    "nano_cpus",
+    type=ParsedType("cpus", nano_cpus),
+    help="Limit its CPUs; 0: no limit.",
+)
+@click.option(
+    "--pids-limit",
+    "--limit-pids",
+    "pids",
+    type=BoundedInt(0, 1_000_000_000),
+    help="Limit its processes; 0: no limit.",
+)
 @click.pass_context
 def update(
     ctx: click.Context, /, names: tuple[str, ...], restart: RestartPolicy | None, **given: int | None
@@ -112,7 +130,7 @@ def connect_network(host: Host, network: str, name: str, aliases: tuple[str, ...
 @click.command("disconnect", epilog=example("covey network disconnect backend demo"))
 @click.argument("network")
 @click.argument("name")
-@click.option("-f", "--force", is_flag=True, hidden=True, expose_value=False)  # Docker's; nothing needs force
+@click.option("-f", "--force", is_flag=True, expose_value=False, help="Accepted as in Docker; no effect.")
 @click.pass_obj
 def disconnect_network(host: Host, network: str, name: str) -> None:
     """Take a one-off task off a network, also while it runs."""

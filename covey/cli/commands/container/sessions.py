@@ -137,9 +137,13 @@ def attach(host: Host, no_stdin: bool, target: str) -> int:
 
 
 def _takes_input(found: OneOffTask) -> bool:
-    """Tell whether it runs, with a stdin that belongs to no other caller."""
+    """Tell whether it runs, with a stdin that ends with no other caller. That of a terminal never does."""
     container = found.spec.task.container
-    return found.state is OneOffState.RUNNING and container.open_stdin and not container.stdin_once
+    return (
+        found.state is OneOffState.RUNNING
+        and container.open_stdin
+        and (container.tty or not container.stdin_once)
+    )
 
 
 @click.command(
