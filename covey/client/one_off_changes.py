@@ -54,7 +54,10 @@ class OneOffChanges:
         """Connect it to one more network."""
         found = (await self._cluster.get_network(network)).network
         attachment = NetworkAttachmentSpec(found.id, tuple(aliases))
-        await self.change(lambda revision: (connected(revision.spec, attachment, found.spec.name), ""))
+        runs = (await self._runs.get(self._id)).state.is_active
+        await self.change(
+            lambda revision: (connected(revision.spec, attachment, found.spec.name, runs=runs), "")
+        )
 
     async def disconnect(self, network: str) -> None:
         """Take it off a network."""
@@ -63,6 +66,8 @@ class OneOffChanges:
 
     async def change(self, edit: Edit) -> None:
         """Change its name, networks, restart policy or limits. What its node cannot apply is taken back."""
+        if (await self._runs.get(self._id)).state.is_active:
+            await self._runs.container(self._id)  # its node must answer: a new policy would act at once
         before, spec = await self._edit(edit)
         try:
             await self._wait_applied()

@@ -27,6 +27,7 @@ from covey.model.objects import Task
 from covey.model.one_offs import (
     NOT_RUN,
     OneOffState,
+    deciding_task,
     exit_code_of,
     has_run,
     newest_task,
@@ -69,7 +70,7 @@ class NewOneOff(NamedTuple):
 
 
 class OneOffTask(NamedTuple):
-    """The service of a one-off task, and its newest task."""
+    """The service of a one-off task, and the task that has its state."""
 
     detail: ServiceDetail
     task: Task
@@ -237,7 +238,10 @@ class OneOffs:
             return task
         if task.status.state.terminal:
             raise NotStarted(why_ended(task), exit_code_of(task))
-        raise NotStarted(task.status.err or "the task was stopped, or its node was drained or lost")
+        raise NotStarted(
+            task.status.err
+            or "the task was stopped, or its node was drained or lost; `covey node ls` shows the nodes"
+        )
 
     async def wait_ended(self, service_id: str, task_id: str) -> Task | None:
         """Wait until a task has ended; None if it was removed. Raises `Unavailable` if its node stays down."""
@@ -324,12 +328,17 @@ class OneOffs:
         if not force and found.state.is_active:
             raise FailedPrecondition(f"{found.name} is {found.state}; stop it first, or use --force")
         there = await self.container(service_id) if volumes else None
+        tasks = await self._cluster.tasks(service_id=service_id) if there is not None else ()
         await self._cluster.remove_service(service_id)
         if _may_run(found.task):
             with suppress(Unavailable):  # its node stops it when it is back
                 await self.signal(found.task.id, signal.SIGKILL)
         if there is not None and (names := [each.name for each in there.mounts if each.anonymous]):
-            await self._remove_volumes(found, there.task.node_id, names)
+            # They have the same names on the nodes that it has left.
+            for node_id in dict.fromkeys(
+                (there.task.node_id, *(each.node_id for each in tasks if each.node_id))
+            ):
+                await self._remove_volumes(found, node_id, names)
 
     async def _remove_volumes(self, found: OneOffTask, node_id: str, names: Sequence[str]) -> None:
         try:
@@ -343,7 +352,8 @@ class OneOffs:
                 )
         except (TimeoutError, Unavailable) as error:
             raise Unavailable(
-                f"{found.name} is removed, but its node has not removed its anonymous volumes; use `covey volume prune`"
+                f"{found.name} is removed, but not its anonymous volumes on node {node_id}; when that answers, use "
+                f"`covey volume rm --node {node_id} {' '.join(names)}`"
             ) from error
 
     # --- reading ---
@@ -370,7 +380,7 @@ class OneOffs:
             raise missing from None
         if detail.revision.spec.one_off is None:
             raise IsService(f"{detail.service.name} is a service, not a one-off task")
-        task = newest_task(await self._cluster.tasks(service_id=detail.service.id))
+        task = deciding_task(await self._cluster.tasks(service_id=detail.service.id))
         if task is None or detail.service.pending_delete:
             raise missing
         return OneOffTask(detail, task)
@@ -388,7 +398,9 @@ class OneOffs:
         tasks = defaultdict[str, builtins.list[Task]](builtins.list)
         for task in await self._cluster.tasks() if details else ():
             tasks[task.service_id].append(task)
-        found = [OneOffTask(each, last) for each in details if (last := newest_task(tasks[each.service.id]))]
+        found = [
+            OneOffTask(each, last) for each in details if (last := deciding_task(tasks[each.service.id]))
+        ]
         return sorted(found, key=lambda each: -each.detail.service.meta.created_at_ns)
 
 

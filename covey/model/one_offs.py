@@ -111,14 +111,20 @@ def with_restart(spec: ServiceSpec, restart: RestartPolicy | None) -> ServiceSpe
     return replace(spec, task=replace(spec.task, restart=restart or _NEVER))
 
 
-def connected(spec: ServiceSpec, network: NetworkAttachmentSpec, name: str) -> ServiceSpec:
-    """Return the spec of a one-off task with one more network, which is given by its id and has this `name`."""
+def connected(
+    spec: ServiceSpec, network: NetworkAttachmentSpec, name: str, *, runs: bool = True
+) -> ServiceSpec:
+    """Return the spec of a one-off task with one more network, which is given by its id and has this `name`.
+
+    If it has that network already, it gets the new aliases, unless it `runs`.
+    """
     present = () if spec.task.networks == _NO_NETWORK else spec.task.networks or _ONLY_BRIDGE
-    if any(each.target == network.target for each in present):
+    if runs and any(each.target == network.target for each in present):
         raise AlreadyExists(
             f"endpoint with name {spec.name} already exists in network {name}; for other aliases, disconnect it first"
         )
-    return replace(spec, task=replace(spec.task, networks=(*present, network)))
+    by_id = {each.target: each for each in (*present, network)}
+    return replace(spec, task=replace(spec.task, networks=tuple(by_id.values())))
 
 
 def disconnected(spec: ServiceSpec, network_id: str, name: str) -> ServiceSpec:
@@ -178,6 +184,12 @@ def newest_task(tasks: Iterable[Task]) -> Task | None:
     return max(tasks, key=lambda task: (task.meta.created_at_ns, task.meta.version), default=None)
 
 
+def deciding_task(tasks: Iterable[Task]) -> Task | None:
+    """Return the task that has a one-off's state: the newest, unless that was called off before it had a node."""
+    tasks = list(tasks)
+    return newest_task(t for t in tasks if t.node_id or not t.status.state.terminal) or newest_task(tasks)
+
+
 def may_have_files(task: Task) -> bool:
     """Tell whether the node of a task may have made a container for it."""
     state = task.status.state
@@ -197,7 +209,7 @@ def is_over(service: Service, spec: ServiceSpec, tasks: Iterable[Task]) -> bool:
 
 
 def one_off_state(service: Service, task: Task) -> OneOffState:
-    """Return the state of a one-off task. `task` is its newest one."""
+    """Return the state of a one-off task. `task` is its `deciding_task`."""
     state = task.status.state
     if state.terminal:
         return OneOffState.EXITED

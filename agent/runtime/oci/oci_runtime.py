@@ -435,7 +435,7 @@ class OciRuntime:
             raise NotFound(f"container {container_id} does not exist on this node")
         return handle
 
-    def _prepare(self, container: Container, bundle: Bundle, kept: Bundle | None) -> ContainerRecord:
+    def _prepare(self, container: Container, bundle: Bundle, kept: Bundle | None = None) -> ContainerRecord:
         """Make what the container needs on disk, or nothing of it. It blocks: call it in a thread."""
         existed = bundle.directory.exists()
         try:

@@ -10,7 +10,7 @@ from covey.feature_level import SINGLE_CONTAINERS
 from covey.model import predefined
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Task, VolumeLocation
-from covey.model.one_offs import is_over, newest_task
+from covey.model.one_offs import deciding_task, is_over, starts_once
 from covey.model.specs import ServiceSpec
 from manager.control.services.changes import with_networks, with_wording
 from manager.store.draft import Draft
@@ -50,7 +50,15 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
         raise InvalidArgument(
             f"{service.name} cannot join or leave the network host; run it again with another --network"
         )
-    _require_upgraded_node(draft, service.name, newest_task(tasks))
+    _require_upgraded_node(draft, service.name, deciding_task(tasks))
+    if (
+        starts_once(before)
+        and not starts_once(spec)
+        and any(t.silence and not t.status.state.terminal for t in tasks)
+    ):
+        raise FailedPrecondition(
+            f"the node of {service.name} is down, so a restart policy could run it twice; try again when that is back"
+        )
     for each in draft.find(Revision, BY_SERVICE, service.id):
         if each.id == revision.id or any(task.revision_id == each.id for task in tasks):
             draft.put(with_wording(draft, replace(each, spec=spec), wording))

@@ -10,7 +10,7 @@ from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Endpoint, Service, Task
-from covey.model.one_offs import as_one_off, connected, disconnected, with_restart
+from covey.model.one_offs import as_one_off, connected, deciding_task, disconnected, with_restart
 from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,
@@ -312,3 +312,16 @@ def test_other_changes_and_those_on_an_older_node_are_refused() -> None:
     world.describe("a", feature_level=4)
     with pytest.raises(FailedPrecondition, match="upgrade a first"):
         change(world, task, lambda spec: replace(spec, name="other"))
+
+
+def test_a_silent_node_gets_no_new_policy_and_its_task_does_not_count_as_ended() -> None:
+    world = cluster_of("a")
+    task = start(world, create(world, as_one_off(PLAIN, restart=RestartPolicy())))
+    world.silent.add("a")
+    world.set_node("a", NodeState.DOWN)
+    world.run(5)
+    change(world, task, lambda spec: with_restart(spec, None))
+    assert len(tasks := world.tasks(task.service_id)) == 2
+    assert deciding_task(tasks).id == task.id
+    with pytest.raises(FailedPrecondition, match="could run it twice"):
+        change(world, task, lambda spec: with_restart(spec, RestartPolicy()))

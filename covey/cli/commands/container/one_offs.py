@@ -134,6 +134,10 @@ def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -
 
             async def act(name: str) -> str:
                 found = await find_one_off(runs, name, "start")
+                if found.state.is_active:
+                    await runs.container(
+                        found.id
+                    )  # fails if its node is down: nobody knows then whether it runs
                 if found.state is OneOffState.PAUSED:
                     raise FailedPrecondition(f"{name} is paused; use `covey unpause {name}`")
                 if not found.state.is_active:
