@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from aiohttp import web
+from aiohttp import StreamReader, web
 
 from .tls_transport import TlsConnection
 
@@ -29,11 +29,13 @@ class HttpConnection(web.RequestHandler):  # type: ignore[misc]
     """The connection of one client.
 
     `answering` is set from a request's headers until its response is sent. `streaming` is set while a response has no
-    known end. Such a response ends when the client ends its input, because most clients have gone then.
+    known end. Such a response ends when the client ends its input, because most clients have gone then. So does a request
+    whose `body` is not complete by then: its handler would wait for ever.
     """
 
     answering = False
     streaming = False
+    body: StreamReader | None = None
 
     def eof_received(self) -> bool:  # pyright: ignore[reportIncompatibleMethodOverride]
         """Close the connection once the request that came before is answered."""
@@ -41,7 +43,7 @@ class HttpConnection(web.RequestHandler):  # type: ignore[misc]
         return True
 
     def _close_when_answered(self) -> None:
-        if self.answering and not self.streaming:
+        if self.answering and not self.streaming and (self.body is None or self.body.is_eof()):
             self.close()
         else:
             self.force_close()
@@ -99,7 +101,7 @@ class HttpServer(web.Server):  # type: ignore[misc]
         def begin_request(
             message: Any, payload: Any, protocol: Any, writer: Any, task: Any
         ) -> web.BaseRequest:
-            protocol.answering = True
+            protocol.answering, protocol.body = True, payload
             return make_request(message, payload, protocol, writer, task)
 
         self.request_factory = begin_request

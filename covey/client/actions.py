@@ -62,7 +62,9 @@ async def plan_restart(cluster: ClusterClient, detail: ServiceDetail) -> Plan:
 def _started(detail: ServiceDetail) -> ServiceSpec:
     """Return the spec of a service that is not stopped."""
     name = detail.service.name
-    if detail.service.stopped:
+    if (
+        detail.service.stopped and detail.revision.spec.one_off is None
+    ):  # managers refuse that with its own remedy
         raise FailedPrecondition(f"service {name} is stopped; start it with covey service start {name}")
     return detail.revision.spec
 

@@ -224,7 +224,8 @@ def bindings(container: NodeContainer) -> PortBindings:
     wording = wording_in(container.revision)
     exposed = (*container.exposed_ports, *wording.config.get("ExposedPorts", ()))
     found: PortBindings = dict.fromkeys(map(_with_protocol, exposed))
-    if container.phase is not ContainerStage.RUNNING:
+    has_no_network = predefined.kind_of(container.revision.spec.task.networks) == predefined.NONE
+    if container.phase is not ContainerStage.RUNNING or has_no_network:
         return {} if follows_docker(container.revision.spec) else found
     for port in node_ports(container):
         opened = (DockerPortBinding(each, str(port.published_port)) for each in _addresses(port, wording))

@@ -20,7 +20,8 @@ from covey.errors import AlreadyExists, FailedPrecondition
 from covey.ids import new_id
 
 from . import predefined
-from .objects import Service, Task
+from .names import node_name
+from .objects import Node, Service, Task
 from .reasons import TaskReason
 from .released_texts import task_reason
 from .specs import (
@@ -35,7 +36,7 @@ from .specs import (
     TaskSpec,
 )
 from .stacks import NAMESPACE_LABEL, stack_of
-from .states import RestartCondition, ServiceModeKind, TaskState
+from .states import Availability, NodeState, RestartCondition, ServiceModeKind, TaskState
 
 NOT_RUN, NOT_EXECUTABLE, NO_COMMAND = 125, 126, 127
 """Docker's exit codes for a fault that is not the command's, a command that cannot be run, and one that is not there."""
@@ -200,6 +201,20 @@ def node_with_files(tasks: Iterable[Task]) -> str:
     """Return the id of the node that has the files of a one-off task; empty if none has any yet."""
     last = newest_task(filter(may_have_files, tasks))
     return "" if last is None else last.node_id
+
+
+def check_takes_tasks(node: Node, name: str) -> None:
+    """Raise `FailedPrecondition` if the node with the files of a one-off task cannot start it now."""
+    where = f"the files of {name} are on node {node_name(node)}"
+    if node.status.state is NodeState.DOWN:
+        raise FailedPrecondition(
+            f"{where}, which is down; start it when the node is back, or begin without them: `covey rm {name}` and "
+            "`covey run`"
+        )
+    if node.spec.availability is not Availability.ACTIVE:
+        raise FailedPrecondition(
+            f"{where}, which takes no tasks; use `covey node update --availability active {node_name(node)}` first"
+        )
 
 
 def is_over(service: Service, spec: ServiceSpec, tasks: Iterable[Task]) -> bool:

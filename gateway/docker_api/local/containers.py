@@ -25,7 +25,7 @@ from covey.client.node_containers import (
 )
 from covey.client.one_offs import OneOffs
 from covey.errors import InvalidArgument, NotFound
-from covey.model.one_offs import starts_once
+from covey.model.one_offs import check_takes_tasks, starts_once
 from covey.model.signals import signal_number
 from covey.parse.amounts import since_ns
 from covey.v1.containers_pb2 import (
@@ -150,7 +150,8 @@ async def _restart(request: LocalRequest) -> web.StreamResponse:
         await _stop_container(request, container)
         return _done(204)
     id, name = id_of(container), name_of(container)
-    async with request.manager(one_offs.on_manager("start", name)) as cluster:
+    async with request.manager(one_offs.on_manager(f"stop {name}` and `covey start", name)) as cluster:
+        check_takes_tasks(await cluster.get_node(container.task.node_id), name)
         # With --rm, only the lease keeps it until the start, which takes that over.
         async with (
             OneOffs(cluster).holding(id) if container.revision.spec.one_off.auto_remove else nullcontext()

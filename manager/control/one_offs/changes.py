@@ -9,11 +9,10 @@ from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import SINGLE_CONTAINERS
 from covey.ids import new_id
-from covey.model.names import node_name
 from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
-from covey.model.one_offs import newest_task, node_with_files
+from covey.model.one_offs import check_takes_tasks, newest_task, node_with_files
 from covey.model.specs import ServiceSpec
-from covey.model.states import Availability, NodeState, TaskState
+from covey.model.states import TaskState
 from manager.allocator.ports import services_naming
 from manager.control.services.changes import check_ports, get_service, put_service
 from manager.orchestrator.revisions import adopt, next_revision
@@ -77,18 +76,13 @@ def _require_files(draft: Draft, name: str, tasks: Sequence[Task]) -> None:
     """Refuse a start while the node with the files takes no tasks. One of an older release keeps no files."""
     if not (node_id := node_with_files(tasks)):
         return
-    node, anew = draft.get(Node, node_id), f"`covey rm {name}` and `covey run` begin without them"
-    if node is None:
-        raise FailedPrecondition(f"the files of {name} were on a node that has been removed; {anew}")
-    if node.description.feature_level < SINGLE_CONTAINERS.level:
-        return
-    where = f"the files of {name} are on node {node_name(node)}"
-    if node.status.state is NodeState.DOWN:
-        raise FailedPrecondition(f"{where}, which is down; start it when the node is back, or {anew}")
-    if node.spec.availability is not Availability.ACTIVE:
+    if (node := draft.get(Node, node_id)) is None:
         raise FailedPrecondition(
-            f"{where}, which takes no tasks; use `covey node update --availability active {node_name(node)}` first"
+            f"the files of {name} were on a node that has been removed; begin without them: `covey rm {name}` and "
+            "`covey run`"
         )
+    if node.description.feature_level >= SINGLE_CONTAINERS.level:
+        check_takes_tasks(node, name)
 
 
 def start(draft: Draft, task_id: str) -> None:

@@ -61,6 +61,30 @@ def test_after_a_half_close_a_whole_request_is_answered_and_the_connection_ends(
     asyncio.run(test())
 
 
+@pytest.mark.parametrize(
+    "rest", [b"Content-Length: 9\r\n\r\nhalf", b"Transfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n"]
+)
+def test_an_upload_that_breaks_off_ends_its_handler(rest: bytes) -> None:
+    async def test() -> None:
+        begun, ended = asyncio.Event(), asyncio.Event()
+
+        async def receive(request: web.BaseRequest) -> web.Response:
+            begun.set()
+            try:
+                return web.Response(body=await request.read())
+            finally:
+                ended.set()
+
+        async with connected(receive) as (reader, writer):
+            writer.write(b"PUT / HTTP/1.1\r\nHost: x\r\n" + rest)
+            await begun.wait()
+            writer.write_eof()
+            assert await reader.read() == b""
+            await ended.wait()
+
+    asyncio.run(test())
+
+
 def test_a_half_close_ends_a_stream() -> None:
     async def endless(request: web.BaseRequest) -> web.StreamResponse:
         request.protocol.streaming = True

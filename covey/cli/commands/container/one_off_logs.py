@@ -65,6 +65,8 @@ async def _lines(
                         yield line
         if not wanted.follow:
             return
+    elif task is not None and task.id != found.task.id and starts_once(found.spec):
+        found = found._replace(task=task)  # its last start has failed
     ids = ("", found.task.id) if starts_once(found.spec) else (found.id, "")
     async with aclosing(cluster.logs(wanted, *ids)) as lines:
         async for each in lines:
