@@ -1,0 +1,220 @@
+"""Single containers behave as in Docker: the same calls go to Debian's dockerd and to Covey.
+
+`tests/support/docker_api/meant_differences.toml` lists what may differ. `COVEY_E2E_SEED` repeats the random sequences.
+"""
+
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from devcluster import cluster
+from devcluster.cluster_config import DevClusterConfig
+from devcluster.fabric import Fabric
+from devcluster.paths import OUTSIDE, ClusterPaths
+from tests.bench.docker_swarm import docker_hosts, unpacked
+from tests.support.clusters.dev_cluster import DevCluster, remove_cluster
+from tests.support.docker_api.compared_daemon import ComparedDaemon
+from tests.support.docker_api.compared_fields import Fields
+from tests.support.docker_api.comparison import Comparison
+from tests.support.docker_api.container_calls import (
+    DATABASE,
+    FOLDER,
+    NO_ANSWER,
+    Call,
+    connect,
+    create,
+    disconnect,
+    execute,
+    fetch,
+    health_check,
+    image_archives,
+    listing,
+    policy,
+    post,
+    prune_volumes,
+    put,
+    read,
+    remove,
+)
+from tests.support.docker_api.meant_differences import meant_differences
+from tests.support.docker_api.unix_http import ask
+from tests.support.runs.campaign import SEED
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
+
+SEQUENCES, CALLS = 4, 40
+ONE_HOST = DevClusterConfig(managers=1, workers=0)
+Host = tuple[ClusterPaths, Path]  # with the socket of Docker's API
+
+
+@pytest.fixture(scope="module")
+def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Host]]:
+    """One with dockerd and one with Covey, both with the images."""
+    try:
+        unpacked()
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip("this machine has no dockerd, and cannot download Debian's")
+    paths = ClusterPaths(f"l{os.getpid()}")
+    with docker_hosts(ONE_HOST) as docker, ExitStack() as stack:
+        Fabric(docker.paths).plug(OUTSIDE)
+        Fabric(docker.paths).publish(ONE_HOST.publish)
+        stack.callback(remove_cluster, paths)
+        cluster.up(paths, ONE_HOST, lambda _step: None)
+        dev = DevCluster(paths, ONE_HOST)
+        dev.until_agents_answer()
+        dev.until_gateways_answer()
+        both = [(docker.paths, docker.socket_of("m1")), (paths, paths.docker_socket("m1"))]
+        for archive in image_archives(tmp_path_factory.mktemp("images")):
+            for _, socket in both:
+                _, answer = ask(socket, "/images/load", "POST", data=archive)
+                assert b"Loaded image" in answer, answer
+        yield both
+
+
+@pytest.fixture
+def both(hosts: list[Host], tmp_path: Path) -> Iterator[Comparison]:
+    docker, covey = (ComparedDaemon(paths, socket, tmp_path / paths.tag) for paths, socket in hosts)
+    with ExitStack() as stack:
+        for daemon in (docker, covey):
+            stack.callback(daemon.clear)
+            daemon.prepare()
+        yield Comparison(docker, covey, [excuse for each in meant_differences() for excuse in each.excuses])
+
+
+@pytest.mark.parametrize("number", range(SEQUENCES))
+def test_random_calls(both: Comparison, number: int) -> None:
+    print(f"COVEY_E2E_SEED={SEED}")
+    both.run_random(Random(f"{SEED}/{number}"), CALLS)
+
+
+def reach(name: str, awaited: str = "run") -> Call:
+    """Have the container `b` ask another one for a file."""
+    return execute("b", f"timeout 5 wget -qO- http://{name}/runs 2>/dev/null || echo {NO_ANSWER}", awaited)
+
+
+START, STOP, KILL, RESTART, WAIT, PAUSE, UNPAUSE = (
+    post(verb, "a") for verb in ("start", "stop", "kill", "restart", "wait", "pause", "unpause")
+)
+CRASH, CHANGES = post("kill", "a", signal="USR1"), read("changes", "a")
+PORT = {"PortBindings": {"80/tcp": [{"HostPort": "8081"}]}}
+LIMITS = execute(
+    "a",
+    "cd /sys/fs/cgroup; cat memory.max cpu.max pids.max "
+    "memory/memory.limit_in_bytes cpu/cpu.cfs_quota_us pids/pids.max 2>/dev/null",
+    awaited="0",
+)
+FIXED = {
+    "files": (
+        create("a", Image=DATABASE), put("a", "/work", early="1"), put("a", "/work/data", early="2"), CHANGES, START,
+        execute("a", "echo row > /work/data/rows; rm /work/first"), STOP, put("a", "/work/data", late="3"), CHANGES,
+        START, KILL, RESTART, RESTART, read("logs", "a", stdout=1, tail=4), prune_volumes(), remove("a", force=1),
+        prune_volumes(),
+    ),
+    "volumes": (
+        create("a", host={"Binds": ["new:/work/shared", f"{FOLDER}/new:/work/host"]}, Volumes={"/work/data": {}}),
+        START, STOP, put("a", "/work/host", late="1"), listing(volume="new"),
+        Call("rm-volume", "", "DELETE", "/volumes/new"), remove("a", v=1), START,
+    ),
+    "auto-remove": (
+        create("a", host={"AutoRemove": True}, Volumes={"/work/data": {}}), START, RESTART,
+        post("update", "a", policy("always")), STOP,
+    ),
+    "on-failure-gives-up": (
+        create("a", host=policy("on-failure", 2), Cmd=["runs", *"345678"]), START, WAIT, START, WAIT, START,
+    ),
+    "on-failure-succeeds": (create("a", host=policy("on-failure", 5), Cmd=["runs", *"30"]), START, WAIT, START, CRASH),
+    "always": (
+        create("a", host=policy("always"), Cmd=["runs", *"03"]), START, CRASH, read("logs", "a", stdout=1, tail=5),
+        STOP, START, KILL, RESTART, post("update", "a", policy("no")), CRASH,
+    ),
+    "paused": (
+        create("a"), PAUSE, WAIT, START, UNPAUSE, PAUSE, PAUSE, START, execute("a", "true"), put("a", "/work", x="1"),
+        remove("a"), listing(), UNPAUSE, PAUSE, STOP, START, PAUSE, RESTART, PAUSE, KILL,
+    ),
+    "ports": (
+        create("a", host=PORT, Image=DATABASE, Healthcheck=health_check("false")),
+        create("b", host=PORT, Image=DATABASE), START, fetch(8081), post("start", "b"), STOP, fetch(8081, NO_ANSWER),
+        post("start", "b"), fetch(8081), START, post("kill", "b"), START, fetch(8081),
+    ),
+    "names": (  # with this name server, a question for an unknown name stays in the container
+        create("a"), create("b", host={"NetworkMode": "front", "Dns": ["127.0.0.1"]}), START, post("start", "b"),
+        connect("a", "front", "alias"), reach("alias"), post("rename", "a", name="other"), reach("other"),
+        reach("box-a", NO_ANSWER), RESTART, reach("alias"), disconnect("a", "front"), reach("alias", NO_ANSWER),
+    ),
+    "limits": (
+        create("a", host={"PidsLimit": 50}), START, LIMITS,
+        post("update", "a", {"Memory": 1 << 26, "MemorySwap": 1 << 26, "NanoCpus": 500_000_000, "PidsLimit": 80}),
+        LIMITS, RESTART, LIMITS,
+    ),
+    "defaults": (
+        create(
+            "a", host={"CpuShares": 1024, "CpuPeriod": 100_000}, Image=DATABASE, Entrypoint=[], Env=["WORD"],
+            Healthcheck={"Test": ["NONE"]}, Cmd=["sh", "-c", "echo ${ENTERED-unset}; echo ${WORD-unset} >&2"],
+        ),
+        START, START, read("logs", "a", stderr=1),
+    ),
+    "paused-with-a-check": (create("a", Image=DATABASE), START, PAUSE, UNPAUSE),
+    "no-network": (create("a", host={"NetworkMode": "none"}, Image=DATABASE), START),
+    "last-network": (
+        create("a", host=PORT, Image=DATABASE), START, disconnect("a", "bridge"), connect("a", "front"), fetch(8081),
+        STOP, connect("a", "front"),
+    ),
+    "no-such-command": (create("a", Cmd=["nosuch"]), START, remove("a")),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("name", FIXED)
+def test_fixed_calls(both: Comparison, name: str) -> None:
+    both.run(*FIXED[name])
+
+
+def between_two_runs(call: Call, daemon: ComparedDaemon) -> Fields:
+    """The answer to a call, and the state, while a container that always fails waits for its next start."""
+
+    def attempt() -> Fields:
+        before = daemon.inspect("a")
+        assert before["State"]["Status"] in ("running", "restarting"), before["State"]
+        if before["State"]["Status"] == "running" or before["RestartCount"] < 3:
+            return {}
+        answer, view = daemon.send(call), daemon.view("a")
+        if daemon.inspect("a")["State"] != before["State"]:
+            return {}
+        answer["runs beyond RestartCount"] = str(view["log.stdout"].count("run") - before["RestartCount"])
+        return answer | {field: value for field, value in view.items() if ".Stat" in field}
+
+    return wait_until("a pause between two runs", attempt)
+
+
+def test_a_container_that_always_fails(both: Comparison) -> None:
+    both.run(create("a", host=policy("always"), Cmd=["sh", "-c", "echo run; exit 3"]))
+    both.compare_answers(START)
+    for call in (listing(), listing(status="restarting"), START, remove("a")):
+        print(call)
+        both.compare(partial(between_two_runs, call))
+    both.compare_answers(STOP)
+
+
+def test_what_only_covey_refuses(both: Comparison) -> None:
+    both.run(create("a", host={"NetworkMode": "front"}), START, STOP)
+    for call in (
+        create("b", "BOX-A"),
+        post("update", "a", {"CpusetCpus": "0"}),
+        Call("commit", "a", "POST", "/commit?container=<a>", {}),
+        Call("rm-network", "", "DELETE", "/networks/front"),
+    ):
+        both.compare_answers(call)
+        assert both.covey.message, f"the list of differences is out of date: {call}"
+
+
+def test_a_difference_is_noticed(both: Comparison) -> None:
+    both.run(create("a"))
+    both.covey.send(put("a", "/work", first="changed"))
+    with pytest.raises(pytest.fail.Exception, match=r"files.work/first: dockerd .*image.*, Covey .*changed"):
+        both.compare(lambda daemon: daemon.view("a"))
