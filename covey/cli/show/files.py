@@ -82,6 +82,9 @@ def services_left(change: FileUpdate, details: Sequence[ServiceDetail]) -> Itera
         if service in change.services or all(each.version == change.newest for each in used):
             continue
         why, remedy = "", f"covey {noun} update {name}"
+        if detail.revision.spec.one_off is not None:
+            yield f"{service} keeps version {used[0].version}, as one-off tasks do; only a new one gets the newest"
+            continue
         if detail.revision.spec.mode.kind.job:
             why = ", because every update runs a job again"
             flags = " ".join(f"--{noun}-add {_argument(each)}" for each in used)
