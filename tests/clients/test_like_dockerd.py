@@ -112,18 +112,18 @@ LIMITS = execute(
 )
 FIXED = {
     "files": (
-        create("a", Image=DATABASE), put("a", "/work", early="1"), put("a", "/work/data", early="2"), CHANGES, START,
-        execute("a", "echo row > /work/data/rows; rm /work/first"), STOP, put("a", "/work/data", late="3"), CHANGES,
+        create("a", Image=DATABASE), put("a", "/site", early="1"), put("a", "/site/data", early="2"), CHANGES, START,
+        execute("a", "echo row > /site/data/rows; rm /site/first"), STOP, put("a", "/site/data", late="3"), CHANGES,
         START, KILL, RESTART, RESTART, read("logs", "a", stdout=1, tail=4), prune_volumes(), remove("a", force=1),
         prune_volumes(),
     ),
     "volumes": (
-        create("a", host={"Binds": ["new:/work/shared", f"{FOLDER}/new:/work/host"]}, Volumes={"/work/data": {}}),
-        START, STOP, put("a", "/work/host", late="1"), listing(volume="new"),
+        create("a", host={"Binds": ["new:/site/shared", f"{FOLDER}/new:/site/host"]}, Volumes={"/site/data": {}}),
+        START, STOP, put("a", "/site/host", late="1"), listing(volume="new"),
         Call("rm-volume", "", "DELETE", "/volumes/new"), remove("a", v=1), START,
     ),
     "auto-remove": (
-        create("a", host={"AutoRemove": True}, Volumes={"/work/data": {}}), START, RESTART,
+        create("a", host={"AutoRemove": True}, Volumes={"/site/data": {}}), START, RESTART,
         post("update", "a", policy("always")), STOP,
     ),
     "on-failure-gives-up": (
@@ -135,7 +135,7 @@ FIXED = {
         STOP, START, KILL, RESTART, post("update", "a", policy("no")), CRASH,
     ),
     "paused": (
-        create("a"), PAUSE, WAIT, START, UNPAUSE, PAUSE, PAUSE, START, execute("a", "true"), put("a", "/work", x="1"),
+        create("a"), PAUSE, WAIT, START, UNPAUSE, PAUSE, PAUSE, START, execute("a", "true"), put("a", "/site", x="1"),
         remove("a"), listing(), UNPAUSE, PAUSE, STOP, START, PAUSE, RESTART, PAUSE, KILL,
     ),
     "ports": (
@@ -215,6 +215,6 @@ def test_what_only_covey_refuses(both: Comparison) -> None:
 
 def test_a_difference_is_noticed(both: Comparison) -> None:
     both.run(create("a"))
-    both.covey.send(put("a", "/work", first="changed"))
-    with pytest.raises(pytest.fail.Exception, match=r"files.work/first: dockerd .*image.*, Covey .*changed"):
+    both.covey.send(put("a", "/site", first="changed"))
+    with pytest.raises(pytest.fail.Exception, match=r"files.site/first: dockerd .*image.*, Covey .*changed"):
         both.compare(lambda daemon: daemon.view("a"))

@@ -132,7 +132,7 @@ class ComparedDaemon:
         if container in inspected:
             status, body = self._ask("GET", f"/containers/<{container}>/logs?stdout=1&stderr=1")
             seen["log"] = _streams(body) if status == 200 else {"status": status}
-            status, body = self._ask("GET", f"/containers/<{container}>/archive?path=/work")
+            status, body = self._ask("GET", f"/containers/<{container}>/archive?path=/site")
             seen["files"] = _unpack(body) if status == 200 else {"status": status}
         return fields_of(seen, self._placeholders)
 

@@ -21,15 +21,15 @@ NO_ANSWER = "no answer"
 WAITING = "sleep 86400"
 """A container with this process has handlers for signals, and does nothing more by itself."""
 
-# `runs 3 0` exits with 3 at its first start and with 0 at its second. From the third on, it serves /work.
+# `runs 3 0` exits with 3 at its first start and with 0 at its second. From the third on, it serves /site.
 _RUNS = f"""#!/bin/sh
 trap 'echo stopped; exit 0' TERM
 trap 'echo signalled; exit 5' USR1
-echo run >> /work/runs
-number=$(wc -l < /work/runs)
+echo run >> /site/runs
+number=$(wc -l < /site/runs)
 echo "run $number"
 if [ "$number" -le $# ]; then shift $((number - 1)); exit "$1"; fi
-httpd -h /work
+httpd -h /site
 echo waiting
 {WAITING} &
 wait
@@ -44,13 +44,13 @@ def image_archives(folder: Path) -> list[bytes]:
     """The images as `docker save` writes them. The database also has an entrypoint, a volume, a port and a check."""
     own = (
         oci_layout.text("bin/runs", _RUNS, 0o755),
-        *(oci_layout.directory(f"work{each}", 0o777) for each in ("", "/data", "/shared", "/host")),
-        *(oci_layout.text(f"work{each}/first", "from the image\n") for each in ("", "/data", "/shared")),
+        *(oci_layout.directory(f"site{each}", 0o777) for each in ("", "/data", "/shared", "/host")),
+        *(oci_layout.text(f"site{each}/first", "from the image\n") for each in ("", "/data", "/shared")),
     )
     plain: dict[str, object] = {"Cmd": ["runs"], "Env": ["PATH=/bin", "WORD=image"], "StopSignal": "SIGTERM"}
     database = plain | {
         "Entrypoint": ["env", "ENTERED=yes"],
-        "Volumes": {"/work/data": {}},
+        "Volumes": {"/site/data": {}},
         "ExposedPorts": {"80/tcp": {}},
         "Healthcheck": health_check("true"),
         "Labels": {"from": "image"},

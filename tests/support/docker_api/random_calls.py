@@ -10,7 +10,7 @@ from tests.support.docker_api.container_calls import FOLDER, NETWORKS, VOLUME, C
 _CONTAINERS_MAX = 3
 _MIB = 1 << 20
 _NAMES = ("web", "db", "my.app_1", "Upper-Case", "long-" + "x" * 70, "/slash", "9_", "no space", "-dash")
-_FOLDERS = ("/work", "/work", "/work/data", "/work/shared", "/work/host", "/work/missing")
+_FOLDERS = ("/site", "/site", "/site/data", "/site/shared", "/site/host", "/site/missing")
 _POLICIES = (
     policy("no"),
     policy("always"),
@@ -34,24 +34,24 @@ _BINDINGS = (
 _CONFIG: tuple[tuple[Mapping[str, Any], ...], ...] = (
     ({"Image": calls.DATABASE},),
     tuple({"Cmd": ["runs", *codes]} for codes in ("0", "3", "34", "30")),
-    ({"Volumes": {"/work/data": {}}},),
+    ({"Volumes": {"/site/data": {}}},),
     tuple(
         {"Healthcheck": each}
         for each in (calls.health_check("true"), calls.health_check("false"), {"Test": ["NONE"]})
     ),
     ({"Env": ["WORD=given", "EMPTY="]}, {"Env": ["WORD"]}, {"Labels": {"role": "test"}}, {"Hostname": "own"}),
-    ({"User": "nobody"}, {"WorkingDir": "/work"}, {"StopTimeout": 20}, {"Tty": True}, {"name": "ignored"}),
+    ({"User": "nobody"}, {"WorkingDir": "/site"}, {"StopTimeout": 20}, {"Tty": True}, {"name": "ignored"}),
 )
 _HOST: tuple[tuple[Mapping[str, Any], ...], ...] = (
     _POLICIES,
     (*_LIMITS, {"Memory": 64 * _MIB}, {"CpuShares": 1024}),
     (
-        {"Binds": [f"{VOLUME}:/work/shared"]},
-        {"Binds": [f"{VOLUME}:/work/shared:ro", f"{FOLDER}:/work/host:rw"]},
-        {"Binds": [f"{FOLDER}/new:/work/host"]},
-        {"Mounts": [{"Type": "volume", "Source": VOLUME, "Target": "/work/shared"}]},
-        {"Mounts": [{"Type": "volume", "Target": "/work/shared"}]},
-        {"Mounts": [{"Type": "bind", "Source": FOLDER, "Target": "/work/host", "ReadOnly": True}]},
+        {"Binds": [f"{VOLUME}:/site/shared"]},
+        {"Binds": [f"{VOLUME}:/site/shared:ro", f"{FOLDER}:/site/host:rw"]},
+        {"Binds": [f"{FOLDER}/new:/site/host"]},
+        {"Mounts": [{"Type": "volume", "Source": VOLUME, "Target": "/site/shared"}]},
+        {"Mounts": [{"Type": "volume", "Target": "/site/shared"}]},
+        {"Mounts": [{"Type": "bind", "Source": FOLDER, "Target": "/site/host", "ReadOnly": True}]},
     ),
     tuple({"NetworkMode": each} for each in (*NETWORKS, *NETWORKS, "bridge", "none")),
     tuple({"PortBindings": {"80/tcp": each}} for each in _BINDINGS),
@@ -119,7 +119,7 @@ def _choices(random: Random, container: str, inspected: Mapping[str, Any]) -> di
     scripts = (
         f"echo {word} >> {pick(_FOLDERS)}/note",
         f"rm {pick(_FOLDERS)}/first",
-        f"mkdir -p /work/deep/{word}; ln -s first /work/link",
+        f"mkdir -p /site/deep/{word}; ln -s first /site/link",
         'echo "$(hostname) $(id -u) $PWD ${WORD-unset}"; exit 4',
     )
     filters = (
