@@ -5,6 +5,7 @@ Where its addresses come from is in `STATE/interfaces.json`, because earlier rel
 """
 
 import shutil
+import tempfile
 from pathlib import Path
 
 import msgspec
@@ -114,11 +115,15 @@ def is_leaving(state: Path) -> bool:
 def forget(state: Path, run: Path) -> None:
     """Delete everything that makes this host a node. Images and volumes stay, because they belong to the host.
 
+    The files of one-off tasks are set aside, where the agent of another cluster does not delete them.
+
     The tasks must have been removed, so that nothing is mounted in these directories.
     """
     node_identity.delete(identity_dir(state))
-    for folder in ("manager", _ASIDE, "agent", "kept"):
+    for folder in ("manager", _ASIDE, "agent"):
         shutil.rmtree(state / folder, ignore_errors=True)
+    if any(state.glob("kept/*")):
+        (state / "kept").rename(tempfile.mkdtemp(prefix="kept.left-", dir=state))
     files.remove(bootstrap.path_in(state))
     files.remove(state / _RECORD)
     files.remove(state / _INTERFACES)

@@ -287,6 +287,7 @@ class NodeTasks:
         if record.goal is Goal.REMOVE:
             # It was removed, and is assigned again before it has ended: it still ends, but that is reported now.
             record.goal = Goal.STOP
+            record.one_off = record.one_off or new_run(self.revision_of(record), ())
             self._report(record)
         self._raise_goal(record, goal_of(task.desired_state))
 

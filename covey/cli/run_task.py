@@ -12,7 +12,7 @@ from covey import limits
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_offs import NotStarted, OneOffs
-from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, NotFound, Refused, Unavailable
 from covey.io.waiting import cancel_and_wait
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.objects import Task
@@ -148,6 +148,11 @@ class TaskRun:
                 await self._wait_prepared()
                 self._prepared = True
                 yield
+        except NotStarted:
+            if not (self.is_new or self._prepared):
+                with suppress(Refused):  # it has been removed
+                    await self.runs.call_off(self.service_id)
+            raise
         finally:
             if (self._auto_remove and not self._released) or (self.is_new and not self._prepared):
                 await self._remove()

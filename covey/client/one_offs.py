@@ -309,6 +309,10 @@ class OneOffs:
                 if not task.status.state.terminal:
                     await self.wait_ended(service_id, task.id)
 
+    async def call_off(self, service_id: str) -> None:
+        """Give up a start that could not be prepared, so that it shows its last run again."""
+        await self._cluster.stop_service(service_id)
+
     async def signal(self, task_id: str, number: int) -> None:
         """Send a signal to the command of a task, if it runs."""
         await self._on_node(NodeCallRequest(task_id=task_id, signal_container=SignalContainer(signal=number)))
@@ -420,6 +424,8 @@ def _obstacle(moment: Progress, task: Task) -> _Obstacle | None:
         )
         return _Obstacle(Unavailable(text), limits.one_off_reconnect_s)
     if not task.node_id and (why := service.allocation_error or task.status.err):
+        if node_with_files(moment.tasks):
+            why += ". It runs only on the node with its files: stop what is in its way there, or move its volumes back"
         return _Obstacle(NotStarted(f"{service.name} cannot be placed: {why}"), limits.one_off_placement_s)
     return None
 

@@ -334,6 +334,10 @@ def _is_labelled(container: NodeContainer, filters: DockerFilters) -> bool:
 
 async def _logs(request: LocalRequest) -> web.StreamResponse:
     container, query = await request.find_container(), request.query
+    if (spec := container.revision.spec).one_off.as_docker and spec.task.container.log.driver == "none":
+        raise NotServed(
+            "configured logging driver does not support reading; run it without --log-driver none"
+        )
     options, until_ns = log_options(query), time_ns(query.get("until", ""))
     form = log_format(query, "", container.revision.spec.task.container.tty)
     lines = _lines(request, log_request(container.id, options, until_ns), form)

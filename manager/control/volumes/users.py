@@ -141,7 +141,10 @@ class Room:
             if not slot.live and not isinstance(filter, ConstraintFilter | PlatformFilter):
                 continue  # the slot runs no task now, and the node may have room by the time it does
             detail, remedy = filter.explain(infos)
-            if isinstance(filter, ConstraintFilter):
+            if isinstance(filter, ConstraintFilter) and slot.group.files_node is not None:
+                detail = "a one-off task stays with its files"
+                remedy = f"if they can go, remove it first: covey rm -f {slot.key[0]}"
+            elif isinstance(filter, ConstraintFilter):
                 wanted = slot.group.placement.constraints
                 flags = [f"--constraint-rm {quote(each)}" for each in wanted if not satisfied((each,), node)]
                 remove = f"remove the constraint first: covey service update {' '.join(flags)} {slot.key[0]}"

@@ -9,6 +9,7 @@ import pytest
 
 from devcluster import cgroups
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.managers import several_managers
 from tests.support.data import database_image, postgres_image
 from tests.support.docker_api.docker_command import docker, events_so_far, shown
 
@@ -182,3 +183,29 @@ def test_postgresql_keeps_its_rows_without_a_named_volume(dev: DevCluster, api: 
         assert inspect(api, "db")["State"]["Status"] == "exited"
         shown(api, "start", "db")
         assert sql("SELECT count(*) FROM rows") == [str(100 * number)]
+
+
+@pytest.mark.campaign
+def test_a_start_that_finds_no_place_leaves_its_state(dev: DevCluster) -> None:
+    options = ("-p", "mode=host,published=8090,target=80", "--constraint=node.hostname==w1", dev.tools)
+    dev.covey("run", "--name=first", *options, "true")
+    dev.covey("run", "-d", "--name=second", *options, "idle")
+    assert "the node with its files" in dev.refused("start", "first")
+    dev.until("its last run", lambda: "Exited (0)" in dev.covey("ps", "-a", "--filter=name=first"))
+
+
+@pytest.mark.campaign
+def test_the_files_outlast_the_database_of_the_agent_and_the_cluster() -> None:
+    with several_managers("f", managers=1, workers=0) as dev:
+        api, folder = dev.paths.docker_socket("m1"), dev.paths.state("m1")
+        dev.until_gateways_answer()
+        (id,) = shown(api, "run", "-d", "--name=db", "-v", "/data", dev.tools, *COUNTS_RUNS)
+        dev.until("the first run", lambda: shown(api, "logs", "db") == ["2"])
+        for each in folder.glob("agent/tasks.db*"):
+            each.unlink()
+        dev.kill("m1", "agent")
+        dev.until("its end", lambda: docker(api, "ps", "-a", "--format={{.State}}").stdout == "exited\n")
+        shown(api, "start", "db")
+        dev.until("the second run", lambda: shown(api, "logs", "db") == ["2", "4"])
+        dev.covey("leave", "--force")
+        assert [each.read_text() for each in folder.glob(f"kept.left-*/{id}/upper/runs")] == ["x\nx\n"]

@@ -54,7 +54,8 @@ async def _lines(
     task = newest_task(filter(may_have_files, await cluster.tasks(service_id=found.id)))
     ready = (each for each in await cluster.nodes() if each.status.state is NodeState.READY)
     keeping = {each.id for each in ready if each.description.feature_level >= SINGLE_CONTAINERS.level}
-    if task is not None and task.node_id in keeping:
+    log = found.spec.task.container.log
+    if task is not None and task.node_id in keeping and (log is None or log.driver != "none"):
         with suppress(NotFound):  # it has never had a container
             async with call_node(
                 cluster.channel, log_request(task.id, replace(wanted, follow=False))
