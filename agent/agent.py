@@ -174,7 +174,7 @@ class Agent:
         self._session_errors, self._logged_session = RepeatFilter(), 0
         self._cancellable: dict[str, asyncio.Task[None]] = {}  # what can be cancelled, by task id
         self._node_parts = self._parts_for_calls()
-        self._kept = KeptCollector(self._node_parts)
+        self._kept = KeptCollector(self._node_parts, session.last_seen.epoch)
 
     async def run(self) -> None:
         """Take over what the previous agent left, then handle events until cancelled.
@@ -336,8 +336,8 @@ class Agent:
     def _perform_effect(self, effect: Effect) -> Sequence[Event]:
         """Do what an effect asks for outside the state machines."""
         match effect:
-            case session_events.ApplyAssignments():
-                self._kept.notify(assigned=True)
+            case session_events.ApplyAssignments(assignments):
+                self._kept.note_assignments(assignments)
             case session_events.NotifyWithdrawn():
                 pass  # `statemachine.py` passes them on to the tasks
             case session_events.ApplyTable(table, change):

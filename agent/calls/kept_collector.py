@@ -10,6 +10,7 @@ from agent.runtime.runtime import KeptContainer
 from agent.tasks.one_offs import owner_of, runs_by_owner
 from covey.errors import Conflict, CoveyError, NotFound
 from covey.io.logs import RepeatFilter
+from covey.model.assignments import Assignments
 
 from .node_parts import NodeParts
 from .volume_users import volume_users
@@ -20,10 +21,13 @@ log = logging.getLogger(__name__)
 class KeptCollector:
     """Deletes the files of one-off tasks that were removed.
 
-    It goes only by what a manager has told this agent. A database that was lost or set back costs no files.
+    It goes only by what a manager has told this agent. A database that was lost or set back costs no files. A cluster
+    that was restored has another `epoch`, and may only have forgotten a task: its files are set aside instead.
     """
 
-    def __init__(self, node: NodeParts) -> None:
+    def __init__(self, node: NodeParts, epoch: int) -> None:
+        self._epoch = epoch
+        self._forgotten = set[str]()
         self._node = node
         self._has_assignments = False
         self._due = asyncio.Event()
@@ -42,9 +46,18 @@ class KeptCollector:
                         "the files of %s stay with its last container for now: %s", revision.spec.name, error
                     )
 
-    def notify(self, *, assigned: bool = False) -> None:
-        """Look again, as a task has gone, or a manager has `assigned` tasks."""
-        self._has_assignments |= assigned
+    def note_assignments(self, message: Assignments) -> None:
+        """Take a manager's message, before the tasks do."""
+        if message.full and message.version.epoch != self._epoch:
+            self._epoch = message.version.epoch
+            self._forgotten = self._node.runtime.kept.containers.keys() - {
+                t.service_id for t in message.changed.tasks
+            }
+        self._has_assignments = True
+        self.notify()
+
+    def notify(self) -> None:
+        """Look again, as a task may have gone."""
         if self._has_assignments and self._node.runtime.kept.containers:
             self._due.set()
 
@@ -69,5 +82,5 @@ class KeptCollector:
             if all(each.task_id == id for each in (await volume_users(self._node)).get(name, ())):
                 with suppress(NotFound, Conflict):  # somebody has removed it, or begun to use it
                     await runtime.volumes.remove(name, uses)
-        if await runtime.kept.discard(id):
+        if await runtime.kept.discard(id, set_aside=id in self._forgotten and not kept.owner.is_temporary):
             self._node.events.removed(id)

@@ -331,8 +331,11 @@ class KeptFiles(Protocol):
         """As `Runtime.changes`."""
         ...
 
-    async def discard(self, owner_id: str) -> bool:
-        """Delete the layer and the logs, but no volume. Returns False, and does nothing, while it has a container."""
+    async def discard(self, owner_id: str, *, set_aside: bool = False) -> bool:
+        """Delete the layer and the logs, or leave them for people. Volumes stay.
+
+        Returns False, and does nothing, while it has a container.
+        """
         ...
 
 

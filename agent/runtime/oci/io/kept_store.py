@@ -9,6 +9,7 @@ import asyncio
 import errno
 import logging
 import shutil
+import tempfile
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -267,16 +268,21 @@ class KeptStore:
         record = self._get(owner_id)
         return await asyncio.to_thread(layer_changes, self._upper(record), record.notes.layers)
 
-    async def discard(self, owner_id: str) -> bool:
+    async def discard(self, owner_id: str, *, set_aside: bool = False) -> bool:
         """See `KeptFiles.discard`."""
         hidden = self._directory / f".{owner_id}-{time.time_ns()}"
         if self._handles_of(owner_id):
             return False
+        if set_aside:
+            hidden = Path(tempfile.mkdtemp(prefix="kept.left-", dir=self._directory.parent), owner_id)
+            _log.warning(
+                "the managers do not know container %s; its files are set aside in %s", owner_id, hidden
+            )
         if (self._directory / owner_id).exists():  # not if the disk was full at its creation
             (self._directory / owner_id).rename(hidden)
         for by_owner in (self._records, self.containers, self._writing, self._moving, self._saving):
             by_owner.pop(owner_id, None)
-        if hidden.exists():
+        if hidden.exists() and not set_aside:
             await asyncio.to_thread(shutil.rmtree, hidden)
         return True
 
