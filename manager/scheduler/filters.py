@@ -14,8 +14,9 @@ from covey.feature_level import needed_by_agents, newest
 from covey.model import node_access
 from covey.model.conditions import DEVICE_UNUSABLE, excluding
 from covey.model.constraint import Constraint
-from covey.model.names import listed
+from covey.model.names import listed, node_name
 from covey.model.network_options import LAN_DRIVERS, encrypted, parent
+from covey.model.objects import Node
 from covey.model.platforms import made_for
 from covey.model.quantity import mebibytes_text, memory_text
 from covey.model.specs import Platform
@@ -347,10 +348,15 @@ class ConstraintFilter:
 
     def __init__(self) -> None:
         self._constraints: tuple[Constraint, ...] = ()
+        self._files_node: Node | None = None
 
     def prepare(self, group: TaskGroup) -> Hashable:
         """It applies to services with constraints."""
         self._constraints = group.constraints
+        # The group has one more than its service if a one-off task must stay with its files.
+        self._files_node = (
+            group.files_node if len(group.constraints) > len(group.placement.constraints) else None
+        )
         return self._constraints
 
     def capacity(self, info: NodeInfo) -> int:
@@ -359,6 +365,11 @@ class ConstraintFilter:
 
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
         """Name the constraints that fail on any of them."""
+        if (home := self._files_node) is not None:
+            lacks = " and ".join(str(c) for c in self._constraints if not c.holds(home))
+            return Reason(
+                f"its files are on node {node_name(home)}" + (f", which needs {lacks}" if lacks else ""), ""
+            )
         failing = [c for c in self._constraints if not all(c.holds(info.node) for info in nodes)]
         remedies = (_label_of(c) for c in failing if c.equal)
         return Reason(f"needs {' and '.join(str(c) for c in failing)}", next(filter(None, remedies), ""))

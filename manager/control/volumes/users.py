@@ -142,7 +142,6 @@ class Room:
                 continue  # the slot runs no task now, and the node may have room by the time it does
             detail, remedy = filter.explain(infos)
             if isinstance(filter, ConstraintFilter) and slot.group.files_node is not None:
-                detail = "a one-off task stays with its files"
                 remedy = f"if they can go, remove it first: covey rm -f {slot.key[0]}"
             elif isinstance(filter, ConstraintFilter):
                 wanted = slot.group.placement.constraints

@@ -325,3 +325,12 @@ def test_a_silent_node_gets_no_new_policy_and_its_task_does_not_count_as_ended()
     assert deciding_task(tasks).id == task.id
     with pytest.raises(FailedPrecondition, match="could run it twice"):
         change(world, task, lambda spec: with_restart(spec, RestartPolicy()))
+
+
+def test_a_restart_that_waits_names_the_node_with_its_files() -> None:
+    world = cluster_of("a", "b")
+    task = start(world, create(world, as_one_off(PLAIN, restart=RestartPolicy())))
+    world.set_node(task.node_id, availability=Availability.PAUSE)
+    end(world, task)
+    (waiting,) = world.live(task.service_id)
+    assert f"its files are on node {task.node_id}" in waiting.status.err
