@@ -96,6 +96,7 @@ REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")
 CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress network")
 COMPOSE = Feature(3, "covey compose")
+COMPOSE_CLIENT = Feature(SINGLE_CONTAINERS.level, "docker compose")
 EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program
 SERVICE_INPUT = Feature(4, "open-stdin for services")  # earlier managers refuse each update of such a service
 WILDCARD_HOSTS = Feature(4, "a wildcard host")

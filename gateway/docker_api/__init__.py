@@ -5,6 +5,7 @@ A request goes through `versions` (`/v1.43/services`), then to `reading`, which 
 node, such as its containers. `membership` asks coveyd: what this host is, and `docker swarm init`, `join` and `leave`.
 `registries` asks registries about images and logins. `streams` sends events and logs. `refusals` names the
 command for what is not served, and `read_only` has what viewers and the socket that only reads may get.
+`compose_guard` keeps `docker compose` from what belongs to stacks.
 
 Rules, because clients depend on them:
 

@@ -1,18 +1,15 @@
 """Requests that the gateway does not serve, and the command that does what they ask for. Pure."""
 
 import re
-from collections.abc import Mapping
 
 from covey.errors import CoveyError, NotFound
 
 from .errors import NotServed
 
-BUILD = "Covey's nodes build no images; `covey build`, with the same flags, builds one on this machine for the cluster"
-_COMPOSE = (
-    "Compose's own client cannot run a project on a cluster; in the same folder, `covey compose up` "
-    "(with -d, --build and so on) runs the same files"
+BUILD = (
+    "set DOCKER_BUILDKIT=0, and use `docker build` or `docker compose`: Covey builds images, but not by BuildKit's "
+    "protocol, which buildx needs"
 )
-_COMPOSE_LABEL = "com.docker.compose.project"
 
 _REFUSALS = (
     (
@@ -20,10 +17,10 @@ _REFUSALS = (
         "Covey makes no checkpoints of containers; keep their data in a volume, which `covey volume backup` saves",
     ),
     ("GET /containers/[^/]+/attach/ws", "Covey does not attach by WebSocket; use POST /containers/ID/attach"),
-    ("POST /(build|session|grpc)", BUILD),
+    ("POST /(session|grpc)", BUILD),
     (
         "POST /commit",
-        "Covey makes no images of containers; write the changes in a Dockerfile, and use `covey build`",
+        "Covey makes no images of containers; write the changes in a Dockerfile, and use `docker build` or `covey build`",
     ),
     (
         "GET /images/search",
@@ -41,17 +38,11 @@ _REFUSALS = (
 )
 
 
-def check_served(method: str, path: str, user_agent: str) -> None:
+def check_served(method: str, path: str, _user_agent: str = "") -> None:
     """Raise `NotServed`, with what to use instead, for a request of Docker's API that no node serves."""
     for pattern, advice in _REFUSALS:
         if re.fullmatch(pattern, f"{method} {path}"):
-            raise NotServed(_COMPOSE if user_agent.startswith("compose/") else advice)
-
-
-def check_not_of_compose(labels: Mapping[str, str]) -> None:
-    """Refuse what Compose's own client creates. Its networks and volumes would be in the way of `covey compose up`."""
-    if _COMPOSE_LABEL in labels:
-        raise NotServed(_COMPOSE)
+            raise NotServed(advice)
 
 
 def unknown_path() -> CoveyError:

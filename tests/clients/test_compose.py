@@ -1,4 +1,4 @@
-"""The real Compose reads the files of `compose_cases` as the unit tests expect it of Covey. Gateways refuse it."""
+"""The real Compose reads the files of `compose_cases` as the unit tests expect it of Covey."""
 
 import json
 import re
@@ -10,8 +10,6 @@ import pytest
 
 from covey.cli.commands.compose.group import compose
 from covey.cli.compose_words import COMPOSE_FLAGS, COMPOSE_INSTEAD
-from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.docker_api.docker_command import environment_for, shown
 from tests.support.docker_api.real_programs import program
 from tests.support.stacks.compose_cases import (
     CASES,
@@ -57,27 +55,6 @@ def test_wrong_quotes_are_refused(text: str, tmp_path: Path) -> None:
     done = compose_config(Case({"a.yml": USES_P, ".env": f"{text}\n"}, ""), tmp_path)
     assert done.returncode != 0
     assert "failed to read" in done.stderr
-
-
-@pytest.mark.parametrize(
-    "more",
-    ["", "volumes: [data:/data], network_mode: none", "network_mode: host", "build: ., pull_policy: build"],
-)
-def test_its_own_client_is_sent_to_covey_compose(more: str, dev: DevCluster, tmp_path: Path) -> None:
-    api = dev.paths.docker_socket("m1")
-    (tmp_path / "Dockerfile").write_text("FROM scratch\n")
-    (tmp_path / "compose.yaml").write_text(
-        f"services: {{web: {{image: '{dev.web}:1', {more}}}}}\nvolumes: {{data: }}"
-    )
-    command = [str(program("docker-compose")), "-p", "app", "up", "-d"]
-    done = subprocess.run(
-        command, cwd=tmp_path, env=environment_for(api), capture_output=True, text=True, timeout=120
-    )
-    assert done.returncode != 0
-    assert "`covey compose up`" in done.stderr
-    assert not [
-        each for kind in ("network", "volume", "service") for each in shown(api, kind, "ls") if "app" in each
-    ]
 
 
 @pytest.mark.parametrize("name", PROJECTS)

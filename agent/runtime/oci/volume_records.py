@@ -24,10 +24,12 @@ from msgspec.structs import replace
 from agent.runtime.node_volumes import VolumeRecord, is_named
 from agent.runtime.runtime import Container
 from covey import limits
-from covey.errors import AlreadyExists, Conflict, FailedPrecondition, NotFound, Unavailable
+from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.files import sync_directory, write_atomic
 from covey.model.assignments import ReportedVolume, VolumeReport
+from covey.model.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.specs import Mount
+from covey.model.stacks import stack_of
 from covey.model.volumes import is_shared, is_volume_name, mounted_type
 
 from .bundle import Bundle
@@ -218,6 +220,10 @@ class VolumeRecords:
             # `Volumes.fill` creates `data` later, so that the files from the image appear there atomically.
             self._make(VolumeRecord(name, mount.labels, options, used=not mount.read_only), with_data=False)
             return mount
+        if stack_of(mount.labels) and (
+            project := found.labels.get(OWNER_LABEL)
+        ):  # an external one has no labels
+            raise InvalidArgument(owned_volume_text(name, project))
         found = self._note_vanished(name, found)
         now = replace(found, options=options or found.options, used=found.used if mount.read_only else True)
         if now != found:

@@ -10,13 +10,14 @@ from covey.docker_json.parse.networks import DockerNetworkCreate, network_spec
 from covey.errors import AlreadyExists, FailedPrecondition, NotFound, PermissionDenied
 from covey.io.waiting import Poll
 from covey.model import predefined
+from covey.model.compose_client import project_of
 from covey.model.objects import Network
 from covey.model.specs import NetworkSpec
 from covey.parse.amounts import since_ns
 
+from ..compose_guard import check_network, check_project, is_compose
 from ..docker_request import DockerRequest
 from ..filters import labelled
-from ..refusals import check_not_of_compose
 from .request import ChangeRequest, DockerAnswer, Routes
 
 GATEWAY_RETRY_S = 0.2  # between attempts
@@ -24,7 +25,8 @@ GATEWAY_RETRY_S = 0.2  # between attempts
 
 async def _create(request: ChangeRequest, _: str) -> DockerAnswer:
     wanted = request.decode(DockerNetworkCreate)
-    check_not_of_compose(wanted.Labels)
+    if project := project_of(wanted.Labels):
+        check_project(request.read.tables, project)
     spec = network_spec(wanted)
     if predefined.find(spec.name):
         raise AlreadyExists(f"network with name {spec.name} already exists, on every node; use another name")
@@ -53,6 +55,8 @@ async def _remove(request: ChangeRequest, wanted: str) -> DockerAnswer:
     network = request.read.find_network(wanted)
     if network.id in predefined.NAMES:
         raise PermissionDenied(f"{network.id} is a pre-defined network and cannot be removed")
+    if is_compose(request.headers):
+        check_network(network.spec.name, network.spec.labels)
     await request.cluster.remove_network(network.id)
     return DockerAnswer(204)
 

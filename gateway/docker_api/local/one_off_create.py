@@ -20,6 +20,7 @@ from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honour
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
 from covey.feature_level import SINGLE_CONTAINERS, cluster_level
 from covey.model.cluster_images import is_pinned_name
+from covey.model.compose_client import project_of
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
@@ -27,13 +28,15 @@ from covey.model.reference import DOCKER_HUB, parse
 from covey.model.specs import ServiceSpec
 from covey.v1.images_pb2 import Image
 
+from ..compose_guard import check_container, check_project
 from ..errors import NotServed
 from ..http_answers import json_answer
-from ..refusals import BUILD, check_not_of_compose
+from ..refusals import BUILD
 from .images import check_platform, image_list
 from .local_request import LocalRequest, LocalRoute
 from .one_off_leases import hold_until_started, remove_anyway
 from .one_offs import resize_terminal, start_error
+from .volumes import find_volumes
 
 _ON_MANAGERS = (
     "Only managers create containers; for one on a worker, use `covey run --constraint node.hostname==NAME`"
@@ -58,7 +61,6 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
     if name.startswith(_BUILDER):
         raise NotServed(BUILD)
     wanted = decode(body, DockerContainerCreate)
-    check_not_of_compose(wanted.Labels)
     check_honoured(body, wanted)
     check_platform(request.query.get("platform", ""))
     async with request.manager(_ON_MANAGERS) as cluster:
@@ -68,6 +70,10 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         as_docker = cluster_level(tables.cluster.values()) >= SINGLE_CONTAINERS.level
         spec = one_off_spec(wanted, name, list(image.defaults.ExposedPorts), as_docker=as_docker)
         spec = on_node(spec, status.answered_by)
+        if project := project_of(wanted.Labels):
+            check_project(tables, project)
+            volumes = {each.name: each.labels for each in await find_volumes(request)}
+            check_container(tables, project, spec, volumes)
         wording = one_off_wording(body, wanted, image.defaults) if as_docker else ""
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))

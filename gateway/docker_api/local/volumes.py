@@ -11,15 +11,18 @@ from covey import docker_json
 from covey.client.volumes import NodeVolume, volume_from
 from covey.docker_json.parse.decode import decode
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
+from covey.model.compose_client import OWNER_LABEL, project_of
 from covey.v1.containers_pb2 import ContainerDetails
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
 
+from ..compose_guard import check_new_volume, check_project, check_volume_removal, is_compose
 from ..docker_request import TRUE, is_set
 from ..filters import DockerFilters, contains, labelled, one_of, parse_filters
 from ..http_answers import HEADERS, json_answer
-from ..refusals import check_not_of_compose
 from .local_request import LocalRequest, LocalRoute, id_of, is_one_off
+
+_ON_MANAGERS = "Run `docker compose` on the socket of a manager"
 
 
 class _VolumeWanted(msgspec.Struct):
@@ -70,15 +73,23 @@ async def _inspect(request: LocalRequest) -> web.Response:
 
 async def _create(request: LocalRequest) -> web.Response:
     wanted = decode(await request.body(), _VolumeWanted)
-    check_not_of_compose(wanted.Labels or {})
+    labels = wanted.Labels or {}
+    if project := project_of(labels):
+        async with request.manager(_ON_MANAGERS):
+            tables, _ = await request.follower.read()
+        check_project(tables, project)
+        check_new_volume(tables, wanted.Name)
+        labels[OWNER_LABEL] = project
     message = CreateVolume(
-        name=wanted.Name, driver=wanted.Driver, labels=wanted.Labels or {}, options=wanted.DriverOpts or {}
+        name=wanted.Name, driver=wanted.Driver, labels=labels, options=wanted.DriverOpts or {}
     )
     answer = await _ask(request, NodeCallRequest(create_volume=message))
     return json_answer(201, docker_json.volume(volume_from(answer.volumes.volumes[0])))
 
 
 async def _remove(request: LocalRequest) -> web.Response:
+    if is_compose(request.http.headers):
+        await _check_removal_by_compose(request, request.wanted[0])
     force = is_set(request.query, "force")
     removal = RemoveVolumes(names=[request.wanted[0]], force=force)
     try:
@@ -89,6 +100,14 @@ async def _remove(request: LocalRequest) -> web.Response:
     except (FailedPrecondition, Conflict) as error:  # clients know this status: the volume is in use
         return json_answer(409, {"message": f"remove {request.wanted[0]}: {error}"})
     return web.Response(status=204, headers=HEADERS)
+
+
+async def _check_removal_by_compose(request: LocalRequest, name: str) -> None:
+    """The refusal must not have the status 409, for which Compose prints "still in use", and succeeds."""
+    (volume,) = await find_volumes(request, name)
+    async with request.manager(_ON_MANAGERS):
+        tables, _ = await request.follower.read()
+    check_volume_removal(tables, name, volume.labels)
 
 
 def check_unused(name: str, containers: Sequence[ContainerDetails]) -> None:

@@ -12,6 +12,7 @@ from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, FailedPrecondition, Refused
 from covey.feature_level import PROJECT_DATA, cluster_level
 from covey.model.autoscaling import scales_itself
+from covey.model.compose_client import project_of
 from covey.model.difference import FieldChange, changes
 from covey.model.file_template import InvalidFile
 from covey.model.names import listed
@@ -46,7 +47,7 @@ from manager.store.view import BY_NAME, View, file_key
 
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
 from .kept_settings import with_kept_replicas_of, with_kept_settings
-from .makers import check_maker, take_over
+from .makers import check_maker, check_no_project, take_over
 from .order import DeployOrder
 
 
@@ -93,6 +94,7 @@ def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, aut
 
     Raises an error that names everything that cannot be done. Then the draft must not be committed.
     """
+    check_no_project(draft, stack.name)
     if stack.takes_over:
         take_over(draft, stack.name, stack.maker, stack.members, rng, author)
     else:
@@ -237,6 +239,11 @@ class _StackWriter:
     def _check_owner(self, labels: dict[str, str]) -> None:
         """Refuse to take over what does not belong to the stack."""
         if (owner := stack_of(labels)) != self._stack.name:
+            if project := project_of(labels):
+                raise AlreadyExists(
+                    f"it belongs to project {project} of `docker compose`; write `external: true` in the file to use "
+                    f"it, or remove it with `docker compose -p {project} down`, which keeps the volumes"
+                )
             whose = f"belongs to stack {owner}" if owner else "was not made by a stack"
             raise AlreadyExists(
                 f"it exists, and {whose}; write `external: true` in the file to use it, or choose another name"

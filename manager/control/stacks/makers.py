@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition
+from covey.model.compose_client import hand_over_text, project_of
 from covey.model.objects import Network, Service, StoredFile
+from covey.model.one_offs import follows_docker
 from covey.model.stacks import StackMaker, maker_of, other_maker_text, stack_of, with_maker
 from manager.control.services.changes import update_service
 from manager.store.draft import Draft
@@ -20,10 +22,20 @@ def check_maker(view: View, stack: str, maker: StackMaker) -> None:
         raise FailedPrecondition(other_maker_text(stack, maker))
 
 
+def check_no_project(view: View, stack: str) -> None:
+    """Raise `FailedPrecondition` if Compose's own client has containers under the name of a stack."""
+    specs = (current_revision(view, each).spec for each in view.all(Service) if not each.pending_delete)
+    if any(follows_docker(each) and project_of(each.task.container.labels) == stack for each in specs):
+        raise FailedPrecondition(
+            f"{stack} is a project of `docker compose`; use another name or, {hand_over_text(stack)}"
+        )
+
+
 def check_member(view: View, labels: Mapping[str, str], before: Mapping[str, str] | None = None) -> None:
     """Check an object that is created or updated by itself, as `docker stack deploy` does it with each of a stack."""
     stack, maker = stack_of(labels), maker_of(labels)
     if stack and (before is None or (stack_of(before), maker_of(before)) != (stack, maker)):
+        check_no_project(view, stack)
         check_maker(view, stack, maker)
 
 

@@ -63,13 +63,13 @@ def test_an_outdated_update_is_refused_in_words_that_programs_know() -> None:
 
 def test_what_no_node_serves_is_refused_with_a_command() -> None:
     with pytest.raises(NotServed, match="`covey volume backup`"):
-        check_served("POST", "/containers/db/checkpoints", "")
-    with pytest.raises(NotServed, match="`covey build`"):
-        check_served("POST", "/build", "Docker-Client/28.2.2 (linux)")
-    with pytest.raises(NotServed, match="`covey compose up`"):
-        check_served("POST", "/build", "compose/v5.5.1")
-    check_served("POST", "/build/prune", "")
-    check_served("GET", "/plugins", "")
+        check_served("POST", "/containers/db/checkpoints")
+    for path in ("/session", "/grpc"):
+        with pytest.raises(NotServed, match=r"^set DOCKER_BUILDKIT=0"):
+            check_served("POST", path)
+    check_served("POST", "/build")
+    check_served("POST", "/build/prune")
+    check_served("GET", "/plugins")
 
 
 def changed(before: StoredObject | None, after: StoredObject | None) -> StateChange:

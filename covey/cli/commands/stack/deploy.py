@@ -30,6 +30,7 @@ from .grants import GrantChanges, find_grants, grant_options
 from .makers import check_maker, take_over_option
 from .prerequisites import (
     check_external,
+    check_own_volumes,
     check_relative_binds,
     warn_of_external_volumes,
     warn_of_written_folders,
@@ -178,6 +179,7 @@ def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -
             async with connect(host) as cluster:  # a build would move the names of the other's images
                 await check_maker(cluster, read.name, read.specs.maker)
         await check_relative_binds(host, read.name, read.loaded, read.specs)
+        await check_own_volumes(host, read.specs)
         await warn_of_external_volumes(host, read.specs)
 
     run(check)
@@ -236,6 +238,7 @@ def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImag
             await check_external(cluster, specs)
             if not (specs.maker is StackMaker.COMPOSE and is_dev_cluster(host)):  # there `up` makes them
                 await check_relative_binds(host, name, read.loaded, specs)
+            await check_own_volumes(host, specs)
             await warn_of_external_volumes(host, specs)
             plan = await cluster.deploy_stack(name, specs, resolve, prune=prune, plan=True)
             kept = {step.id for step in plan.steps if step.action is StackAction.KEEP}  # they have no plan

@@ -1,0 +1,118 @@
+"""Keeps Compose's own client from what belongs to stacks, also to those of `covey compose`. Pure.
+
+The client adopts a network or volume that has the name it wants, and `down -v` deletes volumes by their names. Its
+requests do not say what the file calls external. So what a project gets by its own name is refused, and what the file
+spells out can be used. It removes nothing of a stack in either case.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from covey.errors import FailedPrecondition
+from covey.feature_level import COMPOSE_CLIENT, cluster_level
+from covey.model.specs import Mount, ServiceSpec
+from covey.model.stacks import StackMaker, maker_of, stack_of
+
+from ..read_model import StateTables
+
+Labels = Mapping[str, str]
+
+
+def is_compose(headers: Mapping[str, str]) -> bool:
+    """Tell whether a request is of Compose's client. Nothing else tells its removals from `docker volume rm -f`."""
+    return headers.get("User-Agent", "").startswith(("compose/", "docker-compose/"))
+
+
+def check_project(tables: StateTables, project: str) -> None:
+    """Raise `FailedPrecondition` if nothing may be created for a project."""
+    if cluster_level(tables.cluster.values()) < COMPOSE_CLIENT.level:
+        raise FailedPrecondition(
+            f"{COMPOSE_CLIENT.name} works once all managers are upgraded; until then, `covey compose up` runs the "
+            "same files"
+        )
+    networks = (each.spec for each in tables.network.values() if not each.pending_delete)
+    for spec in (*_services(tables), *networks):
+        if stack_of(spec.labels) == project:
+            raise FailedPrecondition(
+                f"project {project} has the name of a stack; give it another one with -p. {_hand_over(spec.labels)}"
+            )
+
+
+def check_container(
+    tables: StateTables, project: str, spec: ServiceSpec, volumes: Mapping[str, Labels]
+) -> None:
+    """Refuse a container for which the client has adopted something of a stack. `volumes` are those of its node."""
+    for name in (each.source for each in spec.task.container.mounts):
+        owner = _owner(tables, name, volumes.get(name, {}))
+        if owner and (stack_of(owner) == project or name.startswith(f"{project}_")):
+            raise _foreign_volume(name, owner)
+    targets = {each.target for each in spec.task.networks}
+    for network in tables.network.values():
+        if targets & {network.id, network.spec.name} and network.spec.name.startswith(f"{project}_"):
+            check_network(network.spec.name, network.spec.labels)
+
+
+def check_network(name: str, labels: Labels) -> None:
+    """Refuse a network that the client takes for its own, if it is a stack's."""
+    if stack := stack_of(labels):
+        raise FailedPrecondition(
+            f"network {name} belongs to stack {stack}; give the project another name with -p"
+        )
+
+
+def check_new_volume(tables: StateTables, name: str) -> None:
+    """Refuse to create a volume that a stack has on another node, or will create."""
+    if owner := _owner(tables, name, {}):
+        raise _foreign_volume(name, owner)
+
+
+def check_volume_removal(tables: StateTables, name: str, labels: Labels) -> None:
+    """Refuse to remove a volume that a stack has made, or that a service names, even a stopped one."""
+    if owner := _owner(tables, name, labels):
+        raise FailedPrecondition(
+            f"volume {name} belongs to stack {stack_of(owner)}, so it stays; `covey volume rm {name}` deletes it. "
+            f"{_hand_over(owner, name)}"
+        )
+    for spec, _ in _mounts(tables, name):
+        raise FailedPrecondition(
+            f"service {spec.name} uses volume {name}, so that stays; leave out -v, or remove that service first"
+        )
+
+
+def _services(tables: StateTables) -> Iterator[ServiceSpec]:
+    revisions = (
+        tables.revision.get(each.revision_id) for each in tables.service.values() if not each.pending_delete
+    )
+    return (each.spec for each in revisions if each is not None and each.spec.one_off is None)
+
+
+def _mounts(tables: StateTables, name: str) -> Iterator[tuple[ServiceSpec, Mount]]:
+    return (
+        (spec, each)
+        for spec in _services(tables)
+        for each in spec.task.container.mounts
+        if each.source == name
+    )
+
+
+def _owner(tables: StateTables, name: str, labels: Labels) -> Labels:
+    """Return the labels that make a volume a stack's, if any do. A restored or imported one may lack them itself."""
+    candidates = (*(mount.labels for _, mount in _mounts(tables, name)), labels)
+    return next((each for each in candidates if stack_of(each)), {})
+
+
+def _foreign_volume(name: str, owner: Labels) -> FailedPrecondition:
+    return FailedPrecondition(
+        f"volume {name} belongs to stack {stack_of(owner)}; give the project another name with -p, or the volume "
+        f"another `name`. {_hand_over(owner, name)}"
+    )
+
+
+def _hand_over(owner: Labels, volume: str = "") -> str:
+    stack = stack_of(owner)
+    by_compose = maker_of(owner) is StackMaker.COMPOSE
+    remove = f"covey compose -p {stack} down" if by_compose else f"covey stack rm {stack}"
+    which, name = ("the volume", volume) if volume else ("each volume", f"{stack}_KEY")
+    return (
+        f"To hand the stack over with its data: `{remove}` if it still exists, `covey volume move` for data on other "
+        f"nodes, give {which} `external: true` and `name: {name}` in the file, and use -p with another name"
+    )
