@@ -9,6 +9,7 @@ It is a process of its own, because such clients ask many times a second and mus
 * `kept_connection`: the connection to the manager that requests share.
 * `docker_api`: Docker's requests, filters and errors. The translation of objects into Docker's JSON is
   `covey.docker_json`, so that other programs can use it, too.
+* `builds`: the processes that build images for Docker's clients.
 * `dashboard`: `covey dashboard`, which shares the read model but runs on the caller's machine, not under coveyd.
 * `callers`: who calls, for the history of services.
 * `metrics`: the node's page for Prometheus.
@@ -19,6 +20,7 @@ It is a process of its own, because such clients ask many times a second and mus
 Rules:
 
 * It decides nothing that a manager decides, and imports neither manager nor agent: it asks them by `covey.client`.
+  Only builds read files of the agent: skopeo copies their base images from its store.
 * Without a quorum, or without a manager on this host, it answers 503, never with outdated data. Only what concerns the
   host itself works everywhere: coveyd answers for that (`docker_api.membership`).
 * What it changes, it asks a manager for, like `covey`.

@@ -34,7 +34,7 @@ async def serving_docker(config: NodeConfig) -> AsyncIterator[list[asyncio.Task[
     follower = Follower(host, manager)
     running = list[asyncio.Task[object]]()
     facts = HostFacts(_describe(config), platform.release(), system_name(), config.container_log.driver)
-    server = DockerServer(host, manager, follower, facts, Registries(config.registries))
+    server = DockerServer(host, manager, follower, facts, Registries(config.registries), config)
     try:
         if config.docker_socket:
             await server.start(listen(Path(config.docker_socket)))

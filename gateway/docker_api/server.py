@@ -19,6 +19,7 @@ from covey.client.host import Host
 from covey.client.views import ClusterStatus
 from covey.errors import Bug, CoveyError, Unavailable
 from covey.io import call_errors
+from covey.model.node_config import NodeConfig
 from covey.model.objects import Node
 from covey.wire.authorization import authorize_docker
 from covey.wire.method import Role
@@ -49,7 +50,7 @@ log = logging.getLogger(__name__)
 
 
 class DockerServer:
-    """Answers Docker's clients from what `follower` knows. `facts` are about this host."""
+    """Answers Docker's clients from what `follower` knows. `facts` are about this host; builds need its `config`."""
 
     def __init__(
         self,
@@ -58,7 +59,9 @@ class DockerServer:
         follower: Follower,
         facts: HostFacts,
         registries: Registries,
+        config: NodeConfig | None = None,
     ) -> None:
+        self._config = config
         self._host = host
         self._manager = manager
         self._follower = follower
@@ -121,9 +124,11 @@ class DockerServer:
         response = await self._handle_anywhere(request, path)
         if response is not None:
             return response
-        check_served(request.method, path, request.headers.get("User-Agent", ""))
+        check_served(request.method, path)
         if route := local.find_route(request.method, path):
-            return await route[0](local.LocalRequest(request, host, self._follower, route[1], viewer))
+            return await route[0](
+                local.LocalRequest(request, host, self._follower, route[1], viewer, self._config)
+            )
         problem = "" if self._manager.is_connected else await membership.why_no_manager(self._host)
         if request.method == "GET" and path == "/events":
             found = events(host, self._follower, request.query, manages=not problem)

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from covey.cli.commands.image.builder import Builder, find_builder
-from covey.cli.commands.image.builder_process import Build
+from covey.builds.builder import Builder, find_builder
+from covey.builds.builder_process import Build
 from covey.errors import FailedPrecondition
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench.docker_swarm import docker_hosts, unpacked

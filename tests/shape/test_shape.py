@@ -22,7 +22,10 @@ EXCEPTIONS = tomllib.loads((Path(__file__).parent / "exceptions.toml").read_text
 
 # Code that decides neither waits nor reads a clock or randomness. A file that may says why in a line `# shell: WHY` below
 # its docstring; `io/` folders need none, nor do interfaces (Protocols). These packages do not decide anything:
-GLUE = (*(f"covey/{name}" for name in "archives cli client identity images io wire".split()), "devcluster")
+GLUE = (
+    *(f"covey/{name}" for name in "archives builds cli client identity images io wire".split()),
+    "devcluster",
+)
 MARK = re.compile(r"^# shell: \S+", re.MULTILINE)
 
 # What a state machine takes and returns is called so in each module; `Part` is public in both of its homes.

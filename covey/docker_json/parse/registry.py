@@ -2,7 +2,9 @@
 
 import base64
 import binascii
+from contextlib import suppress
 
+import msgspec
 from msgspec import Struct
 
 from covey.errors import InvalidArgument
@@ -59,6 +61,20 @@ def registry_auth(header: str) -> RegistryAuth | None:
         return decode(_decoded(header), DockerAuth).credentials
     except InvalidArgument:
         return None  # clients without a login send `null` and the like; a registry that needs one says so
+
+
+def registry_logins(header: str) -> dict[str, RegistryAuth]:
+    """Read `X-Registry-Config`, the logins of a build, by registry. As with Docker, anything else counts as none."""
+    try:
+        sent = msgspec.json.decode(_decoded(header), type=dict[str, msgspec.Raw])
+    except (InvalidArgument, msgspec.DecodeError, UnicodeError, RecursionError):
+        return {}
+    found = dict[str, RegistryAuth]()
+    for address, login in sent.items():
+        with suppress(InvalidArgument):
+            if credentials := decode(bytes(login), DockerAuth).credentials:
+                found[DockerAuth(ServerAddress=address).registry] = credentials
+    return found
 
 
 def _decoded(text: str) -> bytes:

@@ -84,7 +84,9 @@ async def _load_lines(request: LocalRequest) -> AsyncGenerator[bytes, None]:
             latest = progress
 
     platform = _platform(request.query.get("platform", ""))
-    load = asyncio.ensure_future(load_images(request.host, _body(request), platform=platform, progress=note))
+    load = asyncio.ensure_future(
+        load_images(request.host, archive_body(request), platform=platform, progress=note)
+    )
     try:
         while not (await asyncio.wait([load], timeout=PROGRESS_EVERY_S))[0]:
             if latest.total_bytes and not is_set(request.query, "quiet"):
@@ -110,13 +112,14 @@ def _platform(text: str) -> str:
     return f"{read.os}/{read.architecture}" if read else ""
 
 
-async def _body(request: LocalRequest) -> AsyncIterator[bytes]:
+async def archive_body(request: LocalRequest) -> AsyncIterator[bytes]:
+    """Yield the archive that a client sends."""
     while True:
         try:
             async with asyncio.timeout(limits.blob_stall_s * 10):  # `docker save` may prepare for minutes
                 piece = await request.http.content.readany()
         except TimeoutError:
-            raise InvalidArgument("the rest of the archive did not come; load it again") from None
+            raise InvalidArgument("the rest of the archive did not come; send it again") from None
         if not piece:
             return
         yield piece

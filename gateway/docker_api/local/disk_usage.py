@@ -1,4 +1,4 @@
-"""What images, containers and volumes take on the disk of this node: `docker system df`."""
+"""What images, containers, volumes and builds take on the disk of this node: `docker system df`."""
 
 # shell: asks the agent of this node
 
@@ -7,10 +7,13 @@ import time
 from aiohttp import web
 
 from covey import docker_json
+from covey.client.image_lists import with_cluster_images
 from covey.client.node_containers import node_containers
 from covey.docker_json.images import image_summary
 
 from ..http_answers import json_answer
+from .build_cache import cache_records
+from .cluster_images import kept_images
 from .images import image_list
 from .local_request import LocalRequest, LocalRoute
 from .volumes import find_volumes
@@ -18,16 +21,20 @@ from .volumes import find_volumes
 
 async def _disk_usage(request: LocalRequest) -> web.StreamResponse:
     images = await image_list(request)
+    kept = [each.image for each in await kept_images(request) or ()]
+    unpacked = {f"sha256:{each.id}" for each in images.images}
+    blobs = {blob for each in kept if each.config.digest not in unpacked for blob in each.blobs}
+    listed = with_cluster_images(images.images, kept)
     containers = node_containers(await request.containers(sizes=True))
     volumes, now_ns = await find_volumes(request, sizes=True), time.time_ns()
     return json_answer(
         200,
         {
-            "LayersSize": images.bytes,
-            "Images": [image_summary(each, shared=True, containers=True) for each in images.images],
+            "LayersSize": images.bytes + sum(each.size_bytes for each in blobs),
+            "Images": [image_summary(each, shared=True, containers=True) for each in listed],
             "Containers": [docker_json.listed_container(each, now_ns) for each in containers],
             "Volumes": [docker_json.volume(each, with_usage=True) for each in volumes],
-            "BuildCache": [],
+            "BuildCache": await cache_records(request),
         },
     )
 

@@ -1,6 +1,6 @@
 """The images of this node: `docker images`, `pull`, `rmi`, `image inspect` and `image prune`.
 
-On a manager, all but `pull` and `prune` also see the images that the cluster keeps.
+On a manager, all but `pull` also see the images that the cluster keeps; `prune` only those built without a name.
 """
 
 # shell: asks the agent of this node
@@ -8,6 +8,7 @@ On a manager, all but `pull` and `prune` also see the images that the cluster ke
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import suppress
 from datetime import datetime
 
 from aiohttp import web
@@ -31,6 +32,8 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import Removed
 from covey.wire.codec import to_message
 
+from ...builds.job import UNNAMED_LABEL
+from ..compose_guard import check_image_removal, is_compose
 from ..docker_request import TRUE, is_set
 from ..errors import NotServed
 from ..filters import DockerFilters, check_values, labelled, parse_filters
@@ -100,11 +103,11 @@ def _is_wanted(image: Image, filters: DockerFilters, images: Sequence[Image], no
         and labelled(filters, "label", image.labels)
         and all(created_ns < find_among(images, each).created_ns for each in filters.get("before", ()))
         and all(created_ns > find_among(images, each).created_ns for each in filters.get("since", ()))
-        and all(created_ns < now_ns - _age_ns(each, now_ns) for each in filters.get("until", ()))
+        and all(created_ns < now_ns - age_ns(each, now_ns) for each in filters.get("until", ()))
     )
 
 
-def _age_ns(text: str, now_ns: int) -> int:
+def age_ns(text: str, now_ns: int) -> int:
     """Parse a filter `until`: a duration such as 24h, seconds since 1970, or a date."""
     try:
         return duration_ns(text)
@@ -196,6 +199,9 @@ async def _pull(
 async def _remove(request: LocalRequest) -> web.StreamResponse:
     wanted = RemoveImages(references=[request.wanted[0]], force=is_set(request.query, "force"))
     image, listed = await _find(request)
+    if listed is not None and is_compose(request.http.headers):
+        tables, _ = await request.follower.read()
+        check_image_removal(tables, request.wanted[0], listed.image.id)
     try:
         if listed is None:
             removed = await _removed(request, NodeCallRequest(remove_images=wanted))
@@ -215,13 +221,38 @@ async def _prune(request: LocalRequest) -> web.StreamResponse:
     labels = [*filters.get("label", ()), *(f"!{each}" for each in filters.get("label!", ()))]
     wanted = RemoveImages(
         tagged=any(each not in TRUE for each in filters.get("dangling", ())),
-        unused_ns=max((_age_ns(each, now_ns) for each in filters.get("until", ())), default=0),
+        unused_ns=max((age_ns(each, now_ns) for each in filters.get("until", ())), default=0),
         labels=labels,
     )
     removed = await _removed(request, NodeCallRequest(remove_images=wanted))
+    for each in await kept_images(request) or ():
+        if _is_prunable(each, filters, now_ns - wanted.unused_ns) and await _remove_unnamed(request, each):
+            removed.names[:] = list(dict.fromkeys((*removed.names, each.image.config.digest)))
+            removed.bytes += each.image.size_bytes
     return json_answer(
         200, {"ImagesDeleted": _removed_items(removed) or None, "SpaceReclaimed": removed.bytes}
     )
+
+
+def _is_prunable(listed: ListedImage, filters: DockerFilters, before_ns: int) -> bool:
+    image = listed.image
+    return (
+        image.nameless
+        and UNNAMED_LABEL in image.labels
+        and not listed.services
+        and image.created_ns <= before_ns
+        and labelled(filters, "label", image.labels)
+        and not any(labelled({"label": [each]}, "label", image.labels) for each in filters.get("label!", ()))
+    )
+
+
+async def _remove_unnamed(request: LocalRequest, listed: ListedImage) -> bool:
+    """Remove an image of the cluster, unless it got a name or was removed since it was listed."""
+    async with manager_of(request) as channel:
+        with suppress(NotFound):
+            if (await ClusterImages(channel).find(listed.image.id)).image.nameless:
+                return (await remove_cluster_image(channel, listed, listed.image.id, force=False)).is_deleted
+    return False
 
 
 async def _removed(request: LocalRequest, wanted: NodeCallRequest) -> Removed:
@@ -236,11 +267,6 @@ def _removed_items(removed: Removed) -> list[dict[str, str]]:
     ]
 
 
-async def _prune_builds(_: LocalRequest) -> web.StreamResponse:
-    """There is no build cache, so that `docker system prune` works."""
-    return json_answer(200, {"CachesDeleted": None, "SpaceReclaimed": 0})
-
-
 ROUTES: tuple[LocalRoute, ...] = (
     ("GET", "/images/json", _list),
     ("GET", "/images/(.+)/json", _inspect),
@@ -248,5 +274,4 @@ ROUTES: tuple[LocalRoute, ...] = (
     ("POST", "/images/create", _create),
     ("POST", "/images/prune", _prune),
     ("DELETE", "/images/(.+)", _remove),
-    ("POST", "/build/prune", _prune_builds),
 )

@@ -19,6 +19,7 @@ from covey.ids import is_id
 from covey.io.unix_socket import is_served
 from covey.io.waiting import poll_until
 from covey.model.names import container_name
+from covey.model.node_config import NodeConfig
 from covey.model.objects import Revision, Task
 from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, ListContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -42,6 +43,7 @@ class LocalRequest:
     follower: Follower
     wanted: tuple[str, ...] = ()
     viewer: str = ""  # whose share the calls count against, if the client may only read
+    config: NodeConfig | None = None  # of this host, for builds
 
     @property
     def query(self) -> Mapping[str, str]:
@@ -56,7 +58,7 @@ class LocalRequest:
     @asynccontextmanager
     async def call(self, request: NodeCallRequest) -> AsyncIterator[NodeCall]:
         """Call this node's agent, whose log then names the client. The call ends with the block."""
-        request.caller = await asyncio.to_thread(_name_caller, self.http, self.host)
+        request.caller = await asyncio.to_thread(name_caller, self.http, self.host)
         request.viewer = self.viewer
         await until_agent_listens(self.host)
         async with open_socket(self.host, "agent") as channel, call_agent(channel, request) as call:
@@ -124,7 +126,7 @@ def own_container(
     return [each for each in containers if each.id in cgroups and each.hostname == hostname]
 
 
-def _name_caller(http: web.BaseRequest, host: Host) -> str:
+def name_caller(http: web.BaseRequest, host: Host) -> str:
     """Return who is at the other end: a person elsewhere, a task of this node, or a user of this host."""
     if host.caller is not None:
         return f"the client certificate {host.caller.serial} from {host.caller.address}"

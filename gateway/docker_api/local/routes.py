@@ -5,6 +5,8 @@ import re
 from . import (
     archives,
     bridge,
+    build_cache,
+    builds,
     cluster_images,
     containers,
     disk_usage,
@@ -20,6 +22,8 @@ from .local_request import LocalHandler, LocalRoute
 _ROUTES: tuple[LocalRoute, ...] = (
     *archives.ROUTES,
     *bridge.ROUTES,
+    *build_cache.ROUTES,
+    *builds.ROUTES,
     *cluster_images.ROUTES,
     *containers.ROUTES,
     *disk_usage.ROUTES,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from covey.cli.commands.image.builder_process import Build
+from covey.builds.builder_process import Build
 from covey.cli.commands.stack.build_order import bases_in_dockerfile, build_order, service_contexts
 from covey.errors import InvalidArgument
 from tests.support.stacks.stack_files import load

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.commands.image.buildah_steps import BuildahSteps, StageBase
-from covey.cli.commands.image.contexts import ContextCopy, IgnoreRules, ignore_rules
-from covey.cli.commands.image.dockerfile import expand, parse
+from covey.builds.buildah_steps import BuildahSteps, StageBase
+from covey.builds.contexts import ContextCopy, IgnoreRules, ignore_rules
+from covey.builds.dockerfile import expand, parse
 from covey.errors import InvalidArgument
 
 
@@ -150,3 +150,32 @@ def test_what_an_old_buildah_lacks_or_drops_is_said(machine: Machine) -> None:
 )
 def test_variables(word: str, value: str) -> None:
     assert expand(word, {"A": "1"}) == value
+
+
+def test_an_env_sees_only_the_values_from_before_its_line(machine: Machine) -> None:
+    text = "FROM a\nENV abc=hello\nENV abc=bye def=$abc\nRUN --mount=type=tmpfs,target=/$def/$abc true"
+    assert machine.plain(text)[-1] == "RUN --mount=type=tmpfs,target=/hello/bye true"
+
+
+@pytest.mark.parametrize(
+    "before",
+    [
+        "FROM a\nENV V=${W%x}",
+        "FROM a\nENV W=${U%x}\nENV V=${W:+y}",
+        "FROM a\nENV V=1\nARG V=2",
+        "# escape=`\nFROM a\nENV V=a\\b",
+    ],
+)
+def test_an_uncertain_step_is_not_rewritten_or_cached(machine: Machine, before: str) -> None:
+    machine.write("a", "key", ".dockerignore", text="key")
+    step = "RUN --mount=type=bind,target=/$V true\n"
+    one, other = (machine.steps(f"{before}\n{step}") for _ in range(2))
+    assert one.text().endswith(step)
+    assert one.text() != other.text()
+    assert files(one.contexts()[""]) == {"a", ".dockerignore"}
+
+
+def test_a_mount_follows_no_link_out_of_the_context(machine: Machine) -> None:
+    (machine.folder / "context/link").symlink_to(machine.folder)
+    with pytest.raises(InvalidArgument, match="link of a mount leads out"):
+        machine.steps("FROM a\nRUN --mount=source=link,target=/s true")

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from covey.cli.commands.image.buildah import SETTINGS_VARIABLE, registry_settings
-from covey.cli.commands.image.builder import find_builder
-from covey.cli.commands.image.builder_process import Build
+from covey.builds.buildah import SETTINGS_VARIABLE, registry_settings
+from covey.builds.builder import find_builder
+from covey.builds.builder_process import Build
 from covey.errors import FailedPrecondition, InvalidArgument
 from tests.support.waiting import TIMEOUT_S, wait_until
 

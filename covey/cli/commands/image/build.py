@@ -2,25 +2,24 @@
 
 import os
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 import click
 from click import echo
 
-from covey.cli.app import as_usage_error, print_notes, run
+from covey.builds.builder import Builder, find_builder
+from covey.builds.builder_process import Build
+from covey.builds.cluster_transfers import cluster_base, cluster_images, send_built
+from covey.cli.app import as_usage_error, print_notes
 from covey.cli.options import ParsedType, example
 from covey.cli.service_urls import forwards_or_warning
 from covey.cli.show.transfer_progress import ImageDisplay
-from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
-from covey.client.image_loads import load_images
-from covey.client.manager_connection import open_manager
-from covey.model.cluster_images import ListedImage, is_pinned_name
+from covey.io.collector import resume_collections
+from covey.model.cluster_images import is_pinned_name
 from covey.model.quantity import data_size, size_bytes
 from covey.parse import build_options
-
-from .builder import Builder, find_builder
-from .builder_process import Build, work_folder
 
 
 @click.command(
@@ -124,7 +123,11 @@ def build(
     builder = find_builder(os.environ)
     cluster_images(host)  # a cluster that does not answer shows before a long build
     built_id = builder.build(
-        wanted, names[0] if names else "the image", forwards_or_warning(host), quiet=quiet
+        wanted,
+        names[0] if names else "the image",
+        forwards_or_warning(host),
+        quiet=quiet,
+        bases=partial(cluster_base, host),
     )
     image_id, _ = load_built(host, builder, built_id, wanted.names, quiet=quiet)
     if iidfile:
@@ -140,31 +143,15 @@ def build(
         print_notes([f"the image has no name; to run it, give it one: covey image tag {short} NAME"])
 
 
-def cluster_images(host: Host) -> tuple[ListedImage, ...]:
-    """Return the images that the cluster keeps."""
-
-    async def work() -> tuple[ListedImage, ...]:
-        async with open_manager(host) as channel:
-            return await ClusterImages(channel).list()
-
-    return run(work)
-
-
 def load_built(
     host: Host, builder: Builder, built_id: str, names: Sequence[str], *, quiet: bool
 ) -> tuple[str, str]:
     """Bring an image from the builder's store into the cluster, under these names. Returns its id and its digest."""
-    usable = (each.image for each in cluster_images(host) if not each.problem)
-    if there := next((image for image in usable if image.config.digest == built_id), None):
-        image_id, digest, sent = built_id, there.id, "the cluster has it already"
-        run(lambda: _tag(host, digest, [name for name in names if name not in there.names]))
-    else:
-        with work_folder() as folder, ImageDisplay(quiet) as display:
-            builder.save(built_id, folder / "image.tar")
-            (loaded,) = run(
-                lambda: load_images(host, folder / "image.tar", names=names, progress=display.show)
-            )
-        image_id, digest = f"sha256:{loaded.id}", loaded.digest
+    resume_collections()
+    with ImageDisplay(quiet) as display:
+        loaded = send_built(host, builder, built_id, names, display.show)
+    image_id, digest, sent = f"sha256:{loaded.id}", loaded.digest, "the cluster has it already"
+    if loaded.sent_bytes:
         sent = f"sent {data_size(loaded.sent_bytes)} of {data_size(loaded.size_bytes)}"
     if not quiet:
         echo(f"Built image {', '.join(names) or image_id}: {sent}")
@@ -176,9 +163,3 @@ def load_built(
             ]
         )
     return image_id, digest
-
-
-async def _tag(host: Host, digest: str, names: Sequence[str]) -> None:
-    async with open_manager(host) as channel:
-        for name in names:
-            await ClusterImages(channel).tag(digest, name)

@@ -4,10 +4,14 @@ import dataclasses
 import os
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
+from functools import partial
 
 from click import echo
 from msgspec.structs import replace
 
+from covey.builds.builder import find_builder
+from covey.builds.builder_process import Build
+from covey.builds.cluster_transfers import cluster_base, cluster_images
 from covey.cli.app import print_notes, print_warnings
 from covey.cli.service_urls import forwards_or_warning
 from covey.client.host import Host
@@ -25,9 +29,7 @@ from covey.model.stacks import StackSpecs
 from covey.model.states import PullPolicy
 from covey.parse import build_options
 
-from ..image.build import cluster_images, load_built
-from ..image.builder import find_builder
-from ..image.builder_process import Build
+from ..image.build import load_built
 from .build_order import bases_in_dockerfile, build_order, service_contexts
 from .files import warnings_before_errors
 
@@ -193,7 +195,7 @@ def build_services(
     for image, build in by_image.items():
         if not quiet:
             echo(f"Building {image} with {builder.program}", err=True)
-        ids[image] = builder.build(build, image, forwards, quiet=quiet)
+        ids[image] = builder.build(build, image, forwards, quiet=quiet, bases=partial(cluster_base, host))
     wanted = {key: build for key, build in builds.items() if key in keys}
     digests = {
         image: load_built(host, builder, ids[image], build.names, quiet=quiet)[1]

@@ -4,9 +4,8 @@ import posixpath
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from covey.builds.contexts import IgnoreRules
 from covey.compose.stack import ComposeWatchRule
-
-from ...image.contexts import IgnoreRules
 
 _OF_TOOLS = (
     *(".git", ".idea", ".DS_Store", "*~", "*.kate-swp", ".goutputstream-*"),

@@ -11,6 +11,7 @@ from typing import Any
 from click import echo
 from msgspec.structs import replace
 
+from covey.builds.contexts import IgnoreRules, ignore_rules
 from covey.cli.app import print_notes, print_warnings
 from covey.client.cluster import connect
 from covey.client.manager_connection import open_manager
@@ -21,7 +22,6 @@ from covey.errors import InvalidArgument
 from covey.io.waiting import Broadcast, cancel_and_wait, within
 from covey.model.names import listed
 
-from ...image.contexts import IgnoreRules, ignore_rules
 from ...stack.deploy import ReadStack
 from ...stack.files import warnings_before_errors
 from ..project import ComposeProject

@@ -101,6 +101,12 @@ class Build:
         )
 
 
+def tell(line: str) -> None:
+    """Add a line to the builder's output."""
+    sys.stderr.write(f"{line}\n")
+    sys.stderr.flush()
+
+
 def build_failed(what: str, program: str, code: int, remedy: str = "") -> FailedPrecondition:
     """Return the error for a build that the builder has ended."""
     return FailedPrecondition(

@@ -10,17 +10,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from covey.cli.app import print_notes
 from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed
 
-from .buildah import Buildah
-from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, work_folder
+from .buildah import BaseSource, Buildah
+from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell, work_folder
 
 _CHOICE = "COVEY_BUILDER"
 _ENGINE_TIMEOUT_S = 10.0
-_IS_COVEY = "docker talks to Covey, which does not build"
+_IS_COVEY = "docker talks to Covey (`DOCKER_BUILDKIT=0 docker build` builds on that manager)"
 
 
 class Builder(NamedTuple):
@@ -29,15 +28,24 @@ class Builder(NamedTuple):
     program: str
     environment: Mapping[str, str]
 
-    def build(self, build: Build, what: str, forwards: LocalhostForwards | None, *, quiet: bool) -> str:
+    def build(
+        self,
+        build: Build,
+        what: str,
+        forwards: LocalhostForwards | None,
+        *,
+        quiet: bool,
+        bases: BaseSource | None = None,
+    ) -> str:
         """Build an image in the builder's store, and return its id. The builder's output goes to standard error.
 
         `forwards` are those of a dev cluster. Raises `FailedPrecondition`, which calls the image `what`, if it fails.
+        Only buildah asks `bases`.
         """
         environment = {**self.environment, **build.variables}
         with work_folder() as folder:
             if self.program == "buildah":
-                return Buildah(build, what, environment, forwards, folder, quiet=quiet).build()
+                return Buildah(build, what, environment, forwards, folder, quiet=quiet, bases=bases).build()
             argv = ["docker", "build", f"--iidfile={folder / 'id'}", *_docker_arguments(build, folder)]
             reads_input = STANDARD_INPUT in (build.context, build.dockerfile)
             if code := run_builder(argv, environment, quiet=quiet, reads_input=reads_input):
@@ -69,8 +77,8 @@ def _docker_arguments(build: Build, folder: Path) -> list[str]:
         path = str(folder / "Dockerfile")
         Path(path).write_bytes(os.fsencode(build.dockerfile_text))
     if build.pull and build.own_images:
-        print_notes(
-            [f"no base image is pulled, as Docker would also ask a registry for {listed(build.own_images)}"]
+        tell(
+            f"Note: no base image is pulled, as Docker would also ask a registry for {listed(build.own_images)}"
         )
     return [
         *(["--pull"] if build.pull and not build.own_images else []),

@@ -67,7 +67,7 @@ class Dockerfile:
         """Return the values of the ARGs before the first FROM."""
         values = dict[str, str]()
         for step in self.head:
-            values |= declared(step, given, {**given, **values})
+            values |= declared(step, given, {**given, **values}, self.escape)
         return values
 
     def sources(self, given: Mapping[str, str]) -> set[str]:
@@ -149,18 +149,32 @@ def expand(word: str, values: Mapping[str, str], pieces: re.Pattern[str] = _PIEC
         is_set = bool(value) if modifier.startswith(":") else name in values
         sign, other = modifier.removeprefix(":")[:1], expand(modifier.removeprefix(":")[1:], values)
         known = {"": value, "?": value, "-": value if is_set else other, "+": other if is_set else ""}
-        return known.get(sign, f"{match[0]}({value},{other})")
+        is_certain = sign in known and not (modifier and "$" in value)  # such a value may really be empty
+        return known[sign] if is_certain else f"{match[0]}({value},{other})"
 
     return pieces.sub(piece, word)
 
 
-def declared(step: BuildStep, given: Mapping[str, str], values: Mapping[str, str]) -> dict[str, str]:
-    """Return what an ARG or an ENV sets. `given` values take the place of those that it has."""
-    words = step.words()
-    if step.instruction == "ENV" and words and "=" not in words[0]:  # ENV NAME some value
-        words = [f"{words[0]}={' '.join(words[1:])}"]
+def doubt(word: str, escape: str) -> str:
+    """Return a mark with `$` for a word that `expand` may misread, as it only knows the backslash as an escape."""
+    return "$?" if escape != "\\" and (escape in word or "\\" in word) else ""
+
+
+def declared(
+    step: BuildStep, given: Mapping[str, str], values: Mapping[str, str], escape: str
+) -> dict[str, str]:
+    """Return what an ARG or an ENV sets. `given` values take the place of those that it has.
+
+    As in Docker, an ENV sees only the values from before its line, and an ARG also those to its left.
+    """
+    words, is_env = step.words(), step.instruction == "ENV"
+    if is_env and words and "=" not in words[0]:  # ENV NAME some value
+        words = [f"{words[0]}={step.rest.removeprefix(words[0]).lstrip()}"]
     found = dict[str, str]()
-    for name, has_value, value in (word.partition("=") for word in words):
-        if name in given or has_value:
-            found[name] = given[name] if name in given else expand(value, {**values, **found})
+    for written, has_value, value in (word.partition("=") for word in words):
+        name = expand(written, values)
+        if name in given:
+            found[name] = given[name]
+        elif has_value:
+            found[name] = expand(value, values if is_env else {**values, **found}) + doubt(step.rest, escape)
     return found

@@ -8,11 +8,10 @@ import sys
 import tarfile
 import tempfile
 import tomllib
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from covey.cli.app import print_notes, print_warnings
 from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed
@@ -20,12 +19,26 @@ from covey.parse.build_options import familiar_name, is_remote
 
 from .buildah_steps import BuildahSteps, StageBase
 from .buildah_syntax import REMEDIES
-from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder
+from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell
 from .contexts import ContextCopy, ignore_rules
 from .dockerfile import BuildStep, Dockerfile, parse
 
 SETTINGS_VARIABLE = "CONTAINERS_REGISTRIES_CONF"
 _SEARCH = "unqualified-search-registries"
+
+
+@dataclass(frozen=True, slots=True)
+class BaseRequest:
+    """An image that a Dockerfile names. It `is_replaced` if the built image gets its name."""
+
+    name: str
+    platform: str = ""
+    pull: bool = False
+    is_replaced: bool = False
+
+
+BaseSource = Callable[["Buildah", BaseRequest], str]
+"""Puts an image into buildah's store, and returns its id; nothing if buildah is to look for it itself."""
 
 
 class Buildah:
@@ -40,7 +53,9 @@ class Buildah:
         folder: Path,
         *,
         quiet: bool,
+        bases: BaseSource | None = None,
     ) -> None:
+        self._bases = bases
         self._build, self._what, self._folder, self._quiet = build, what, folder, quiet
         self._environment = dict(environment)
         if settings := registry_settings(environment, forwards):
@@ -77,7 +92,8 @@ class Buildah:
                 f"cannot copy {error.filename or build.context} for the build of {self._what}: {error.strerror}; name "
                 "it in .dockerignore if the image does not need it, or set TMPDIR if the disk is full"
             ) from error
-        print_warnings(f"the Dockerfile of {self._what}, {each}" for each in steps.warnings)
+        for each in steps.warnings:
+            tell(f"Warning: the Dockerfile of {self._what}, {each}")
         return self._build_stage(build, steps, target)
 
     def image(self, name: str, platform: str) -> StageBase:
@@ -87,7 +103,9 @@ class Buildah:
             pulls = self._build.pull and not is_own
             options = [f"--policy={'always' if pulls else 'missing'}"]
             options += [f"--platform={platform}"] if platform and not is_own else []  # it asks a registry
-            image_id = self._ask("pull", *options, "--", name).split()[-1]
+            wanted = BaseRequest(name, platform, pulls, familiar_name(name) in self._build.names)
+            given = self._bases(self, wanted) if self._bases and not is_own else ""
+            image_id = given or self._ask("pull", *options, "--", name).split()[-1]
             described = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
             config = {key: value for key, value in (described.get("config") or {}).items() if value}
             self._images[name, platform] = StageBase(
@@ -97,8 +115,17 @@ class Buildah:
                 tuple(config.get("Volumes", ())),
                 tuple(config.get("OnBuild", ())),
                 has_history=bool(described.get("history")),
+                alias=given,
             )
         return self._images[name, platform]
+
+    def has(self, image_id: str) -> bool:
+        """Return whether an image is in buildah's store."""
+        return image_id in self._ask("images", "--all", "--quiet", "--no-trunc")
+
+    def load(self, archive: Path) -> str:
+        """Put the image of an archive into buildah's store, and return its id."""
+        return self._ask("pull", "--quiet", f"docker-archive:{archive}").split()[-1]
 
     def stage_id(self, steps: BuildahSteps, name: str) -> str:
         """Build a stage that a step mounts, unless no cache is used."""
@@ -124,11 +151,9 @@ class Buildah:
         build = replace(self._build, flags={**self._build.flags, "no_cache": True})
         text, path = build.read_dockerfile(), build.dockerfile
         path = self._write("Dockerfile", text) if text else path
-        print_notes(
-            [
-                f"buildah fetches {build.context} itself, so its cache is not used, and mounts also show the files that "
-                ".dockerignore names; to avoid both, build from a folder"
-            ]
+        tell(
+            f"Note: buildah fetches {build.context} itself, so its cache is not used, and mounts also show the "
+            "files that .dockerignore names; to avoid both, build from a folder"
         )
         options = [*([f"--file={path}"] if path else []), *(["--pull=always"] if build.pull else [])]
         remedy = f"mend what the builder says above; if it does not know the syntax, {REMEDIES}"
@@ -176,7 +201,10 @@ def _with_labels_as_steps(build: Build, dockerfile: Dockerfile, target: int) -> 
     if not labels:
         return build, dockerfile
     stages = list(dockerfile.stages)
-    added = (BuildStep(0, "ARG", rest=" ".join(values)), BuildStep(0, "LABEL", rest=" ".join(labels)))
+    added = (
+        *(BuildStep(0, "ARG", rest=name) for name in values),
+        BuildStep(0, "LABEL", rest=" ".join(labels)),
+    )
     stages[target] = replace(stages[target], steps=(*stages[target].steps, *added))
     arguments = (*build.values("build_arg"), *(f"{name}={value}" for name, value in values.items()))
     flags = {**build.flags, "label": (), "build_arg": arguments}

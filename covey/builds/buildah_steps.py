@@ -7,6 +7,9 @@ inputs gets `ARG COVEY_KEY_<their digest>=` before it.
 Steps read copies of the contexts. Beyond that only plain cases are rewritten: `--link` is dropped, the targets of mounts
 become absolute, VOLUME goes to the end of its stage, a stage repeats the ARGs of the one that it is built on, and stages
 that the target does not need are left out.
+
+A value that cannot be worked out for certain keeps a `$`. A step whose mount or base depends on one is left as it was
+written, and gets a random key: it is built without the cache.
 """
 
 import hashlib
@@ -19,12 +22,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Protocol
 
+from covey.errors import InvalidArgument
 from covey.io.architecture import architecture
 from covey.model.names import listed
 
 from .buildah_syntax import ADDS_GIT, GIT_SOURCE, REMEDIES, Version, lacking
 from .contexts import ContextCopy, ignore_rules
-from .dockerfile import BuildStep, Dockerfile, declared, expand, read_steps
+from .dockerfile import BuildStep, Dockerfile, declared, doubt, expand, read_steps
 
 _KEEPS_VOLUMES: Version = (1, 37)
 _IMAGE_PREFIXES = ("docker-image://", "container-image://", "docker://")
@@ -33,7 +37,10 @@ _OPTION_NAMES = {"src": "source", "dst": "target", "destination": "target", "rea
 
 @dataclass(frozen=True, slots=True)
 class StageBase:
-    """What a stage begins with, and what it leaves to those that are built on it. Only an image has an `id`."""
+    """What a stage begins with, and what it leaves to those that are built on it. Only an image has an `id`.
+
+    An image that buildah does not know by its name is called by its `alias`.
+    """
 
     id: str = ""
     environment: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -42,6 +49,7 @@ class StageBase:
     triggers: tuple[str, ...] = ()
     has_history: bool = True
     argument_steps: tuple[BuildStep, ...] = ()
+    alias: str = ""
 
 
 class BuilderStore(Protocol):
@@ -63,11 +71,15 @@ class _StageState:
     index: int
     platform: str
     has: StageBase
+    escape: str
     arguments: dict[str, str] = field(default_factory=dict[str, str])
     inputs: list[object] = field(default_factory=list[object])
 
     def expand(self, word: str) -> str:
-        return expand(word, {**self.arguments, **self.has.environment})
+        return expand(word, self.values()) + doubt(word, self.escape)
+
+    def values(self) -> dict[str, str]:
+        return {**self.arguments, **self.has.environment}
 
 
 class BuildahSteps:
@@ -144,16 +156,19 @@ class BuildahSteps:
         platform = (
             "" if own == self._globals["BUILDPLATFORM"] and not self._platform else own or self._platform
         )
-        state = _StageState(index, platform, StageBase(), inputs=[platform] if platform else [])
+        state = _StageState(
+            index, platform, StageBase(), self._file.escape, inputs=[platform] if platform else []
+        )
         if "$" in name:  # it may be any stage, or any image
             for earlier in range(index):
                 self.add(earlier)
             name = written
-            state.inputs.append(sorted(self._globals.items()))
+            state.inputs.append(uuid.uuid4())
         elif (parent := self._stage_called(name, index)) is not None:
             name, state.has = self.add(parent), self._added[parent]
         elif image := self._image_called(name):
             state.has = self._store.image(image, platform)
+            name = state.has.alias or name
             state.inputs.append(state.has.id)
             if not state.has.has_history and self._version < (1, 29):
                 self.lacks.append(f"support for a base image without history (line {start.line})")
@@ -163,19 +178,26 @@ class BuildahSteps:
 
     def _step(self, step: BuildStep, state: _StageState) -> BuildStep:
         """Note what a step reads and sets, and return it as buildah gets it."""
-        has, values = state.has, {**state.arguments, **state.has.environment}
+        has, values = state.has, state.values()
         if step.instruction == "RUN":
             self._warn_of_volumes(step, state)
             return replace(step, flags=tuple(self._mount(flag, state) for flag in step.flags))
         if step.instruction == "ARG":
             outer = {name: self._globals[name] for name in step.words() if name in self._globals}
-            state.arguments |= declared(step, {**outer, **self._given}, values)
-            state.has = replace(has, argument_steps=(*has.argument_steps, step))
+            found = declared(step, {**outer, **self._given}, values, state.escape)
+            state.arguments |= found
+            # Docker's builders differ in whether an ARG wins over an earlier ENV.
+            both = {k: f"$({v},{values[k]})" for k, v in found.items() if has.environment.get(k, v) != v}
+            state.has = replace(
+                has, environment={**has.environment, **both}, argument_steps=(*has.argument_steps, step)
+            )
             return step
         used = sorted(state.arguments.keys() & re.findall(r"\$\{?(\w+)", str(step)))
         state.inputs += ((name, state.arguments[name]) for name in used)
         if step.instruction == "ENV":
-            state.has = replace(has, environment={**has.environment, **declared(step, {}, values)})
+            state.has = replace(
+                has, environment={**has.environment, **declared(step, {}, values, state.escape)}
+            )
         elif step.instruction == "WORKDIR":
             state.has = replace(has, directory=posixpath.join(has.directory, state.expand(step.rest)))
         elif step.instruction == "ONBUILD":
@@ -194,8 +216,10 @@ class BuildahSteps:
         elif context := self._context_called(name):
             for source in map(state.expand, step.words()[:-1]):
                 context.take("" if "$" in source else source)
-        elif image := self._image_called(name):
-            self._store.image(image, state.platform)  # for --pull
+        elif (image := self._image_called(name)) and (
+            alias := self._store.image(image, state.platform).alias
+        ):
+            flags = [f"--from={alias}" if each.startswith("--from=") else each for each in flags]
         if step.instruction == "ADD" and self._version < ADDS_GIT and re.search(GIT_SOURCE, str(step)):
             self.warnings.append(
                 f"line {step.line}: this buildah downloads the address, where Docker clones the repository; {REMEDIES}"
@@ -207,7 +231,7 @@ class BuildahSteps:
             return flag
         pairs = (each.partition("=") for each in state.expand(flag.removeprefix("--mount=")).split(","))
         options = {"type": "bind"} | {_OPTION_NAMES.get(key, key): value for key, _, value in pairs}
-        if "$" in "".join(options.values()):  # it may be anything
+        if "$" in "".join((*options, *options.values())):  # it may be anything
             self._copies[""].take("")
             state.inputs.append(uuid.uuid4())
             return flag
@@ -231,11 +255,17 @@ class BuildahSteps:
                 context = ContextCopy(str(context.original), context.rules, self._new_folder())
                 self._copies[name := own] = context
             state.inputs.append(context.digest(context.take(source)))
+            if context.leads_out(source):  # 1.28 would mount the host's files
+                raise InvalidArgument(
+                    f"the source {source} of a mount leads out of the build context; name a path in it"
+                )
             return name
         if (index := self._stage_called(name, state.index)) is not None:
             name = self._built(index)
         elif image := self._image_called(name):
-            state.inputs.append(self._store.image(image, state.platform).id)
+            mounted = self._store.image(image, state.platform)
+            name = mounted.alias or name
+            state.inputs.append(mounted.id)
         else:
             state.inputs.append(uuid.uuid4())  # only buildah sees what is at an address
             return name

@@ -90,6 +90,12 @@ class ContextCopy:
             shutil.copystat(self.original / folder, self.path / folder)
         return taken
 
+    def leads_out(self, source: str) -> bool:
+        """Return whether this host would follow a link from a source that was taken to a file outside the copy."""
+        return not Path(os.path.realpath(self.path.joinpath(*_parts(source)))).is_relative_to(
+            self.path.resolve()
+        )
+
     def digest(self, paths: Sequence[str]) -> str:
         """Return the digest of the names, modes and contents of paths that were taken."""
         digest = hashlib.sha256()

@@ -1,0 +1,62 @@
+"""What the processes of a build are told, and what they answer.
+
+Their only argument is the descriptor of a file in memory with the `BuildJob`, which has secrets. Standard input is the
+context, standard error is for the client, and the last line of standard output is the `BuildOutcome`.
+"""
+
+import sys
+from pathlib import Path
+
+import msgspec
+
+from covey.client.host import RemoteCaller
+from covey.model.node_config import NodeConfig
+from covey.model.specs import RegistryAuth
+
+UNNAMED_LABEL = "covey.build.unnamed"
+"""Marks what was built without a name, and may be pruned. What was loaded without one stays."""
+
+
+class BuildOptions(msgspec.Struct, frozen=True):
+    """What a client asks for. `flags` are those of a `Build`, and `logins` are by registry."""
+
+    names: tuple[str, ...]
+    dockerfile: str
+    pull: bool
+    flags: dict[str, bool | str | tuple[str, ...]]
+    arguments: dict[str, str]
+    logins: dict[str, RegistryAuth]
+
+    def __repr__(self) -> str:
+        """Leave out the secrets."""
+        return f"BuildOptions({self.names!r})"
+
+
+class BuildJob(msgspec.Struct, frozen=True):
+    """One build. `client` names who asks for it to the agent, `user` and `caller` to the manager."""
+
+    options: BuildOptions
+    config: NodeConfig
+    gateway_pid: int
+    client: str
+    user: str
+    caller: RemoteCaller | None
+
+
+class BuildOutcome(msgspec.Struct, frozen=True):
+    """The id of the image, without `sha256:`, or why there is none."""
+
+    image_id: str = ""
+    error: str = ""
+
+
+def read_job() -> BuildJob:
+    """Return the job of this process."""
+    return msgspec.json.decode(Path("/proc/self/fd", sys.argv[1]).read_bytes(), type=BuildJob)
+
+
+def report(outcome: BuildOutcome) -> int:
+    """Tell the gateway how the build has ended, and return the exit code for that."""
+    sys.stdout.buffer.write(b"\n" + msgspec.json.encode(outcome))
+    sys.stdout.flush()
+    return 1 if outcome.error else 0
