@@ -5,7 +5,7 @@ requests do not say what the file calls external. So what a project gets by its 
 spells out can be used. It removes nothing of a stack in either case.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from covey.errors import FailedPrecondition
 from covey.feature_level import COMPOSE_CLIENT, cluster_level
@@ -76,6 +76,24 @@ def check_volume_removal(tables: StateTables, name: str, labels: Labels) -> None
         raise FailedPrecondition(
             f"service {spec.name} uses volume {name}, so that stays; leave out -v, or remove that service first"
         )
+
+
+def check_build(tables: StateTables, names: Collection[str]) -> None:
+    """Refuse to move the name `STACK-SERVICE` of a stack's build. The request does not name its project."""
+    for spec in _services(tables):
+        stack, image = stack_of(spec.labels), spec.task.container.image.removesuffix(":latest")
+        if stack and image.startswith(f"{stack.lower()}-") and f"{image}:latest" in names:
+            raise FailedPrecondition(
+                f"image {image} belongs to stack {stack}; give the project another name with -p, or build the stack's "
+                "image with `docker build`"
+            )
+
+
+def check_image_removal(tables: StateTables, name: str, digest: str) -> None:
+    """Refuse to remove an image of the cluster that a service has. Builds of stacks get the same names as a project's."""
+    for spec in _services(tables):
+        if spec.task.container.image_digest == digest:
+            raise FailedPrecondition(f"service {spec.name} uses image {name}, so that stays; leave out --rmi")
 
 
 def _services(tables: StateTables) -> Iterator[ServiceSpec]:

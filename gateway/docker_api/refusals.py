@@ -38,7 +38,7 @@ _REFUSALS = (
 )
 
 
-def check_served(method: str, path: str, _user_agent: str = "") -> None:
+def check_served(method: str, path: str) -> None:
     """Raise `NotServed`, with what to use instead, for a request of Docker's API that no node serves."""
     for pattern, advice in _REFUSALS:
         if re.fullmatch(pattern, f"{method} {path}"):

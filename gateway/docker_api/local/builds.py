@@ -22,18 +22,17 @@ from covey.errors import FailedPrecondition
 from covey.io import call_errors
 from covey.io.process import find_program
 from covey.io.syscalls import memfd_create
-from covey.model.compose_client import project_of
 from covey.wire import audit_lines
 
 from ...builds.cgroup import memory_limit
 from ...builds.folders import BuildFolders
 from ...builds.job import BuildJob, BuildOutcome
 from ...callers import find_caller
-from ..compose_guard import check_project
+from ..compose_guard import check_build, is_compose
 from ..docker_request import is_set
 from ..errors import NotServed
 from ..http_answers import error_line, json_line, stream_answer
-from .build_query import build_warnings, labels_of, read_build_options
+from .build_query import build_warnings, read_build_options
 from .cluster_images import archive_body, manager_of
 from .images import check_platform
 from .local_request import LocalRequest, LocalRoute, name_caller
@@ -84,8 +83,8 @@ async def _read_job(request: LocalRequest) -> BuildJob:
     check_platform(request.query.get("platform", ""))
     async with manager_of(request) as channel:
         await ClusterImages(channel).list()  # a cluster that does not answer shows before a long build
-    if project := project_of(labels_of(request.query)):  # its images would take the names of a stack's
-        check_project((await request.follower.read())[0], project)
+    if is_compose(http.headers):
+        check_build((await request.follower.read())[0], options.names)
     if not find_program("buildah"):
         raise NotServed(
             f"manager {config.node_name} has no builder; run `apt install buildah` there, or use `covey build` on a "

@@ -24,7 +24,7 @@ from covey.model.compose_client import project_of
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
-from covey.model.reference import DOCKER_HUB, parse
+from covey.model.reference import parse
 from covey.model.specs import ServiceSpec
 from covey.v1.images_pb2 import Image
 
@@ -54,6 +54,7 @@ class _FoundImage(Struct, frozen=True):
     name: str
     digest: str
     defaults: DockerContainerConfig
+    warnings: tuple[str, ...]
 
 
 async def _create(request: LocalRequest) -> web.StreamResponse:
@@ -63,14 +64,15 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
     wanted = decode(body, DockerContainerCreate)
     check_honoured(body, wanted)
     check_platform(request.query.get("platform", ""))
+    project = project_of(wanted.Labels)
     async with request.manager(_ON_MANAGERS) as cluster:
-        image = await _find_image(request, cluster, wanted.Image)
+        image = await _find_image(request, cluster, wanted.Image, for_compose=bool(project))
         name = name or generated_name(default_name(image.name), SystemRandom())
         tables, status = await request.follower.read()
         as_docker = cluster_level(tables.cluster.values()) >= SINGLE_CONTAINERS.level
         spec = one_off_spec(wanted, name, list(image.defaults.ExposedPorts), as_docker=as_docker)
         spec = on_node(spec, status.answered_by)
-        if project := project_of(wanted.Labels):
+        if project:
             check_project(tables, project)
             volumes = {each.name: each.labels for each in await find_volumes(request)}
             check_container(tables, project, spec, volumes)
@@ -78,6 +80,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))
         id, warnings = await _prepare(request, OneOffs(cluster), spec, wording, wanted.HostConfig.ConsoleSize)
+    warnings = (*image.warnings, *warnings)
     return json_answer(201, {"Id": id, "Warnings": warnings if as_docker else (*warnings, _NOT_UPGRADED)})
 
 
@@ -115,7 +118,9 @@ async def _prepare(
     return made.service_id, (*made.warnings, *([borrowed_text(left)] if left else []))
 
 
-async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) -> _FoundImage:
+async def _find_image(
+    request: LocalRequest, cluster: ClusterClient, text: str, *, for_compose: bool
+) -> _FoundImage:
     """Find the image that the cluster keeps, or else the one that this node has: as with Docker, no registry is asked.
 
     Raises `NotFound`, upon which clients pull it with their own credentials, and try again.
@@ -124,15 +129,24 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
         raise InvalidArgument("no image specified; name one in the field Image")
     images = ClusterImages(cluster.channel)
     of_node = (await image_list(request)).images
-    # Docker Hub's full name means the image that was pulled, if there is one.
-    is_unpulled = text.startswith(f"{DOCKER_HUB}/") and not any(_is_name(each, text) for each in of_node)
-    kept = await images.list() if is_pinned_name(text) or "@" in text or is_unpulled else ()
-    found, listed = find_anywhere(of_node, kept, text)
+    found, listed = find_anywhere(of_node, await images.list(), text)
+    pulled = next((each for each in of_node if _is_name(each, text)), None)
+    warnings = tuple[str, ...]()
+    if pulled is not None and not (is_pinned_name(text) or "@" in text):
+        # A name with a registry's host means what was pulled. But Compose must get what it has built and inspected.
+        if pulled.id != found.id:
+            which, other = ("the cluster's", pulled.id) if for_compose else ("the pulled one", found.id)
+            warnings = (
+                f"{text} names an image that was pulled, and another one of the cluster; this container has {which}. "
+                f"For the other, name the image {other[:12]}",
+            )
+        if not for_compose:
+            found, listed = pulled, None
     if listed is None:
-        return _FoundImage(*_pinned(found, text), image_defaults(found.configuration))
+        return _FoundImage(*_pinned(found, text), image_defaults(found.configuration), warnings)
     image = listed.image
     name = text if _is_name(found, text) else next(iter(image.names), "unnamed")
-    return _FoundImage(name, image.id, image_defaults(await images.configuration(image.id)))
+    return _FoundImage(name, image.id, image_defaults(await images.configuration(image.id)), warnings)
 
 
 def _pinned(image: Image, text: str) -> tuple[str, str]:
