@@ -1,7 +1,5 @@
 """The process that runs a build's worker within its limits, and cleans up after it. SIGTERM ends the build."""
 
-# shell: the process's entry point
-
 import os
 import signal
 import subprocess

@@ -56,6 +56,7 @@ def _build(job: BuildJob) -> str:
         "cgroup_parent": BuildCgroup(job.config).of_steps,
         "pull_never": True,  # the agent pulls
         "force_rm": True,
+        "tag": (),  # only the cluster has names
     }
     build = Build(
         str(context), options.names, str(dockerfile), pull=options.pull, flags=flags, variables=hidden
