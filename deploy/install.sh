@@ -39,7 +39,7 @@ dev=(
     busybox-static=busybox iputils-ping=ping curl=curl  # contents of the sample images
     bind9-dnsutils=dig                           # asks the DNS server in tests
     redis-tools=redis-check-rdb                  # the sample database
-    buildah=buildah                              # builds images for `covey build`
+    buildah=buildah                              # builds images for `covey build` and `docker build`
     util-linux=nsenter make=make git=git
     etcd-server=etcd                             # started by the tests that store the cluster state in etcd
     prometheus=promtool                          # tests the alerts of deploy/monitoring

@@ -1,5 +1,6 @@
 // What a project's tests do with Testcontainers for Node. test_testcontainers.py runs it.
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { text } = require("node:stream/consumers");
 const { test } = require("node:test");
 const { GenericContainer, Network, Wait } = require("testcontainers");
@@ -68,6 +69,15 @@ test("containers of a network find each other by alias, name and address", async
   assert.equal(await page(web), "hello");
   await Promise.all([web.stop(), client.stop()]);
   await network.stop();
+});
+
+test("an image is built from a Dockerfile", async () => {
+  fs.mkdirSync("app");
+  fs.writeFileSync("app/Dockerfile", `FROM ${IMAGE}\nARG PAGE\nRUN printf $PAGE >/www/index.html\n`);
+  const built = await GenericContainer.fromDockerfile("app").withBuildArgs({ PAGE: "built" }).build();
+  const container = await built.withExposedPorts(80).start();
+  assert.equal(await page(container), "built");
+  await container.stop();
 });
 
 test("a container on the default network has an address; Ryuk removes it", async () => {

@@ -59,7 +59,8 @@ ROUND = {
     "volume update --availability pause data": "only update cluster volumes",
     "volume rm data": "",
     "volume prune -f": "",
-    "build .": "`covey build`",
+    "build --cpu-shares 2 .": "cpushares is not supported",
+    "build .": "",
     "builder prune -f": "",
     "search nginx": "does not search registries",
     "images": "",
@@ -95,7 +96,7 @@ def test_the_round_has_every_command() -> None:
 
 def test_each_command_works_or_names_a_way(dev: DevCluster, tmp_path: Path) -> None:
     api = dev.paths.docker_socket("m1")
-    (tmp_path / "Dockerfile").write_text("FROM scratch\n")
+    (tmp_path / "Dockerfile").write_text("FROM scratch\nCOPY Dockerfile /\n")
     (tmp_path / "large").write_bytes(
         bytes(20_000_000)
     )  # the refusal comes while the client sends its context

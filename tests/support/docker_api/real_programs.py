@@ -16,6 +16,7 @@ _INSTALLED = (
     CHECKOUT / "build/clients/bin",
     CHECKOUT / "build/clients-pypi/bin",
     CHECKOUT / "build/clients-npm",
+    CHECKOUT / "build/clients-buildx/bin",
 )  # by tests/clients/install.sh
 
 
