@@ -29,11 +29,11 @@ def check_project(tables: StateTables, project: str) -> None:
             f"{COMPOSE_CLIENT.name} works once all managers are upgraded; until then, `covey compose up` runs the "
             "same files"
         )
-    networks = (each.spec for each in tables.network.values() if not each.pending_delete)
-    for spec in (*_services(tables), *networks):
-        if stack_of(spec.labels) == project:
+    networks = (each.spec.labels for each in tables.network.values() if not each.pending_delete)
+    for labels in (*(each.labels for each in _services(tables)), *networks):
+        if stack_of(labels) == project:
             raise FailedPrecondition(
-                f"project {project} has the name of a stack; give it another one with -p. {_hand_over(spec.labels)}"
+                f"project {project} has the name of a stack; give it another one with -p. {_hand_over(labels)}"
             )
 
 

@@ -92,3 +92,16 @@ def test_ansible_creates_containers_once(host: SingleHost, tmp_path: Path) -> No
     assert host.containers() == first
     assert host.inspect("plain")["HostConfig"]["RestartPolicy"]["Name"] == "always"
     assert host.fetch("http://later/", "full") == "hello"
+
+
+def test_ansible_runs_a_compose_project_once(host: SingleHost, tmp_path: Path) -> None:
+    plugins = tmp_path / ".docker/cli-plugins"
+    plugins.mkdir(parents=True)
+    # Ansible refuses the newer builds of conda-forge, which call their version "dev".
+    (plugins / "docker-compose").symlink_to(program("docker-compose-2"))
+    for state, expected in (("present", 1), ("present", 0), ("absent", 1)):
+        changed, output = play(host.api, tmp_path, "compose.yml", image=host.checked_image, state=state)
+        assert changed == expected, output
+        assert state == "absent" or host.fetch("http://127.0.0.1:8080/") == "hello"
+    assert not host.containers()
+    assert not host.docker("volume", "ls", "-q")
