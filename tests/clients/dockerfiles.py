@@ -50,8 +50,10 @@ CASES = {
         "ARG V\nFROM base AS One\nRUN touch /1\nFROM base AS two\nRUN touch /2\nFROM ${V}\nCOPY a /"
     ),
     "ENV that reads what it sets": Case(
-        "FROM base\nENV abc=src\nENV abc=in def=$abc\nRUN --mount=type=bind,target=/$def cp /src/a /$def-$abc"
+        "FROM base\nENV abc=src\nENV abc=in def=$abc\nRUN --mount=type=bind,target=/$def cp /src/a /$def-$abc",
+        docker="it expands no variables in mounts",
     ),
+    "ENV that reads what it sets, in COPY": Case("FROM base\nENV f=a\nENV f=d g=$f\nCOPY $g /$f"),
     "two arguments in a line": argument("FROM base\nARG U=u V\nENV E=$U$V"),
     "default of an argument": Case("ARG V=old\nFROM base\nARG V\nENV E=$V", edit("old", "new")),
     "arguments of the platform": Case(
