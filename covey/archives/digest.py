@@ -7,7 +7,7 @@ written zeros, NFS 3 shows none, and ext4 shows preallocated space as a hole onl
 import hashlib
 from dataclasses import replace
 
-from .entry import ArchivedKind, ArchiveEntry, padding
+from .entry import ArchivedKind, ArchiveEntry
 from .tar_headers import header
 from .tar_reader import ArchiveInput, Steps, TarReader
 
@@ -61,7 +61,7 @@ class ArchiveDigest:
                 span += yield from self._input.exactly(min(end, start + _SPAN_BYTES) - offset)
                 offset = start + len(span)
         self._add_span(start, span)
-        yield from self._input.skip(padding(stored))
+        yield from self._input.skip_padding(stored)
 
     def _add_span(self, start: int, span: bytearray) -> None:
         if span != _ZEROS and (data := span.rstrip(b"\0")):  # comparing is much faster than stripping

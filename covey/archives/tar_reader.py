@@ -61,12 +61,10 @@ class ArchiveInput:
             taken += piece
         return bytes(taken)
 
-    def skip(self, size: int) -> Steps[None]:
-        """Drop so many bytes."""
-        while size > 0:
-            dropped = yield from self.some(size)
-            if not dropped:
-                raise InvalidArgument(_BROKEN_OFF)
+    def skip_padding(self, file_bytes: int) -> Steps[None]:
+        """Drop what fills a file's last block. The data may end there, as those of `docker build -f -` do."""
+        size = padding(file_bytes)
+        while size > 0 and (dropped := (yield from self.some(size))):
             size -= len(dropped)
 
     def at_end(self) -> Steps[bool]:

@@ -19,7 +19,7 @@ from covey.io.rooted_paths import mount_id, open_below
 
 from . import attributes
 from .compression import Decompression
-from .entry import ArchivedKind, ArchiveEntry, padding, shown
+from .entry import ArchivedKind, ArchiveEntry, shown
 from .faults import naming
 from .tar_reader import ArchiveInput, Steps, TarReader
 
@@ -177,7 +177,7 @@ class Unpacking:
                     yield from self._data(file, offset, length)
                 if entry.pieces is not None:
                     os.ftruncate(file, entry.size)
-                yield from self._input.skip(padding(size))
+                yield from self._input.skip_padding(size)
                 self._inherit_owner(parent, unfinished, name)
                 self._describe(file, entry)
                 if unfinished != name:

@@ -20,6 +20,7 @@ from covey.parse.build_options import familiar_name, is_remote
 from .buildah_steps import BuildahSteps, StageBase
 from .buildah_syntax import REMEDIES
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell
+from .cache_generations import CacheGenerations
 from .contexts import ContextCopy, ignore_rules
 from .dockerfile import BuildStep, Dockerfile, parse
 
@@ -75,8 +76,14 @@ class Buildah:
         build, path = self._build, self._build.find_dockerfile()
         found = re.search(r"(\d+)\.(\d+)\S*", self._ask("--version"))
         self._version, version = (found[0], (int(found[1]), int(found[2]))) if found else ("", (0, 0))
+        store = json.loads(self._ask("info"))["store"]["GraphRoot"]
+        generations = CacheGenerations(
+            Path(store, "covey-generations"), renews=bool(build.flags.get("no_cache"))
+        )
         try:
-            rules = ignore_rules(build.context, "" if path == STANDARD_INPUT else path)
+            rules = ignore_rules(
+                build.context, "" if path == STANDARD_INPUT else path, only_dockers=build.for_docker_client
+            )
             steps = BuildahSteps(
                 dockerfile,
                 ContextCopy(build.context, rules, self._folder / "context"),
@@ -85,6 +92,7 @@ class Buildah:
                 "".join(build.values("platform")),
                 self,
                 version,
+                generations,
             )
             target = steps.add(index)
         except OSError as error:
@@ -94,7 +102,9 @@ class Buildah:
             ) from error
         for each in steps.warnings:
             tell(f"Warning: the Dockerfile of {self._what}, {each}")
-        return self._build_stage(build, steps, target)
+        image_id = self._build_stage(build, steps, target)
+        generations.save()
+        return image_id
 
     def image(self, name: str, platform: str) -> StageBase:
         """Return an image of buildah's store, which is pulled if it is missing or the build says so."""

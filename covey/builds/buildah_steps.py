@@ -17,7 +17,7 @@ import os
 import posixpath
 import re
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Protocol
@@ -27,6 +27,7 @@ from covey.io.architecture import architecture
 from covey.model.names import listed
 
 from .buildah_syntax import ADDS_GIT, GIT_SOURCE, REMEDIES, Version, lacking
+from .cache_generations import CacheGenerations
 from .contexts import ContextCopy, ignore_rules
 from .dockerfile import BuildStep, Dockerfile, declared, doubt, expand, read_steps
 
@@ -98,9 +99,10 @@ class BuildahSteps:
         platform: str,
         store: BuilderStore,
         version: Version,
+        generations: CacheGenerations | None = None,
     ) -> None:
         self._file, self._store, self._version, self._platform = dockerfile, store, version, platform
-        self._named, self._given = contexts, arguments
+        self._named, self._given, self._generations = contexts, arguments, generations
         automatic = _platform_arguments(platform)
         self._globals = automatic | dockerfile.global_arguments({**automatic, **arguments})
         self._lines = [f"# escape={dockerfile.escape}", *map(str, dockerfile.head)]
@@ -126,6 +128,13 @@ class BuildahSteps:
         if index in self._added:
             return name
         start, state = self._begin(index)
+        is_root = bool(state.has.id) or start.endswith(" scratch")  # other stages follow their parent
+        if (
+            is_root
+            and self._generations
+            and (generation := self._generations.of(_beginning(state.has.id, stage.steps)))
+        ):
+            state.inputs.append(generation)
         inherited, triggers = state.has.argument_steps, state.has.triggers
         state.has = replace(state.has, argument_steps=(), triggers=())
         known = len(state.inputs)
@@ -306,6 +315,12 @@ class BuildahSteps:
 
     def _new_folder(self) -> Path:
         return self._copies[""].path.with_name(f"context-{len(self._copies)}")
+
+
+def _beginning(base_id: str, steps: Sequence[BuildStep]) -> str:
+    """Describe a stage up to the first step that may download something, so that later edits keep its generation."""
+    last = next((at for at, step in enumerate(steps) if step.instruction in ("RUN", "ADD")), len(steps))
+    return ascii([base_id, *map(str, steps[: last + 1])])
 
 
 def _platform_arguments(platform: str) -> dict[str, str]:

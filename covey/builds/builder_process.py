@@ -29,7 +29,7 @@ class Build:
     """What to build. `flags` are those that both builders take alike, as click names them: `{"build_arg": ("A=1",)}`.
 
     `dockerfile_text` takes the place of a file. `variables` are added to the builder's environment, for secrets.
-    `own_images` were just built, so `pull` is not about them.
+    `own_images` were just built, so `pull` is not about them. A build `for_docker_client` obeys no `.containerignore`.
     """
 
     context: str
@@ -40,6 +40,7 @@ class Build:
     flags: Mapping[str, _FlagValue] = field(default_factory=dict[str, _FlagValue])
     variables: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
     own_images: tuple[str, ...] = ()
+    for_docker_client: bool = False
 
     def arguments(self) -> Iterator[str]:
         """Yield the names and the flags for a builder's command line."""

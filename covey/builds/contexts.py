@@ -57,15 +57,16 @@ def _expression(pattern: str) -> Iterator[str]:
             yield {"*": "[^/]*", "?": "[^/]"}.get(piece, re.escape(piece[-1]))
 
 
-def ignore_rules(context: str, dockerfile: str = "") -> list[IgnoreRules]:
+def ignore_rules(context: str, dockerfile: str = "", *, only_dockers: bool = False) -> list[IgnoreRules]:
     """Read the rules of a context: those beside its Dockerfile, or else its own.
 
-    What `.containerignore` names is left out as well, as users of buildah expect.
+    Unless `only_dockers`, what `.containerignore` names is left out as well, as users of buildah expect.
     """
     own = Path(f"{dockerfile}.dockerignore")
     general = [Path(context, ".dockerignore"), Path(context, ".containerignore")]
     paths = [own] if dockerfile and own.is_file() else general
     paths += [Path(f"{dockerfile}.containerignore")] if dockerfile else []
+    paths = paths[:1] if only_dockers else paths
     return [IgnoreRules(os.fsdecode(path.read_bytes())) for path in paths if path.is_file()]
 
 

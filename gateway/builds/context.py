@@ -33,8 +33,7 @@ def unpack_context(archive: IO[bytes], folder: Path, dockerfile: str) -> Path:
 def _find_dockerfile(folder: Path, name: str) -> Path:
     if name == "Dockerfile" and not os.path.lexists(folder / name) and os.path.lexists(folder / "dockerfile"):
         name = "dockerfile"
-    rules = (f"{before}.{kind}ignore" for before in ("", name) for kind in ("docker", "container"))
-    for each in (name, *rules):
+    for each in (name, ".dockerignore", f"{name}.dockerignore"):
         if not Path(os.path.realpath(folder / each)).is_relative_to(folder.resolve()):
             raise InvalidArgument(f"{each} leads out of the build context; put the file itself there")
     if not (folder / name).is_file():  # programs look for the first words, which are Docker's

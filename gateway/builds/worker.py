@@ -59,7 +59,13 @@ def _build(job: BuildJob) -> str:
         "tag": (),  # only the cluster has names
     }
     build = Build(
-        str(context), options.names, str(dockerfile), pull=options.pull, flags=flags, variables=hidden
+        str(context),
+        options.names,
+        str(dockerfile),
+        pull=options.pull,
+        flags=flags,
+        variables=hidden,
+        for_docker_client=True,
     )
     host = Host(job.config.daemon_socket, user=job.user, caller=job.caller)
     builder, what = Builder("buildah", os.environ), options.names[0] if options.names else "the image"

@@ -247,9 +247,9 @@ def test_a_build_under_a_name_of_a_registry(host: SingleHost, tmp_path: Path) ->
     host.docker("pull", host.image)
     assert "BUILT=yes" in project.run("run", "--rm", "--build", "web", "env").splitlines()
     assert "BUILT=yes" in host.docker("run", "--rm", "registry.invalid/site", "env")
-    pulled = docker(host.api, "run", "--rm", host.image, "env")
-    assert "BUILT" not in pulled.stdout
-    assert "BUILT=yes" in host.docker("run", "--rm", pulled.stderr.split()[-1], "env")
+    built = docker(host.api, "run", "--rm", host.image, "env")
+    assert "BUILT=yes" in built.stdout
+    assert "BUILT=yes" not in host.docker("run", "--rm", built.stderr.split()[-1], "env")
     host.dev.covey(
         "service",
         "create",

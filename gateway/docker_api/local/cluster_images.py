@@ -5,7 +5,7 @@
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 
 import msgspec
 from aiohttp import web
@@ -18,8 +18,8 @@ from covey.client.manager_connection import open_manager
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import Bug, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.waiting import cancel_and_wait
-from covey.model.cluster_images import ListedImage
-from covey.model.reference import parse
+from covey.model.cluster_images import ListedImage, is_pinned_name
+from covey.model.reference import Reference, parse
 from covey.wire.channel import Channel
 
 from ..docker_request import is_set
@@ -60,6 +60,28 @@ async def kept_images(request: LocalRequest) -> Sequence[ListedImage] | None:
             "%s is answered without the cluster's images: %s", request.http.path, str(error) or "no answer"
         )
         return None
+
+
+async def release_name(request: LocalRequest, pulled: Reference, image_id: str) -> str:
+    """Take a pulled name with a registry's host from the cluster's image, which would hide the pulled one.
+
+    That may be the only copy, so it gets another name in place of its last. Returns what to tell the client, if anything.
+    """
+    name = pulled.familiar
+    if pulled.digest or is_pinned_name(name):
+        return ""
+    if (kept := await kept_images(request)) is None:
+        return f"Warning: the managers do not answer; if the cluster has an image {name}, pull again to replace it"
+    image = next((each.image for each in kept if name in each.image.names), None)
+    if image is None or image.config.digest == f"sha256:{image_id}":
+        return ""
+    other = next((each for each in image.names if each != name), f"replaced/{pulled.repository}:{pulled.tag}")
+    async with manager_of(request) as channel:
+        if other not in image.names:
+            await ClusterImages(channel).tag(image.id, other)
+        with suppress(NotFound):  # another pull was faster
+            await ClusterImages(channel).remove(name)
+    return f"The cluster's image that was called {name} stays as {other}"
 
 
 async def _require_manager(request: LocalRequest) -> None:

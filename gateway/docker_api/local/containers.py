@@ -49,6 +49,7 @@ from ..membership import why_no_manager
 from ..reading import shown_task
 from . import one_offs
 from .container_filters import FILTERS, select
+from .images import with_moved_images
 from .local_request import LocalRequest, LocalRoute, has_process, id_of, is_one_off, list_containers, name_of
 
 _SECONDS_MAX = 10**9
@@ -67,7 +68,10 @@ async def _list(request: LocalRequest) -> web.StreamResponse:
     found = _completed(request, await request.containers(sizes=is_set(query, "size")))
     wanted = select(found, filters, all=is_set(query, "all"), limit=int(limit))
     now_ns = time.time_ns()
-    return json_answer(200, [docker_json.listed_container(each, now_ns) for each in wanted])
+    listed = [docker_json.listed_container(each, now_ns) for each in wanted]
+    if not request.viewer and any(each.revision.spec.one_off is not None for each in wanted):
+        listed = await with_moved_images(request, listed)
+    return json_answer(200, listed)
 
 
 async def _inspect(request: LocalRequest) -> web.StreamResponse:

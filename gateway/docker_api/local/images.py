@@ -19,6 +19,7 @@ from covey.client.image_lists import find_among, find_anywhere, with_cluster_ima
 from covey.client.image_removal import remove_cluster_image
 from covey.docker_json import DockerInfo
 from covey.docker_json import images as shown
+from covey.docker_json.node_containers import DockerListedContainer
 from covey.docker_json.nodes import machine
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
@@ -38,7 +39,7 @@ from ..docker_request import TRUE, is_set
 from ..errors import NotServed
 from ..filters import DockerFilters, check_values, labelled, parse_filters
 from ..http_answers import error_line, json_answer, json_line, stream_answer
-from .cluster_images import kept_images, manager_of
+from .cluster_images import kept_images, manager_of, release_name
 from .local_request import LocalRequest, LocalRoute
 
 _NO_IMPORT = (
@@ -67,6 +68,34 @@ async def with_images(info: DockerInfo, request: LocalRequest) -> DockerInfo:
         return replace(info, Images=len(await (_images if info.Swarm.Error else _all_images)(request)))
     except Unavailable:  # such as on a host that is in no cluster
         return info
+
+
+async def with_moved_images(
+    request: LocalRequest, containers: list[DockerListedContainer]
+) -> list[DockerListedContainer]:
+    """Show the id of a container's image once its name means another image, or none. Compose looks up what is shown."""
+    named = {(each.Image, each.ImageID) for each in containers if each.ImageID and "@" not in each.Image}
+    if not named:
+        return containers
+    try:
+        of_node, kept = await asyncio.gather(_images(request), kept_images(request))
+    except (Unavailable, FailedPrecondition):  # the containers matter more
+        return containers
+    if kept is None:
+        return containers
+    images = with_cluster_images(of_node, (each.image for each in kept))
+    moved = {(name, id) for name, id in named if _id_called(images, name) != id}
+    return [
+        replace(each, Image=each.ImageID) if (each.Image, each.ImageID) in moved else each
+        for each in containers
+    ]
+
+
+def _id_called(images: Sequence[Image], name: str) -> str:
+    try:
+        return f"sha256:{find_among(images, name).id}"
+    except (NotFound, InvalidArgument):
+        return ""
 
 
 def check_platform(wanted: str) -> None:
@@ -185,7 +214,10 @@ async def _pull(
                     yield json_line({"status": "Downloading", "progressDetail": passed, "id": tag})
                 for image in response.images.images:
                     if not begun:
+                        begun = True
                         yield json_line(beginning)
+                    if note := await release_name(request, reference, image.id):
+                        yield json_line({"status": note})
                     digest = next((each.partition("@")[2] for each in image.digests), "")
                     new = "Image is up to date" if image.id in before else "Downloaded newer image"
                     yield json_line({"status": f"Digest: {digest}"})

@@ -66,7 +66,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
     check_platform(request.query.get("platform", ""))
     project = project_of(wanted.Labels)
     async with request.manager(_ON_MANAGERS) as cluster:
-        image = await _find_image(request, cluster, wanted.Image, for_compose=bool(project))
+        image = await _find_image(request, cluster, wanted.Image)
         name = name or generated_name(default_name(image.name), SystemRandom())
         tables, status = await request.follower.read()
         as_docker = cluster_level(tables.cluster.values()) >= SINGLE_CONTAINERS.level
@@ -118,9 +118,7 @@ async def _prepare(
     return made.service_id, (*made.warnings, *([borrowed_text(left)] if left else []))
 
 
-async def _find_image(
-    request: LocalRequest, cluster: ClusterClient, text: str, *, for_compose: bool
-) -> _FoundImage:
+async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) -> _FoundImage:
     """Find the image that the cluster keeps, or else the one that this node has: as with Docker, no registry is asked.
 
     Raises `NotFound`, upon which clients pull it with their own credentials, and try again.
@@ -133,15 +131,13 @@ async def _find_image(
     pulled = next((each for each in of_node if _is_name(each, text)), None)
     warnings = tuple[str, ...]()
     if pulled is not None and not (is_pinned_name(text) or "@" in text):
-        # A name with a registry's host means what was pulled. But Compose must get what it has built and inspected.
-        if pulled.id != found.id:
-            which, other = ("the cluster's", pulled.id) if for_compose else ("the pulled one", found.id)
-            warnings = (
-                f"{text} names an image that was pulled, and another one of the cluster; this container has {which}. "
-                f"For the other, name the image {other[:12]}",
-            )
-        if not for_compose:
+        if pulled.id == found.id:
             found, listed = pulled, None
+        else:  # the cluster's is the later one: `docker pull` would have taken its name
+            warnings = (
+                f"{text} names an image that was pulled, and another one of the cluster; this container has the "
+                f"cluster's. For the other, name the image {pulled.id[:12]}",
+            )
     if listed is None:
         return _FoundImage(*_pinned(found, text), image_defaults(found.configuration), warnings)
     image = listed.image

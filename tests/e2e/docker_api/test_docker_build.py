@@ -195,3 +195,43 @@ def test_a_build_gets_half_of_the_nodes_memory(site: Site) -> None:
     finally:
         site.dev.restart_with("m1", before)
         site.dev.until_gateways_answer()
+
+
+@pytest.mark.campaign
+def test_later_builds_continue_from_one_without_the_cache(site: Site) -> None:
+    steps = "WORKDIR /a\nRUN cat /proc/sys/kernel/random/uuid >/v"
+    site.write(steps)
+    first, fresh = site.build("-q", "-t=first"), site.build("-q", "-t=fresh", "--no-cache")
+    assert first != fresh == site.build("-q", "-t=fresh")
+    site.write(f"{steps}\nENV A=1")
+    site.build("-t=edited")
+    assert site.inside("edited", "cat /v") == site.inside("fresh", "cat /v")
+
+
+@pytest.mark.campaign
+def test_a_dockerfile_outside_a_context_with_a_containerignore(site: Site) -> None:
+    site.write("COPY . /src")
+    inner = Site(site.dev, site.folder / "context")
+    inner.folder.mkdir()
+    for name in ("kept", ".containerignore"):
+        (inner.folder / name).write_text("kept\n")
+    inner.build("-t=app", "-f=../Dockerfile")
+    assert site.inside("app", "ls -A /src") == [".containerignore", "kept"]
+
+
+@pytest.mark.campaign
+def test_a_name_follows_the_later_of_pull_and_build(site: Site) -> None:
+    name, listing = (
+        f"{site.dev.web}:2",
+        ("ps", "-a", "--no-trunc", "--filter=name=early", "--format={{.Image}}"),
+    )
+    shown(site.api, "pull", name)
+    site.write("ENV KIND=built")
+    built = site.build("-q", "-t", name)
+    assert site.inside(name, "echo $KIND") == ["built"]
+    shown(site.api, "create", "--name=early", name)
+    assert shown(site.api, *listing) == [name]
+    shown(site.api, "pull", name)
+    assert site.inside(name, "echo ${KIND:-pulled}") == ["pulled"]
+    assert shown(site.api, *listing) == [built]
+    assert get(site.api, f"/images/{built}/json")["RepoTags"] == ["replaced/demo/web:2"]

@@ -1,5 +1,6 @@
 """Which builder is taken, and what it is told. Scripts stand for the programs."""
 
+import json
 import os
 import subprocess
 import sys
@@ -95,7 +96,9 @@ def runs(pid: str) -> bool:
 
 def test_sigterm_ends_the_builder_with_its_step_and_removes_its_folder(tmp_path: Path) -> None:
     builds = f"trap '' TERM; /bin/sleep {TIMEOUT_S * 4} & trap - TERM; echo $$ $! >{tmp_path}/pid; wait"
-    variables = machine(tmp_path, buildah=f'[ "$1" = build ] || exit 0; {builds}') | {"TMPDIR": str(tmp_path)}
+    info = json.dumps({"store": {"GraphRoot": str(tmp_path)}})
+    program = f"[ $1 = info ] && echo '{info}'; [ $1 = build ] || exit 0; {builds}"
+    variables = machine(tmp_path, buildah=program) | {"TMPDIR": str(tmp_path)}
     (tmp_path / "Dockerfile").write_text("FROM scratch\n")
     script = (
         f"import os; from {find_builder.__module__} import Build, find_builder; "

@@ -93,3 +93,12 @@ def test_the_limits_in_both_versions_of_cgroups(tmp_path: Path, files: dict[str,
 def test_which_bases_are_the_clusters(wanted: BaseRequest, is_found: bool) -> None:
     image = ClusterImage(f"sha256:{'db' * 32}", names=("web:latest", "example.com/web:1"))
     assert (choose_base([image], wanted) is image) == is_found
+
+
+def test_a_context_may_end_with_the_last_byte_of_a_file(tmp_path: Path) -> None:
+    entry = tarfile.TarInfo("Dockerfile")
+    entry.size = 6
+    data = entry.tobuf() + b"FROM a"
+    assert unpack_context(io.BytesIO(data), tmp_path / "whole", "").read_text() == "FROM a"
+    with pytest.raises(InvalidArgument, match="in the middle of a file"):
+        unpack_context(io.BytesIO(data[:-1]), tmp_path / "cut", "")

@@ -1,0 +1,39 @@
+"""Makes later builds continue from a build with `--no-cache`.
+
+Of several cached results of a step Docker takes the newest, and buildah 1.28 the oldest. The old ones cannot be removed,
+as images may be built on them. So such a build gives its stages a new generation, which is a part of their cache key.
+"""
+
+import hashlib
+import uuid
+from pathlib import Path
+
+from covey.errors import FailedPrecondition
+
+
+class CacheGenerations:
+    """The generations of stages, a file for each in `folder`. A build that `renews` gets new ones."""
+
+    def __init__(self, folder: Path, *, renews: bool) -> None:
+        self._folder, self._renews = folder, renews
+        self._new = dict[Path, str]()
+
+    def of(self, beginning: str) -> str:
+        """Return the generation of the stages that begin so; empty if they were never renewed."""
+        path = self._folder / hashlib.sha256(beginning.encode()).hexdigest()
+        if self._renews:
+            return self._new.setdefault(path, uuid.uuid4().hex)
+        return path.read_text() if path.exists() else ""
+
+    def save(self) -> None:
+        """Keep the new generations, once their build has succeeded."""
+        try:
+            for path, generation in self._new.items():
+                self._folder.mkdir(exist_ok=True)
+                unfinished = path.with_suffix(f".{generation}")
+                unfinished.write_text(generation)
+                unfinished.replace(path)
+        except OSError as error:
+            raise FailedPrecondition(
+                f"cannot write to {self._folder}: {error.strerror}; mend that, and build with --no-cache again"
+            ) from error
