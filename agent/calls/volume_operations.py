@@ -10,6 +10,7 @@ from uuid import uuid4
 from agent.images.selection import has_labels
 from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.io.waiting import Poll
 from covey.model.names import listed
 from covey.model.quantity import plural
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
@@ -20,7 +21,10 @@ from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, V
 from .backup_operations import BackupOperations
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
-from .volume_users import Users, kept_volumes, volume_users
+from .volume_users import Users, kept_volumes, one_offs_among, volume_users
+
+_REMOVAL_WAIT_S = 2.0  # for this node to hear that a one-off task was removed just before its volume
+_REMOVAL_POLL_S = 0.1
 
 
 class VolumeOperations:
@@ -93,8 +97,11 @@ class VolumeOperations:
             yield NodeCallResponse(removed=await self._prune(request))
             return
         removed, problems = [], list[CoveyError]()
+        poll = Poll(_REMOVAL_POLL_S, _REMOVAL_WAIT_S)
         for name in request.names:
             try:
+                if request.force:
+                    await self._wait_for_removals(name, poll)
                 await self._remove(name, ended_count=not request.force)
                 removed.append(name)
             except NotFound as error:
@@ -105,6 +112,12 @@ class VolumeOperations:
             done = f"; removed: {', '.join(removed)}" if removed else ""
             raise type(problems[0])("; ".join(map(str, problems)) + done)
         yield NodeCallResponse(removed=Removed(names=removed))
+
+    async def _wait_for_removals(self, name: str, poll: Poll) -> None:
+        """Wait for the one-off tasks of a volume to go: a call can overtake the assignments that remove them."""
+        users = (await volume_users(self._node)).get(name, ())
+        while one_offs_among(self._node.tasks, users) and not poll.expired:
+            await poll.pause()
 
     async def _prune(self, request: RemoveVolumes) -> Removed:
         users = await volume_users(self._node)
@@ -141,6 +154,11 @@ class VolumeOperations:
     async def _remove(self, name: str, *, ended_count: bool) -> None:
         uses = self._volumes.uses(name)
         users = (await volume_users(self._node)).get(name, ())
+        if one_offs := one_offs_among(self._node.tasks, users):
+            raise FailedPrecondition(
+                f"volume {name} is in use by {plural(len(one_offs), 'container')} {listed(one_offs)}, also while "
+                f"stopped; to free it: covey rm {'' if all(each.ended for each in users) else '-f '}{' '.join(one_offs)}"
+            )
         if any(not each.ended for each in users):
             raise FailedPrecondition(f"volume {name} is in use by {_named(users)}; remove the service first")
         if users and ended_count:

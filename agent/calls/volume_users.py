@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import ContainerState
-from agent.tasks.lifecycle import ContainerPhase
+from agent.tasks.lifecycle import ContainerPhase, Goal
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.one_offs import runs_by_owner
 from agent.tasks.task_record import TaskRecord
@@ -46,6 +46,16 @@ async def volume_users(node: NodeParts) -> Users:
                     VolumeUser(task_id=ids[-1], task_name=_name(node.tasks, ids[-1]), ended=True)
                 )
     return found
+
+
+def one_offs_among(tasks: NodeTasks, users: Sequence[VolumeUser]) -> Sequence[str]:
+    """Name the one-off tasks among `users` that were not removed. Unlike the tasks of services, they can start again."""
+    ids, names = {each.task_id for each in users}, list[str]()
+    for owner_id, runs in runs_by_owner(tasks.records.values()).items():
+        if any(each.task.id in ids for each in runs) and any(each.goal is not Goal.REMOVE for each in runs):
+            revision = tasks.revision_of(runs[-1])
+            names.append(revision.spec.name if revision else owner_id)
+    return sorted(names)
 
 
 def kept_volumes(node: NodeParts, names: Collection[str]) -> Mapping[str, str]:

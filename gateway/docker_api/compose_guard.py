@@ -7,8 +7,10 @@ spells out can be used. It removes nothing of a stack in either case.
 
 from collections.abc import Collection, Iterator, Mapping
 
+from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition
 from covey.feature_level import COMPOSE_CLIENT, cluster_level
+from covey.model.names import listed
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import StackMaker, maker_of, stack_of
 
@@ -59,10 +61,18 @@ def check_network(name: str, labels: Labels) -> None:
         )
 
 
-def check_new_volume(tables: StateTables, name: str) -> None:
-    """Refuse to create a volume that a stack has on another node, or will create."""
+def check_new_volume(tables: StateTables, name: str, copies: Collection[NodeVolume]) -> None:
+    """Refuse to create a volume that a stack has or has left on another node, or will create."""
     if owner := _owner(tables, name, {}):
         raise _foreign_volume(name, owner)
+    for copy in copies:
+        if stack_of(copy.labels):
+            raise _foreign_volume(name, copy.labels)
+        if copy.unreachable and copy.claimed_by:
+            raise FailedPrecondition(
+                f"volume {name} has the data of {listed(copy.claimed_by)} on node {copy.node}, which does not answer; "
+                "bring that back, or give the project another name with -p, or the volume another `name`"
+            )
 
 
 def check_volume_removal(tables: StateTables, name: str, labels: Labels) -> None:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from covey.client.retry import retry_on_conflict, under_free_name
 from covey.client.views import ServiceDetail
+from covey.client.volume_owners import check_of_no_project, stack_volumes
 from covey.docker_json import DockerServiceSpec, revision_spec, wording_of
 from covey.docker_json.parse.registry import registry_auth
 from covey.docker_json.parse.services import (
@@ -61,6 +62,7 @@ async def _create_on(
     request: ChangeRequest, asked: DockerServiceSpec, networks: Mapping[str, str]
 ) -> DockerAnswer:
     spec = _with_login(request, new_service(asked, networks))
+    await check_of_no_project(request.cluster, stack_volumes([spec]))
 
     async def create(name: str) -> tuple[str, Sequence[str]]:
         return await request.cluster.create_service(
@@ -101,6 +103,7 @@ async def _replace_spec(
     """
     current, shown = found.revision.spec, revision_spec(found.revision)
     spec = updated_service(current, asked, _networks(request.read, asked), shown)
+    await check_of_no_project(request.cluster, stack_volumes([spec]) - stack_volumes([current]))
     new_tasks = needs_new_tasks(current, spec) or (spec.mode.kind.job and spec != current)
     warnings = await request.cluster.update_service(
         found.service.id,

@@ -8,6 +8,7 @@ import msgspec
 from aiohttp import web
 
 from covey import docker_json
+from covey.client.volume_owners import find_copies
 from covey.client.volumes import NodeVolume, volume_from
 from covey.docker_json.parse.decode import decode
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
@@ -75,10 +76,11 @@ async def _create(request: LocalRequest) -> web.Response:
     wanted = decode(await request.body(), _VolumeWanted)
     labels = wanted.Labels or {}
     if project := project_of(labels):
-        async with request.manager(_ON_MANAGERS):
+        async with request.manager(_ON_MANAGERS) as cluster:
             tables, _ = await request.follower.read()
+            copies = await find_copies(cluster, [wanted.Name])
         check_project(tables, project)
-        check_new_volume(tables, wanted.Name)
+        check_new_volume(tables, wanted.Name, copies)
         labels[OWNER_LABEL] = project
     message = CreateVolume(
         name=wanted.Name, driver=wanted.Driver, labels=labels, options=wanted.DriverOpts or {}

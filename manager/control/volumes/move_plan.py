@@ -8,15 +8,18 @@ from covey.derived.copy_state import OLD, CopyState, copy_state
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Service, VolumeLocation, location_id
+from covey.model.objects import Node, Service, Task, VolumeLocation, location_id
+from covey.model.one_offs import deciding_task
+from covey.model.quantity import plural
 from covey.model.states import NodeState, TaskState
 from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import FOLDERS_LABEL, depends_on_node, is_folder, local_mounts
+from manager.orchestrator.slots import is_live
 from manager.store.lookup import find_node, name_of_node
-from manager.store.view import BY_NAME, BY_SLOT, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
-from .users import BoundSlot, Room, bound_slots, mounting_tasks
+from .users import BoundSlot, MountingTask, Room, bound_slots, mounting_tasks
 
 _OBSTACLES_SHOWN = 5  # how many nodes an error lists, with their reasons, if no node can take a volume
 
@@ -213,8 +216,17 @@ def check_not_moving(view: View, name: str) -> None:
 
 
 def check_stoppable(view: View, location: VolumeLocation) -> None:
-    """Refuse a copy that a task of a job or a global service uses: such a task cannot restart on another node."""
-    for user in mounting_tasks(view, location):
+    """Refuse a copy that a one-off task, a job or a global service uses: such a task cannot restart on another node."""
+    users = list(mounting_tasks(view, location))
+    if staying := [each for each in users if _is_one_off_that_stays(view, each)]:
+        names = sorted(each.revision.spec.name for each in staying)
+        force = "-f " if any(each.may_run for each in staying) else ""
+        raise FailedPrecondition(
+            f"volume {location.name} is in use by {plural(len(names), 'container')} {listed(names)} on node "
+            f"{name_of_node(view, location.node_id)}, which would go on with the old copy, also after a stop; to free "
+            f"it: covey rm {force}{' '.join(names)}"
+        )
+    for user in users:
         kind, service = user.revision.spec.mode.kind, user.revision.spec.name
         if (kind.everywhere or kind.job) and user.may_run and user.task.desired_state < TaskState.SHUTDOWN:
             what, remedy = ("job", "wait for it to end, or stop") if kind.job else ("global service", "stop")
@@ -222,6 +234,15 @@ def check_stoppable(view: View, location: VolumeLocation) -> None:
                 f"volume {location.name} is in use by a task of {what} {service} on node "
                 f"{name_of_node(view, location.node_id)}; {remedy} it first: covey service stop {service}"
             )
+
+
+def _is_one_off_that_stays(view: View, user: MountingTask) -> bool:
+    """Tell whether a one-off task has its next start on this task's node. A running replica is left to `Room`."""
+    spec, service = user.revision.spec, view.get(Service, user.task.service_id)
+    if spec.one_off is None or service is None or service.pending_delete:
+        return False
+    is_last = deciding_task(view.find(Task, BY_SERVICE, service.id)) == user.task
+    return is_last and (spec.mode.kind.job or not is_live(user.task))
 
 
 def too_old(node: Node) -> str:

@@ -98,6 +98,44 @@ def test_no_stack_adopts_the_volume_of_a_project(
     compose.remove_container(container, force=True)
     refusal = "volume shop_data belongs to project shop"
     assert refusal in dev.refused("compose", "-f", file, "-p", "other", "up", "-d")
+    assert refusal in docker(api, "stack", "deploy", "-c", file, "other").stderr
+    mount = "source=shop_data,target=/data,volume-label=com.docker.stack.namespace=other"
+    dev.covey("service", "create", "--detach", "--name", "unchecked", "--mount", mount, dev.tools)
+    dev.until(
+        "a rejection", lambda: refusal in docker(api, "service", "ps", "--no-trunc", "unchecked").stdout
+    )
+    dev.covey("service", "rm", "unchecked")
+
+    stack_file(tmp_path, dev.tools, "{external: true, name: shop_data}")
     shown(api, "stack", "deploy", "-c", file, "other")
-    dev.until("a rejection", lambda: refusal in docker(api, "service", "ps", "--no-trunc", "other_db").stdout)
-    assert not dev.running("other_db")
+    dev.until("a task that claims it", lambda: dev.running("other_db"))
+    stack_file(tmp_path, dev.tools, "{name: shop_data}")
+    assert refusal in docker(api, "stack", "deploy", "-c", file, "other").stderr
+    assert refusal in dev.refused("stack", "deploy", "--detach", "-c", file, "other")
+
+
+@pytest.mark.campaign
+def test_the_data_of_a_stack_is_safe_while_it_is_handed_to_a_project(
+    dev: DevCluster, compose: library.APIClient, tmp_path: Path
+) -> None:
+    file = Path(stack_file(tmp_path, dev.tools, "{}"))
+    placed = "deploy: {placement: {constraints: [node.hostname==w1]}}, command:"
+    file.write_text(file.read_text().replace("command:", placed))
+    old = ("compose", "-f", str(file), "-p", "old")
+    dev.covey(*old, "up", "-d")
+    dev.covey(*old, "run", "-T", "db", "touch", "/data/row")
+    dev.covey(*old, "down")
+    with pytest.raises(APIError, match="volume old_data belongs to stack old"):
+        compose.create_volume("old_data", labels={"com.docker.compose.project": "old"})
+
+    dev.covey("volume", "move", "old_data", "--to", "m1")
+    api = dev.paths.docker_socket("m1")
+    shown(api, "run", "--name", "heir", "-v", "old_data:/data", dev.tools, "ls", "/data")
+    assert "covey rm heir" in dev.refused(*old, "down", "-v", "--yes")
+    assert "covey rm heir" in dev.refused("volume", "move", "old_data", "--to", "w2")
+    assert shown(api, "start", "-a", "heir") == ["row"]
+    dev.covey("rm", "heir")
+    dev.covey("volume", "rm", "--force", "old_data")
+
+    dev.covey(*old, "run", "-T", "db", "true")
+    assert "Removing volume old_data" in dev.covey(*old, "down", "-v", "--yes")

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any, cast
 
 import pytest
+from msgspec.structs import replace
 
 from agent.calls.node_parts import NodeParts
 from agent.calls.received_call import ReceivedCall
@@ -13,6 +14,7 @@ from agent.calls.volume_operations import VolumeOperations
 from agent.runtime.runtime import Container
 from agent.tasks.events import AssignmentsReceived
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.model.one_offs import as_one_off
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.v1.backups_pb2 import LoadBackup, Repository
@@ -276,3 +278,24 @@ def test_a_prune_removes_what_is_set_aside_of_volumes_in_use_if_it_is_asked_to()
     assert prune() == ([], [], 0)
     assert prune(set_aside=True) == ([], ["data-1"], len("old"))
     assert prune(set_aside=True) == ([], [], 0)
+
+
+def test_force_takes_the_volume_of_a_stopped_one_off_task_only_after_its_removal(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    node, plain = VolumesOfNode(), revision(mounts=(OF_SLOT_1,))
+    node.create("data-1")
+    node.host.step(
+        AssignmentsReceived(full(task("t1"), revisions=(replace(plain, spec=as_one_off(plain.spec)),)))
+    )
+    node.run_container(OF_SLOT_1, ends=True)
+    with monkeypatch.context() as patch:
+        patch.setattr("agent.calls.volume_operations._REMOVAL_WAIT_S", 0)
+        with pytest.raises(FailedPrecondition, match="covey rm web"):
+            node.remove("data-1", force=True)
+
+    async def hear_of_the_removal(_: float) -> None:
+        node.host.step(AssignmentsReceived(full(index=2)))
+
+    monkeypatch.setattr(asyncio, "sleep", hear_of_the_removal)
+    assert node.remove("data-1", force=True) == ["data-1"]

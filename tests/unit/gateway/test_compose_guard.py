@@ -2,6 +2,7 @@
 
 import pytest
 
+from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition
 from covey.model.compose_client import PROJECT_LABEL
 from covey.model.objects import Cluster, Network, Revision, Service
@@ -44,7 +45,7 @@ def test_a_volume_without_its_label_is_of_the_stack_that_names_it() -> None:
     with pytest.raises(FailedPrecondition, match="belongs to stack shop"):
         check_volume_removal(tables, "shop_data", IMPORTED)
     with pytest.raises(FailedPrecondition, match="belongs to stack shop"):
-        check_new_volume(tables, "shop_data")
+        check_new_volume(tables, "shop_data", ())
 
 
 def test_a_network_of_a_stack_is_not_adopted_by_its_name() -> None:
@@ -55,3 +56,12 @@ def test_a_network_of_a_stack_is_not_adopted_by_its_name() -> None:
     check_container(tables, "other", spec, {})
     with pytest.raises(FailedPrecondition, match="network shop_eu_back belongs to stack shop"):
         check_container(tables, "shop_eu", spec, {})
+
+
+def test_no_empty_volume_is_made_beside_the_data_that_a_stack_has_left() -> None:
+    check_new_volume(StateTables(), "data", [NodeVolume("data"), NodeVolume("data", unreachable=True)])
+    with pytest.raises(FailedPrecondition, match="belongs to stack shop"):
+        check_new_volume(StateTables(), "data", [NodeVolume("data", labels=OF_STACK)])
+    silent = NodeVolume("data", "w1", claimed_by=("shop_db.1",), unreachable=True)
+    with pytest.raises(FailedPrecondition, match="w1, which does not answer"):
+        check_new_volume(StateTables(), "data", [silent])

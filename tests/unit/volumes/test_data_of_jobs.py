@@ -161,3 +161,19 @@ def test_a_job_that_ran_before_the_upgrade_claims_its_data(moved: bool) -> None:
     assert [claim.service for claim in cluster.location(node).claims] == ["job"]
     one_off(cluster, "constraint=node.hostname==a")
     assert run_again(cluster, id) == {node}
+
+
+def test_data_leaves_a_stopped_one_off_task_only_when_that_is_removed() -> None:
+    cluster, _ = job_on_c()
+    task = one_off(cluster)
+    cluster.run(5)
+    cluster.volume("b", "data", used=True)
+    for leave in (
+        lambda: cluster.begin("a"),
+        lambda: cluster.use("b"),
+        lambda: plan_drain(cluster.tables, "c", {}),
+    ):
+        with pytest.raises(FailedPrecondition, match="covey rm once-"):
+            leave()
+    cluster.remove(task.service_id)
+    cluster.move("a")

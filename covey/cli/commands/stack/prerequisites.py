@@ -11,16 +11,16 @@ from pathlib import Path
 from covey import limits
 from covey.cli.app import print_notes, print_warnings
 from covey.cli.chosen_nodes import choose_nodes
-from covey.client.cluster import ClusterClient
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
+from covey.client.volume_owners import check_of_no_project, stack_volumes
 from covey.client.volumes import ask_nodes
 from covey.compose import LoadedStack, Problem, StackError
-from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.errors import InvalidArgument, NotFound
 from covey.model import predefined
-from covey.model.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.names import listed, node_name
 from covey.model.specs import Mount, ServiceSpec, files_of
-from covey.model.stacks import StackSpecs, stack_of
+from covey.model.stacks import StackSpecs
 from covey.model.states import ServiceModeKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import HostPaths
@@ -68,22 +68,10 @@ async def warn_of_external_volumes(host: Host, specs: StackSpecs) -> None:
 
 
 async def check_own_volumes(host: Host, specs: StackSpecs) -> None:
-    """Refuse volumes of `docker compose` that the files do not call external. Nodes would reject the tasks.
-
-    Managers know no labels of volumes, so nodes are asked, if one has such a volume that no slot claims.
-    """
-    wanted = {
-        each.source for spec in specs.services for each in spec.task.container.mounts if stack_of(each.labels)
-    }
-    if not wanted:
-        return
-    async with choose_nodes(host, ()) as chosen:
-        if not any(each.name in wanted and not each.claims for each in await chosen.locations() or ()):
-            return
-        found = [each for each in (await chosen.copies()).volumes if each.name in wanted]
-    owners = {each.name: each.labels[OWNER_LABEL] for each in found if OWNER_LABEL in each.labels}
-    if owners:
-        raise FailedPrecondition("\n".join(owned_volume_text(*each) for each in sorted(owners.items())))
+    """Refuse volumes of `docker compose` that the files do not call external."""
+    if wanted := stack_volumes(specs.services):
+        async with connect(host) as cluster:
+            await check_of_no_project(cluster, wanted)
 
 
 def _binds(name: str, loaded: LoadedStack, specs: StackSpecs) -> Iterator[tuple[str, tuple[str, ...]]]:
