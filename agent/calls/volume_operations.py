@@ -157,7 +157,8 @@ class VolumeOperations:
         if one_offs := one_offs_among(self._node.tasks, users):
             raise FailedPrecondition(
                 f"volume {name} is in use by {plural(len(one_offs), 'container')} {listed(one_offs)}, also while "
-                f"stopped; to free it: covey rm {'' if all(each.ended for each in users) else '-f '}{' '.join(one_offs)}"
+                f"stopped; if their own files can go, remove them: "
+                f"covey rm {'' if all(each.ended for each in users) else '-f '}{' '.join(one_offs)}"
             )
         if any(not each.ended for each in users):
             raise FailedPrecondition(f"volume {name} is in use by {_named(users)}; remove the service first")

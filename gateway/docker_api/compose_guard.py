@@ -8,9 +8,11 @@ spells out can be used. It removes nothing of a stack in either case.
 from collections.abc import Collection, Iterator, Mapping
 
 from covey.client.volumes import NodeVolume
+from covey.derived.copy_state import OLD, copy_state
 from covey.errors import FailedPrecondition
 from covey.feature_level import COMPOSE_CLIENT, cluster_level
 from covey.model.names import listed
+from covey.model.objects import VolumeLocation
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import StackMaker, maker_of, stack_of
 
@@ -51,6 +53,18 @@ def check_container(
     for network in tables.network.values():
         if targets & {network.id, network.spec.name} and network.spec.name.startswith(f"{project}_"):
             check_network(network.spec.name, network.spec.labels)
+
+
+def check_current_copies(spec: ServiceSpec, node_id: str, locations: Collection[VolumeLocation]) -> None:
+    """Refuse a container whose node has only the old copy of a volume. People are advised to delete such copies."""
+    mounted = {each.source for each in spec.task.container.mounts}
+    for each in locations:
+        if each.name in mounted and each.node_id == node_id and copy_state(each) in OLD:
+            raise FailedPrecondition(
+                f"this node has only an old copy of volume {each.name}, and a project stays on its node. To bring the "
+                f"data back: `covey volume rm --node {node_id} {each.name}`, then "
+                f"`covey volume move {each.name} --to {node_id}`"
+            )
 
 
 def check_network(name: str, labels: Labels) -> None:

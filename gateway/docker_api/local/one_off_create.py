@@ -28,7 +28,7 @@ from covey.model.reference import parse
 from covey.model.specs import ServiceSpec
 from covey.v1.images_pb2 import Image
 
-from ..compose_guard import check_container, check_project
+from ..compose_guard import check_container, check_current_copies, check_project
 from ..errors import NotServed
 from ..http_answers import json_answer
 from ..refusals import BUILD
@@ -76,6 +76,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
             check_project(tables, project)
             volumes = {each.name: each.labels for each in await find_volumes(request)}
             check_container(tables, project, spec, volumes)
+            check_current_copies(spec, status.answered_by, await cluster.list_volume_locations())
         wording = one_off_wording(body, wanted, image.defaults) if as_docker else ""
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))

@@ -223,8 +223,8 @@ def check_stoppable(view: View, location: VolumeLocation) -> None:
         force = "-f " if any(each.may_run for each in staying) else ""
         raise FailedPrecondition(
             f"volume {location.name} is in use by {plural(len(names), 'container')} {listed(names)} on node "
-            f"{name_of_node(view, location.node_id)}, which would go on with the old copy, also after a stop; to free "
-            f"it: covey rm {force}{' '.join(names)}"
+            f"{name_of_node(view, location.node_id)}, which would go on with the old copy, also after a stop; if their "
+            f"own files can go, remove them: covey rm {force}{' '.join(names)}"
         )
     for user in users:
         kind, service = user.revision.spec.mode.kind, user.revision.spec.name

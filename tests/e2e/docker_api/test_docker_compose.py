@@ -1,5 +1,6 @@
 """The requests of Compose 5.5.1, without the fields that are empty. `tests/clients` runs the real one."""
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -139,3 +140,20 @@ def test_the_data_of_a_stack_is_safe_while_it_is_handed_to_a_project(
 
     dev.covey(*old, "run", "-T", "db", "true")
     assert "Removing volume old_data" in dev.covey(*old, "down", "-v", "--yes")
+
+
+@pytest.mark.campaign
+def test_a_project_does_not_run_on_the_old_copy_of_a_moved_volume(
+    dev: DevCluster, compose: library.APIClient
+) -> None:
+    api = dev.paths.docker_socket("m1")
+    compose.start(create(compose, dev.tools, "first"))
+    shown(api, "exec", "first", "touch", "/data/row")
+    compose.remove_container("first", force=True)
+    dev.covey("volume", "move", "shop_data", "--to", "w1")
+    with pytest.raises(library.errors.APIError, match="only an old copy") as refused:
+        create(compose, dev.tools, "second")
+    for advice in re.findall("`covey (.+?)`", refused.value.explanation):
+        dev.covey(*advice.split())
+    compose.start(create(compose, dev.tools, "second"))
+    assert shown(api, "exec", "second", "ls", "/data") == ["row"]
