@@ -79,9 +79,11 @@ def test_docker_shows_logs(dev: DevCluster) -> None:
 
 def test_docker_says_what_to_use_instead(dev: DevCluster) -> None:
     api = dev.paths.docker_socket("m1")
+    dev.create("web", "--constraint=node.role==manager", dev.tools, "idle")
+    (id,) = shown(api, "ps", "-q")
     for arguments, instead in (
-        (("commit", "web"), "covey build"),
-        (("network", "connect", "front", "web"), "docker service update --network-add NETWORK SERVICE"),
+        (("commit", id), "docker build"),
+        (("network", "connect", "front", id), "docker service update --network-add NETWORK web"),
     ):
         refused = docker(api, *arguments)
         assert refused.returncode == 1
