@@ -37,6 +37,7 @@ declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.1
 dev=(
     docker-registry=docker-registry              # registry of dev clusters
     busybox-static=busybox iputils-ping=ping curl=curl  # contents of the sample images
+    vde-wirefilter=wirefilter vdeplug=vde_plug   # `covey dev slow`, if the kernel has no netem
     bind9-dnsutils=dig                           # asks the DNS server in tests
     redis-tools=redis-check-rdb                  # the sample database
     buildah=buildah                              # builds images for `covey build` and `docker build`

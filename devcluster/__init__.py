@@ -14,7 +14,7 @@ themselves. IPv6 is for clients of published ports, and for connections of tasks
 * `paths`: all names and paths, derived from the checkout and the name of the cluster. So clusters never share
   any.
 * `fabric`: the switch between the nodes, in its own namespace. Like a strict data centre, it forwards only
-  control and bootstrap traffic, VXLAN, published ports and the registry.
+  control and bootstrap traffic, VXLAN, published ports and the registry. `slow_links`: delay, loss and a rate.
 * `namespaces`, `cgroups`, `mounts`: what a node consists of in the kernel, and how it is removed completely. They
   need only the standard library, so that `sweep` works without .venv.
 * `launch`: enters the cgroup and namespaces of a node, and starts a program there.

@@ -10,7 +10,7 @@ from agent.network.io import neighbour_limits
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import netns
 
-from . import cluster_config, members, membership, namespaces, nodes, registry, sweep
+from . import cluster_config, members, membership, namespaces, nodes, registry, slow_links, sweep
 from .cluster_config import DevClusterConfig
 from .fabric import Fabric
 from .localhost.process import start_forwarding, stop_forwarding
@@ -150,6 +150,7 @@ def _row(paths: ClusterPaths, member: str, role: str, state: str) -> dict[str, s
         "role": role,
         "address": address,
         "state": state,
+        "link": "slow" if slow_links.is_slow(paths, member) else "fast",
         "log": log,
     }
 

@@ -13,9 +13,10 @@ from rich.table import Table
 
 from covey.client.host import Host
 from covey.client.localhost import localhost_forwards
-from covey.errors import CoveyError, FailedPrecondition
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
+from covey.model.quantity import duration_ns
 
-from . import cluster, cluster_config, membership, nodes, paths, queries
+from . import cluster, cluster_config, membership, nodes, paths, queries, slow_links
 from .cli import dev
 from .cluster_config import DevClusterConfig
 from .fabric import Fabric, default_publish
@@ -148,7 +149,7 @@ def ls(only: str | None, form: str, quiet: bool) -> None:
     if form == "json":
         click.echo(json.dumps(rows, indent=1))
         return
-    columns = ("cluster", "name", "role", "address", "state")
+    columns = ("cluster", "name", "role", "address", "state", "link")
     table = Table(*(column.upper() for column in columns), box=None, pad_edge=False, header_style="bold")
     for row in rows:
         table.add_row(*(row[column] for column in columns))
@@ -262,12 +263,44 @@ def cut(where: ClusterPaths, node: str) -> None:
 @named
 @click.argument("node")
 def heal(where: ClusterPaths, node: str) -> None:
-    """Reconnect a node to the network.
+    """Reconnect a node to the network, and make a slow link fast again.
 
     Example: covey dev heal w1
     """
     with _changing(where, node):
+        slow_links.restore(where, node)
         Fabric(where).heal(node)
+
+
+@dev.command()
+@named
+@click.argument("names", nargs=-1, required=True, metavar="NODE...")
+@click.option("--delay", default="0", metavar="DURATION", help="Delay of each packet, such as 75ms.")
+@click.option("--jitter", default="0", metavar="DURATION", help="How much the delay varies, up and down.")
+@click.option("--loss", default="0", metavar="PERCENT", help="Share of packets that are lost, such as 2%.")
+@click.option("--rate", metavar="RATE", help="Bandwidth, such as 500kbit or 2mbit.")
+def slow(
+    where: ClusterPaths, names: tuple[str, ...], delay: str, jitter: str, loss: str, rate: str | None
+) -> None:
+    """Make the links of nodes slow and lossy, until `covey dev heal` or a power loss.
+
+    The values hold for each direction, and replace earlier ones. A packet between two slow nodes passes both links.
+
+    Example: covey dev slow w1 --delay 75ms --loss 2%
+    """
+    link = slow_links.SlowLink(
+        duration_ns(delay) / 1e6,
+        duration_ns(jitter) / 1e6,
+        slow_links.percent(loss),
+        None if rate is None else slow_links.rate_bit_s(rate),
+    )
+    if link == slow_links.SlowLink():
+        raise InvalidArgument("give --delay, --loss or --rate; `covey dev heal` makes a link fast again")
+    for node in names:
+        cluster_config.load(where).require(node)
+    with cluster_config.locked(where):
+        for node in names:
+            slow_links.slow_down(where, node, link)
 
 
 @dev.command()

@@ -17,7 +17,7 @@ from covey.io import netns
 from covey.io.process import open_pidfd
 from covey.model.node_config import CDI_SPEC_DIRS
 
-from . import cluster_config, members
+from . import cluster_config, members, slow_links
 from .fabric import Fabric
 from .paths import REGISTRY, ClusterPaths, address_of
 
@@ -120,6 +120,7 @@ def power_loss(paths: ClusterPaths, node: str) -> None:
     """
     Fabric(paths).cut(node)
     members.power_off(paths, node)
+    slow_links.restore(paths, node)
     Fabric(paths).unplug(node)
     shutil.rmtree(paths.run(node), ignore_errors=True)
 

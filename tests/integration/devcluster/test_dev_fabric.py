@@ -1,6 +1,7 @@
 """Tests the network of dev clusters: open and closed ports, links that are cut, and its removal."""
 
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -13,6 +14,8 @@ from covey.io import netns
 from devcluster import cgroups, cluster_config, members, mounts, namespaces, nodes, sweep
 from devcluster.fabric import Fabric, default_publish, filter_rules, port_range
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of, ipv6_of
+from devcluster.slow_links import SlowLink
+from tests.support.faults.links import slowed, use_cubic
 
 pytestmark = pytest.mark.root
 
@@ -104,6 +107,32 @@ def test_closed_ports(place: ClusterPaths, port: int, of: Addressing) -> None:
 
 def test_an_open_source_port_does_not_permit_connections(place: ClusterPaths) -> None:
     assert not connects(place, "w1", "m1", 22, source_port=2377)
+
+
+@pytest.mark.parametrize(
+    ("link", "size"), [(SlowLink(delay_ms=60, jitter_ms=5), 56), (SlowLink(rate_bit_s=2_000_000), 30_000)]
+)
+def test_a_slow_link_holds_packets_back(place: ClusterPaths, link: SlowLink, size: int) -> None:
+    with slowed(place, ["w1"], link):
+        shown = namespaces.run(place.netns("m1"), ["ping", "-Ac2", "-w20", f"-s{size}", address_of("w1")])
+    assert min(map(float, re.findall(r"time=(\S+)", shown))) > 100  # a busy machine only adds to it
+
+
+def test_a_lossy_link_is_restored(place: ClusterPaths) -> None:
+    with slowed(place, ["w1"], SlowLink(loss_percent=100)):
+        assert not pings(place, "m1", "w1")
+    assert connects(place, "m1", "w1", 2377, timeout_s=15.0)
+    assert not cgroups.processes(place.cluster_cgroup)
+
+
+def test_connections_can_use_cubic(place: ClusterPaths) -> None:
+    use_cubic(place, "w1")
+    target = (address_of("m1"), 2377)
+    with (
+        netns.call_inside(place.netns("m1"), lambda: socket.create_server(target)),
+        netns.call_inside(place.netns("w1"), lambda: socket.create_connection(target, 15)) as client,
+    ):
+        assert client.getsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, 5) == b"cubic"
 
 
 def test_datagrams(place: ClusterPaths) -> None:

@@ -27,6 +27,7 @@ def test_all_commands_exist() -> None:
         "start",
         "cut",
         "heal",
+        "slow",
         "pause",
         "resume",
     }
@@ -50,3 +51,21 @@ def test_invalid_input_gives_a_short_error(argv: list[str]) -> None:
     assert done.exit_code in (1, click.UsageError.exit_code)
     assert "Error: " in done.output
     assert done.exception is None or isinstance(done.exception, SystemExit)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        ("", "give --delay, --loss or --rate"),
+        ("--delay 75", "'75' is not a duration"),
+        ("--delay 1h", "give 0 to 10000 ms"),
+        ("--jitter 5ms", "at most the delay"),
+        ("--loss nan", "give 0 to 100"),
+        ("--loss much", "'much' is not a percentage"),
+        ("--rate 2MB", "'2MB' is not a rate"),
+        ("--rate 0kbit", "give 10kbit to 10gbit"),
+    ],
+)
+def test_an_impossible_link_is_refused(options: str, error: str) -> None:
+    assert error in CliRunner().invoke(dev, ["slow", "w1", "--name", "none-such", *options.split()]).output
