@@ -70,6 +70,7 @@ from covey.model.objects import ClusterVersion, Revision
 from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import Resources
 from covey.wire.channel import Channel
+from covey.wire.metadata import relayed_to_leader
 
 from .tasks.io.file_fetcher import FileFetcher
 
@@ -159,9 +160,9 @@ class Agent:
         )
         self._streams = ManagerStreams(parts.connect, self._spawn, post)
         self._logs = LogPublisher(
-            parts.connect, self._spawn, parts.runtime.log_path, tasks.has_ended, tasks.node.node_id
+            self._connect_for_call, self._spawn, parts.runtime.log_path, tasks.has_ended, tasks.node.node_id
         )
-        self._calls = CallAnswerer(parts.connect, self._spawn, parts.local.calls)
+        self._calls = CallAnswerer(self._connect_for_call, self._spawn, parts.local.calls)
         known = self._known_tasks
         self.auditor = Auditor(parts.runtime, parts.images, parts.networks, parts.names, known, parts.proxy)
         self.collector = ImageCollector(parts.images, parts.collection, lambda: known().images)
@@ -199,7 +200,8 @@ class Agent:
             disks = () if self._parts.disks is None else (self._parts.disks,)
             proxy = () if self._parts.proxy is None else (self._parts.proxy,)
             clock = KnownConditions(self.session.clock.conditions)
-            sources = (clock, *disks, *proxy, *self._parts.condition_sources, self._forwarder)
+            relay = KnownConditions(self.session.check_ins.conditions)
+            sources = (clock, relay, *disks, *proxy, *self._parts.condition_sources, self._forwarder)
             for source in sources:
                 self._spawn(source.run(self._is_connected), type(source).__name__)
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
@@ -268,6 +270,13 @@ class Agent:
 
     def _is_connected(self) -> bool:
         return self.session.phase is SessionPhase.OPEN
+
+    def _connect_for_call(self, manager: str) -> Channel:
+        """Logs, and answers to the leader's calls, take the way of the session."""
+        relay = self.session.check_ins.relay
+        if relay is None or relay.leader != manager:
+            return self._parts.connect(manager)
+        return self._parts.connect(relay.address).with_metadata(relayed_to_leader())
 
     async def _take_over(self) -> None:
         observed = tuple(await self._parts.runtime.list())
@@ -365,6 +374,7 @@ class Agent:
                 self._calls.answer(call)
             case (
                 session_events.OpenStream()
+                | session_events.CheckIn()
                 | session_events.SendToManager()
                 | session_events.CloseStream()
                 | session_events.SaveSession()
@@ -475,6 +485,7 @@ class Agent:
     def _perform_session_effect(
         self,
         effect: session_events.OpenStream
+        | session_events.CheckIn
         | session_events.SendToManager
         | session_events.CloseStream
         | session_events.SaveSession
@@ -483,9 +494,11 @@ class Agent:
         | session_events.UpdateLogSubscription,
     ) -> None:
         match effect:
-            case session_events.OpenStream(number, address):
+            case session_events.OpenStream(number, address, relayed):
                 log.debug("session %d: connecting to the manager at %s", number, address)
-                self._streams.open(number, address)
+                self._streams.open(number, address, relayed)
+            case session_events.CheckIn(address, session_id):
+                self._streams.check_in(address, session_id)
             case session_events.SendToManager(number, message):
                 self._streams.send(number, message)
             case session_events.CloseStream(number, reason):
@@ -502,7 +515,7 @@ class Agent:
                     self._kept_volumes = kept
                     self._parts.database.put(*KEPT_VOLUMES, kept)
             case session_events.UpdateLogSubscription(subscription):
-                self._logs.subscribe(subscription, self.session.address)
+                self._logs.subscribe(subscription, self.session.check_ins.leader)
 
     def _perform_task_effect(self, effect: task_events.Effect | table_queue.ApplyUpdate) -> None:
         runner, ticket = self._action_runner, self._parts.database.ticket

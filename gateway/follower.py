@@ -26,6 +26,7 @@ from .read_model import ReadModel, StateTables
 
 GATEWAY_MANAGERS_S = 1.0  # how old the status of each manager may be; the leader is asked for it
 GATEWAY_MANAGER_CHECK_S = 0.5  # how often the gateway looks whether this host has become a manager
+GATEWAY_SHARE_S = 0.05  # how long reads gather behind a call to the managers; less than a far round trip
 GATEWAY_SLOW_CHANGE_S = 0.25  # until it checks that the managers answer at all
 
 T = TypeVar("T")
@@ -125,9 +126,9 @@ class Follower:
             return (await cluster.get_file(FileKind.CONFIG, config.id))[1]
 
     async def _confirm(self, earlier: "asyncio.Task[ClusterStatus] | None") -> ClusterStatus:
-        """Wait for the earlier call, whose answer may be too old for these callers, then ask again."""
+        """Wait a moment for the earlier call, whose answer may be too old for these callers, then ask again."""
         if earlier is not None:
-            await asyncio.wait([earlier])
+            await asyncio.wait([earlier], timeout=GATEWAY_SHARE_S)
         self._asking, self._next = self._next, None
         try:
             # `connect` has its own bound, which is longer while coveyd starts the manager.
@@ -136,31 +137,41 @@ class Follower:
                 asyncio.timeout(limits.gateway_read_timeout_s),
             ):
                 self._manager_seen.notify()
-                found = await cluster.cluster()  # answered once this manager knows all that was acknowledged
-                status = await self._ask_status(cluster)
-                await self._reached(found.id, ClusterVersion(status.epoch, status.applied_index))
-                return status
+                return await self._catch_up(cluster)
         except FailedPrecondition as error:  # there is no manager here at the moment
             raise Unavailable(str(error)) from error
         except TimeoutError:
             raise Unavailable(
-                "the managers do not answer; most of them may be down: see covey cluster status"
+                "the managers do not answer; most of them may be down, or cut off from this one: see covey cluster status"
             ) from None
 
-    async def _ask_status(self, cluster: ClusterClient) -> ClusterStatus:
-        """Return the status of the managers. Only the leader knows how all of them are, so it is asked now and then.
+    async def _catch_up(self, cluster: ClusterClient) -> ClusterStatus:
+        """Wait until the read model has all that was acknowledged, and return the status of the managers.
 
-        The managers have just confirmed that they have a quorum, which the one on this host may not know yet.
+        Only the leader knows how all of them are. It is asked now and then, and meanwhile, which costs no round trip.
         """
-        now_s = asyncio.get_running_loop().time()
-        local = now_s < self._status_until_s
-        status = await retry_unavailable(lambda: cluster.status(local=local))
-        if local:
-            return replace(self._status, applied_index=status.applied_index, epoch=status.epoch)
-        self._status = replace(status, has_quorum=True)
-        self._status_until_s = now_s + GATEWAY_MANAGERS_S
-        return self._status
+        is_outdated = asyncio.get_running_loop().time() >= self._status_until_s
+        asking = [asyncio.create_task(self._ask_leader(cluster))] if is_outdated else []
+        try:
+            found = await cluster.cluster()  # answered once this manager knows all that was acknowledged
+            own = await retry_unavailable(lambda: cluster.status(local=True))
+            await asyncio.gather(*asking)
+        finally:
+            await cancel_and_wait(*asking)
+        if _roles(self._status) != _roles(own):  # as after an election, for which the read has waited
+            await self._ask_leader(cluster)
+        await self._reached(found.id, ClusterVersion(own.epoch, own.applied_index))
+        # The managers have just confirmed that they have a quorum, which the one on this host may not know yet.
+        return replace(self._status, applied_index=own.applied_index, epoch=own.epoch, has_quorum=True)
+
+    async def _ask_leader(self, cluster: ClusterClient) -> None:
+        self._status = await retry_unavailable(cluster.status)
+        self._status_until_s = asyncio.get_running_loop().time() + GATEWAY_MANAGERS_S
 
     async def _reached(self, cluster_id: str, version: ClusterVersion) -> None:
         while cluster_id not in self._model.tables.cluster or self._model.tables.version < version:
             await self._changed.wait()
+
+
+def _roles(status: ClusterStatus) -> set[tuple[str, bool]]:
+    return {(each.node_id, each.leader) for each in status.managers}

@@ -38,6 +38,7 @@ from manager.api.backup.backup_server import BackupServer
 from manager.api.backup.series_server import SeriesServer
 from manager.api.feed.feed_server import FeedServer
 from manager.api.forwarding import Forwarding, LeaderConnection
+from manager.api.forwarding.relay import relaying
 from manager.api.images.declared_volumes import DeclaredVolumes
 from manager.api.images.image_server import ImageServer
 from manager.api.logs.logs_server import LogsServer
@@ -49,7 +50,8 @@ from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.status.cluster_facts import describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
-from manager.api.status.status_server import StatusServer, status_client
+from manager.api.status.status_client import StatusClient
+from manager.api.status.status_server import StatusServer
 from manager.ca import AuthorityServer, join_token, rotate_token
 from manager.ca.own_certificate import OwnCertificate
 from manager.control.control_server import ControlServer
@@ -137,12 +139,11 @@ class _Manager:
         self._leader = LeaderConnection(
             store, lambda: self._dispatcher is not None, identity, backend.staleness_ms
         )
+        self._others = StatusClient(identity)
         self._planning = PlanningStats()
         self._planner: Planner | None = None  # while this manager leads, once it has read the store
         self._audit = ClusterAuditServer(store, lambda: self._dispatcher, self._allocator, self._rng)
-        self._features = FeatureLevels(
-            store, config.node_id, self._describe_managers, status_client(identity)
-        )
+        self._features = FeatureLevels(store, config.node_id, self._describe_managers, self._others.ask)
         self._files = FileServer(store, self._rng, self._features.require, config.node_id)
         specs = SpecChecker(store, self._resolve_image, self._features.require)
         self._one_offs = OneOffServer(store, self._rng, specs, config.node_id, self._features.require)
@@ -168,7 +169,7 @@ class _Manager:
         )
         self._status = self._status_server()
         self._notifications = Notifications(
-            store, config.node_id, self._status.problems, self._describe_managers, status_client(identity)
+            store, config.node_id, self._status.problems, self._describe_managers, self._others.ask
         )
 
     def _status_server(self) -> StatusServer:
@@ -176,7 +177,7 @@ class _Manager:
             self._store,
             self._config.node_id,
             self._backend.group,
-            status_client(self._identity),
+            self._others.ask,
             self._backend.staleness_ms,
             lambda: self._backend.join_error,
             self._backend.live_managers,
@@ -234,6 +235,7 @@ class _Manager:
         # Hosts join through the bootstrap port of any manager, which passes the request on to the leader's control port.
         bindings += [*self._authority.bootstrap_bindings(), *self._files.node_bindings()]
         bindings += self._logins.node_bindings()
+        bindings = relaying(bindings, lambda: self._redirect().leader, self._identity)
         return self._forwarding.wrap([*bindings, *self._backend.bindings()])
 
     async def _listen(self, servers: list[wire.Server]) -> None:
@@ -377,6 +379,7 @@ class _Manager:
         finally:
             await _stop(servers)
             await self._leader.close()
+            await self._others.close()
             await self._tag_digests.close()
 
 

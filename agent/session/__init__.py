@@ -6,13 +6,14 @@ The agent sends heartbeats, numbered reports of task statuses, which tables are 
 
 * `manager_session.py`: the session as a state machine. Start reading here.
 * `manager_selector.py`: which manager to connect to next. Only the leader serves agents; the others name it.
+* `check_ins.py`: keeps the node alive while its session is silent, and finds a manager that relays it.
 * `status_outbox.py`: task statuses that the managers have not acknowledged yet.
 * `clock_offset.py`: whether this host's clock is off, by the times in heartbeats.
 * `tables.py`: applies a delta to a network table.
 * `applied_tables.py`: which tables are in force, and whether the leader must hear that at once.
 * `membership_sync.py`: tells coveyd the node's role and the managers' addresses.
 * `messages.py`: the messages as structs, field for field as in the proto.
-* `description.py`: what a node tells about itself.
+* `description.py`: what a node tells about itself; `description_changes.py` keeps that current.
 * `volume_reporter.py`: lists the node's volumes whenever they may have changed.
 * `manager_streams.py`: the gRPC streams. It translates messages and decides nothing.
 

@@ -56,6 +56,19 @@ class MessageReceived(Struct, frozen=True):
     message: IncomingMessage
 
 
+class LeaderReached(Struct, frozen=True):
+    """A check-in with the manager at `address` was answered by the leader, which has this address and node id."""
+
+    address: str
+    leader: str
+    leader_id: str = ""
+
+    @property
+    def is_direct(self) -> bool:
+        """Whether no other manager has passed it on."""
+        return self.address == self.leader
+
+
 class ClockRead(Struct, frozen=True):
     """The time of day, UTC. It is only compared with the leader's."""
 
@@ -153,6 +166,7 @@ Event = (
     StreamOpened
     | StreamClosed
     | MessageReceived
+    | LeaderReached
     | ClockRead
     | StatusChanged
     | TasksDropped
@@ -176,6 +190,14 @@ class OpenStream(Struct, frozen=True):
 
     number: int
     address: str
+    relayed: bool = False  # that manager is asked to pass it on to the leader
+
+
+class CheckIn(Struct, frozen=True):
+    """Call the leader through the manager at `address`, on a new connection; answered by LeaderReached, or not at all."""
+
+    address: str
+    session_id: str
 
 
 class SendToManager(Struct, frozen=True):
@@ -278,6 +300,7 @@ class AnswerCall(Struct, frozen=True):
 
 Effect = (
     OpenStream
+    | CheckIn
     | SendToManager
     | CloseStream
     | ApplyAssignments

@@ -21,8 +21,8 @@ class ManagerSelector:
     """Remembers which managers failed lately.
 
     A manager that failed is avoided for a while, longer after each failure. Others are tried first. A manager that
-    names an avoided one as the leader is not believed: it may not have noticed the failure yet. If all are avoided, the
-    one whose time ends first is chosen.
+    names an avoided one as the leader must prove that by a check-in: it may not have noticed the failure yet. If all are
+    avoided, the one whose time ends first is chosen.
     """
 
     rng: Random
@@ -31,6 +31,7 @@ class ManagerSelector:
     redirects: int = 0  # in a row, without a session in between
     leaderless: int = 0  # answers in a row that named no leader to connect to
     named_leader: str = ""  # by the last answer of this search
+    asked_for_proof: set[str] = field(default_factory=set[str])  # since the last failure
 
     def choose(self, managers: Sequence[str], last: str, now_ms: int) -> str:
         """Choose one of `managers`.
@@ -53,6 +54,7 @@ class ManagerSelector:
         failures = self.failures[address] = self.failures.get(address, 0) + 1
         avoid_ms = doubled(MANAGER_SUSPECT_MS, MANAGER_SUSPECT_MS_MAX, failures - 1)
         self.avoid_until_ms[address] = now_ms + avoid_ms
+        self.asked_for_proof.clear()
 
     def answered(self, address: str) -> None:
         """The manager answered."""
@@ -79,6 +81,13 @@ class ManagerSelector:
         self.redirects = 0
         self.leaderless += 1
         return False
+
+    def wants_proof(self, by: str, leader: str, now_ms: int) -> bool:
+        """Whether to check in with the manager `by`, because the `leader` that it names has failed. Once a failure."""
+        if by in self.asked_for_proof or not self.is_avoided(leader, now_ms):
+            return False
+        self.asked_for_proof.add(by)
+        return True
 
     def leaderless_pause_ms(self) -> int:
         """How long to wait before asking the next manager for the leader.

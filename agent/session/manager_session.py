@@ -2,6 +2,7 @@
 
 The phases: DISCONNECTED, then CONNECTING once a manager is chosen, REGISTERING once the stream is open, and OPEN once the
 manager has answered. Any failure leads back to DISCONNECTED and, after a pause, to the next manager.
+A session that is only silent stays open while `check_ins` looks for a way to the leader.
 """
 
 from collections.abc import Sequence
@@ -21,33 +22,30 @@ from covey.statemachine import StateMachine, Tick
 from covey.statemachine.backoff import doubled
 
 from .applied_tables import AppliedTables
+from .check_ins import CheckIns
 from .clock_offset import ClockOffset
+from .description_changes import description_after
 from .events import (
     AnswerCall,
     ApplyAssignments,
     ApplyTable,
     AuditFinished,
+    CheckIn,
     ClockRead,
     CloseStream,
-    ConditionsChanged,
-    DescriptionChanged,
     DropTable,
     Effect,
     Event,
     KeepVolumes,
-    KeysChanged,
+    LeaderReached,
     MembershipApplied,
     MessageReceived,
     NoteClone,
     NotifyWithdrawn,
     OpenStream,
     RelistVolumes,
-    RemarksChanged,
-    ResourcesChanged,
-    RouteFaultsChanged,
     RunAudit,
     SaveSession,
-    SelfAudited,
     SendToManager,
     ServeCertificates,
     StatusChanged,
@@ -70,6 +68,7 @@ from .messages import (
     LogSubscription,
     NodeMembership,
     Pace,
+    Piece,
     Redirect,
     Register,
     SessionStarted,
@@ -81,7 +80,9 @@ from .messages import (
 from .status_outbox import StatusOutbox
 from .tables import apply_delta
 
-MANAGER_GRACE_PERIODS = 2  # then an agent looks for another manager, which costs little if it was not needed
+# An agent gives a silent session up after so many periods, and the time that its check-ins may take.
+MANAGER_GRACE_PERIODS = 2
+CHECKING_IN_MS = 3_000
 REGISTER_TIMEOUT_MS = 5_000
 CONFIRM_DELAY_MS = 50  # in a large cluster; tables that came in one message are confirmed in one
 HEARTBEAT_SLOT_MS = 100  # the agents of a large cluster send heartbeats at multiples of this
@@ -121,6 +122,9 @@ class ManagerSession:
     phase: SessionPhase = SessionPhase.DISCONNECTED
     number: int = 0
     address: str = ""
+    session_id: str = ""  # empty unless OPEN
+    next_way: LeaderReached | None = None  # where to connect at `dial_at_ms`
+    check_ins: CheckIns = field(default_factory=CheckIns)
     failures: int = 0
     dial_at_ms: int = 0
     deadline_ms: int = 0
@@ -160,9 +164,8 @@ class ManagerSession:
     @property
     def wake_ms(self) -> int | None:
         """When the next Tick is needed; None if only an event can change anything."""
-        return min(
-            (at for at in (self._phase_wake_ms, self.membership_sync.due_ms) if at is not None), default=None
-        )
+        wakes = (self._phase_wake_ms, self.check_ins.wake_ms, self.membership_sync.due_ms)
+        return min((at for at in wakes if at is not None), default=None)
 
     @property
     def _phase_wake_ms(self) -> int | None:
@@ -205,6 +208,8 @@ class ManagerSession:
                 return (SendToManager(self.number, answer),) if self.phase is SessionPhase.OPEN else ()
             case MembershipApplied(ok):
                 return self._membership_applied(ok)
+            case LeaderReached():
+                return self._leader_reached(event)
             case StreamOpened(number) | StreamClosed(number) | MessageReceived(number) if (
                 number != self.number
             ):
@@ -216,46 +221,23 @@ class ManagerSession:
             case MessageReceived(_, message):
                 return self._handle_message(message) if self.phase is not SessionPhase.DISCONNECTED else ()
             case _:
-                return self._describe(event)
-
-    def _describe(
-        self,
-        event: DescriptionChanged
-        | ResourcesChanged
-        | RemarksChanged
-        | ConditionsChanged
-        | RouteFaultsChanged
-        | KeysChanged
-        | SelfAudited,
-    ) -> Sequence[Effect]:
-        """Handle an event that changes the node's description."""
-        match event:
-            case DescriptionChanged(description):
-                return self._update_description(description)
-            case ResourcesChanged(resources):
-                return self._update_description(replace(self.description, resources=resources))
-            case RemarksChanged(remarks, interfaces):
-                return self._update_remarks(remarks, interfaces)
-            case ConditionsChanged(conditions):
-                return self._update_description(replace(self.description, conditions=conditions))
-            case RouteFaultsChanged(faults):
-                return self._update_description(replace(self.description, route_faults=faults))
-            case KeysChanged(keys):
-                networking = replace(self.description.networking, tunnel_keys=keys)
-                return self._update_description(replace(self.description, networking=networking))
-            case SelfAudited(summary):
-                return self._update_description(replace(self.description, audit=summary))
+                return self._update_description(
+                    description_after(self.description, event, self.probed_networking)
+                )
 
     # --- connecting and disconnecting ------------------------------------------------------------------
 
     def _advance_time(self, now_ms: int) -> Sequence[Effect]:
         assert now_ms >= self.now_ms, "time runs forward"
-        wake_ms = self._phase_wake_ms
+        wake_ms = self.wake_ms
         if self.manager_timeout_at_ms is not None and wake_ms is not None:
             # If this agent was delayed, the manager may be fine: its messages may be waiting in our inbox.
-            self.manager_timeout_at_ms += max(0, now_ms - wake_ms)
+            delay_ms = max(0, now_ms - max(wake_ms, self.now_ms))
+            self.manager_timeout_at_ms += delay_ms
+            if self.check_ins.round_at_ms is not None and self.check_ins.round_at_ms > wake_ms:
+                self.check_ins.round_at_ms += delay_ms
         self.now_ms = now_ms
-        return (*self.membership_sync.tick(now_ms), *self._tick())
+        return (*self.membership_sync.tick(now_ms), *self._move(), *self._tick())
 
     def _tick(self) -> Sequence[Effect]:
         match self.phase:
@@ -267,8 +249,28 @@ class ManagerSession:
                 return self._fail(f"{self.address} did not answer within {self._answer_timeout_ms} ms")
             case SessionPhase.OPEN:
                 if self.manager_timeout_at_ms is not None and self.now_ms >= self.manager_timeout_at_ms:
-                    return self._fail(f"{self.address} has not answered {MANAGER_GRACE_PERIODS} heartbeats")
-                return self._send_due()
+                    return self._fail(f"{self.address} does not answer heartbeats")
+                due = self.check_ins.take_due(
+                    self.now_ms, self.period_ms, self.managers, is_large=bool(self.spread_ms)
+                )
+                return [*self._send_due(), *self._check_in(due)]
+
+    def _check_in(self, addresses: Sequence[str]) -> Sequence[Effect]:
+        return [CheckIn(each, self.session_id) for each in addresses]
+
+    def _leader_reached(self, way: LeaderReached) -> Sequence[Effect]:
+        due = self.check_ins.answered(way, self.now_ms, has_session=self.phase is SessionPhase.OPEN)
+        return (*self._check_in(due), *self._move())
+
+    def _move(self) -> Sequence[Effect]:
+        """Take the way that check-ins have found, if it is time to."""
+        way = self.check_ins.take_way(self.now_ms)
+        is_waiting = self.phase in (SessionPhase.CONNECTING, SessionPhase.REGISTERING)
+        if way is None or (is_waiting and way.is_direct and way.address == self.address):
+            return ()  # an agent that waits for the leader keeps its place in the queue
+        self.next_way, self.selector.named_leader = way, way.leader
+        how = "on a new connection" if way.is_direct else f"only through {way.address}"
+        return self._disconnect(f"the leader at {way.leader} answers {how}", 0)
 
     @property
     def _answer_timeout_ms(self) -> int:
@@ -278,7 +280,7 @@ class ManagerSession:
         has once fallen behind would serve only those who have left, for ever.
         """
         alone = len(self.managers) < 2
-        first_ms = REGISTER_TIMEOUT_MS if alone else limits.manager_answer_ms
+        first_ms = REGISTER_TIMEOUT_MS if alone or self.check_ins.relay else limits.manager_answer_ms
         if alone or self.address == self.selector.named_leader:
             failures = self.selector.failures.get(self.address, 0)
             return doubled(first_ms, limits.leader_answer_ms_max, failures) + self.spread_ms
@@ -286,11 +288,14 @@ class ManagerSession:
         return doubled(first_ms, REGISTER_TIMEOUT_MS, rounds // 2) + self.spread_ms
 
     def _dial(self, address: str = "") -> Sequence[Effect]:
+        way, self.next_way = self.next_way, None
+        if way is not None:
+            address, self.check_ins.relay = way.address, None if way.is_direct else way
         self.address = address or self.selector.choose(self.managers, self.address, self.now_ms)
         self.number += 1
         self.phase = SessionPhase.CONNECTING
         self.deadline_ms = self.now_ms + self._answer_timeout_ms
-        return (OpenStream(self.number, self.address),)
+        return (OpenStream(self.number, self.address, self.check_ins.relay is not None),)
 
     def _register(self) -> Sequence[Effect]:
         if self.phase is not SessionPhase.CONNECTING:
@@ -306,6 +311,7 @@ class ManagerSession:
             self.last_seen,
             held,
             takes_batches=True,
+            takes_pieces=True,
             certificates_digest=self.certificates.digest,
         )
         return (SendToManager(self.number, register),)
@@ -328,7 +334,8 @@ class ManagerSession:
             self.now_ms + pause_ms + (self.rng.randrange(self.spread_ms) if self.spread_ms else 0)
         )
         self.phase = SessionPhase.DISCONNECTED
-        self.assigned = None
+        self.assigned, self.session_id = None, ""
+        self.check_ins.stream_ended()
         self.manager_timeout_at_ms = None
         self.outbox.session_ended()
         return (CloseStream(self.number, reason),)
@@ -340,7 +347,11 @@ class ManagerSession:
             closed = self._disconnect(f"{self.address} is not the leader; {redirect.leader} is", 0)
             return (*saved, *closed, *self._dial(redirect.leader))
         reason = f"{self.address} is not the leader and names no other that answers"
-        return (*saved, *self._disconnect(reason, self.selector.leaderless_pause_ms()))
+        closed = self._disconnect(reason, self.selector.leaderless_pause_ms())
+        if not self.selector.wants_proof(self.address, redirect.leader, self.now_ms):
+            return (*saved, *closed)
+        self.check_ins.look_for(redirect.leader)
+        return (*saved, *closed, *self._check_in([self.address]))
 
     def _update_managers(self, managers: tuple[str, ...]) -> Sequence[Effect]:
         if not managers or managers == self.managers:
@@ -397,15 +408,19 @@ class ManagerSession:
                 return ()
             case Pace():
                 return self._follow_pace(message)
+            case Piece():
+                return ()
 
     def _follow_pace(self, pace: Pace) -> Sequence[Effect]:
         self.period_ms = max(pace.heartbeat_period_ms, limits.heartbeat_period_ms_min)
+        self.heartbeat_at_ms = min(self.heartbeat_at_ms, self.now_ms + self.period_ms)
         self.spread_ms = max(pace.reconnect_spread_ms, 0)
         self._reset_manager_timeout()
         return ()
 
     def _reset_manager_timeout(self) -> None:
-        self.manager_timeout_at_ms = self.now_ms + MANAGER_GRACE_PERIODS * self.period_ms
+        self.manager_timeout_at_ms = self.now_ms + MANAGER_GRACE_PERIODS * self.period_ms + CHECKING_IN_MS
+        self.check_ins.heard(self.now_ms, self.period_ms, is_large=bool(self.spread_ms))
 
     def _started(self, message: SessionStarted) -> Sequence[Effect]:
         if self.phase is not SessionPhase.REGISTERING:
@@ -418,8 +433,9 @@ class ManagerSession:
         self.phase = SessionPhase.OPEN
         self.period_ms = max(message.heartbeat_period_ms, limits.heartbeat_period_ms_min)
         self.heartbeat_at_ms = self.now_ms + self.period_ms
+        self.session_id, self.spread_ms = message.session_id, 0
+        self.check_ins.session_started(self.address, self.now_ms)
         self._reset_manager_timeout()
-        self.spread_ms = 0
         self.applied.session_started()
         self.selector.serves(self.address)
         self.takes_volumes = message.takes_volumes
@@ -545,15 +561,6 @@ class ManagerSession:
         again = self.membership_sync.finished(ok, self.now_ms)
         trust = self.membership_sync.applied.trust
         return (*again, *self._update_description(replace(self.description, trust=trust)))
-
-    def _update_remarks(self, remarks: tuple[str, ...], interfaces: tuple[str, ...]) -> Sequence[Effect]:
-        every = (*self.probed_networking.remarks, *remarks)[: limits.node_remarks_max]
-        networking = replace(
-            self.description.networking,
-            remarks=tuple(remark[: limits.node_remark_chars_max] for remark in every),
-            interfaces=interfaces[: limits.node_interfaces_max],
-        )
-        return self._update_description(replace(self.description, networking=networking))
 
     def _update_description(self, description: NodeDescription) -> Sequence[Effect]:
         if description == self.description:

@@ -3,6 +3,7 @@
 # shell: reads and writes the gRPC streams
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import aclosing
 from pathlib import Path
@@ -11,18 +12,19 @@ import msgspec
 from google.protobuf.message import Message
 
 from covey import limits
-from covey.errors import CoveyError, FailedPrecondition
+from covey.errors import CoveyError, FailedPrecondition, PeerFault
 from covey.io import call_errors
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
 from covey.model.objects import NodeDescription
 from covey.model.tables import NetworkTable, NetworkTableDelta
-from covey.v1.dispatcher_pb2 import AgentMessage, ManagerMessage
+from covey.v1.dispatcher_pb2 import AgentMessage, CheckInRequest, ManagerMessage
 from covey.v1.node_pb2 import FollowMembershipRequest
 from covey.wire.channel import Channel, connect_unix
 from covey.wire.codec import from_message, to_message
+from covey.wire.metadata import relayed_to_leader
 from covey.wire.services import DispatcherService, NodeDaemonService
 
-from .events import MessageReceived, StreamClosed, StreamOpened
+from .events import LeaderReached, MessageReceived, StreamClosed, StreamOpened
 from .messages import (
     Alive,
     AuditAnswer,
@@ -35,6 +37,7 @@ from .messages import (
     NodeMembership,
     OutgoingMessage,
     Pace,
+    Piece,
     Redirect,
     Register,
     SessionStarted,
@@ -43,6 +46,8 @@ from .messages import (
     TablesApplied,
     Withdrawn,
 )
+
+log = logging.getLogger(__name__)
 
 OUTGOING_KINDS: dict[type[OutgoingMessage], str] = {
     Register: "register",
@@ -56,6 +61,7 @@ OUTGOING_KINDS: dict[type[OutgoingMessage], str] = {
 INCOMING_KINDS: dict[str, type[IncomingMessage]] = {
     "session_started": SessionStarted,
     "pace": Pace,
+    "piece": Piece,
     "status_acknowledged": StatusAcknowledged,
     "assignments": Assignments,
     "table": NetworkTable,
@@ -88,7 +94,7 @@ async def send_membership(socket: Path, membership: NodeMembership) -> None:
 
 
 Spawn = Callable[[Coroutine[None, None, None], str], asyncio.Task[None]]
-Post = Callable[[StreamOpened | StreamClosed | MessageReceived], None]
+Post = Callable[[StreamOpened | StreamClosed | MessageReceived | LeaderReached], None]
 
 
 def encode(message: OutgoingMessage) -> AgentMessage:
@@ -103,6 +109,19 @@ def unpack(message: ManagerMessage) -> list[ManagerMessage]:
     if message.HasField("batch"):
         return [ManagerMessage.FromString(each) for each in message.batch.messages]
     return [message]
+
+
+def join_pieces(message: ManagerMessage, begun: bytearray) -> ManagerMessage:
+    """Return the large message that this piece completes, or else `message`. `begun` keeps the pieces so far."""
+    if not message.HasField("piece"):
+        return message
+    begun += message.piece.data
+    if len(begun) > limits.message_bytes_max:
+        raise PeerFault(f"the manager sends a message of more than {limits.message_bytes_max} bytes")
+    if message.piece.last:
+        message = ManagerMessage.FromString(bytes(begun))
+        begun.clear()
+    return message
 
 
 def decode(message: ManagerMessage) -> IncomingMessage | None:
@@ -126,11 +145,12 @@ class ManagerStreams:
         self._post = post
         self._outgoing: dict[int, asyncio.Queue[OutgoingMessage]] = {}
         self._running: dict[int, asyncio.Task[None]] = {}
+        self._check_ins: dict[Channel, str] = {}  # in progress, with their addresses
 
-    def open(self, number: int, address: str) -> None:
+    def open(self, number: int, address: str, relayed: bool) -> None:
         """Open stream `number`; StreamOpened or StreamClosed follows."""
         self._outgoing[number] = asyncio.Queue()
-        task = self._spawn(self._run(number, address), f"session {number}")
+        task = self._spawn(self._run(number, address, relayed), f"session {number}")
         self._running[number] = task
         task.add_done_callback(lambda _: self._forget(number))
 
@@ -144,19 +164,42 @@ class ManagerStreams:
         if number in self._running:
             self._running[number].cancel()
 
+    def check_in(self, address: str, session_id: str) -> None:
+        """Check in with a manager, unless one has got through to it and waits: more would only burden a busy leader."""
+        if not any(to == address and channel.is_connected for channel, to in self._check_ins.items()):
+            self._spawn(self._check_in(address, session_id), f"check-in with {address}")
+
+    async def _check_in(self, address: str, session_id: str) -> None:
+        request = CheckInRequest(session_id=session_id)
+        try:
+            async with self._connect(address) as channel:
+                self._check_ins[channel] = address
+                try:
+                    answer = await channel.call(
+                        DispatcherService.check_in, request, limits.check_in_timeout_s
+                    )
+                finally:
+                    del self._check_ins[channel]
+            self._post(LeaderReached(address, answer.leader, answer.leader_id))
+        except (CoveyError, OSError) as error:
+            log.debug("no check-in with %s: %s", address, error)
+        except Exception as error:  # noqa: BLE001  a check-in holds no state
+            call_errors.report(f"the check-in with the manager at {address}", error)
+
     def _forget(self, number: int) -> None:
         del self._outgoing[number], self._running[number]
 
-    async def _run(self, number: int, address: str) -> None:
-        reason = f"{address} ended the session"
+    async def _run(self, number: int, address: str, relayed: bool) -> None:
+        reason, pieces = f"{address} ended the session", bytearray()
         try:
-            async with self._connect(address) as channel:
+            async with self._connect(address) as own:
+                channel = own.with_metadata(relayed_to_leader()) if relayed else own
                 self._post(StreamOpened(number))
                 async with aclosing(
                     channel.exchange(DispatcherService.session, self._source(number))
                 ) as talk:
                     async for message in talk:
-                        for received in map(decode, unpack(message)):
+                        for received in map(decode, unpack(join_pieces(message, pieces))):
                             if received is not None:
                                 self._post(MessageReceived(number, received))
         except (CoveyError, OSError) as error:

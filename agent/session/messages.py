@@ -37,6 +37,7 @@ class Register(Part, frozen=True):
     tables: tuple[TableVersion, ...] = ()
     takes_batches: bool = False
     certificates_digest: bytes = b""
+    takes_pieces: bool = False
 
 
 class Heartbeat(Part, frozen=True):
@@ -77,6 +78,13 @@ class Pace(Part, frozen=True):
 
     heartbeat_period_ms: int = limits.heartbeat_period_ms
     reconnect_spread_ms: int = 0
+
+
+class Piece(Part, frozen=True):
+    """A part of a large message. The stream joins them; to the session, each is a sign of life."""
+
+    data: bytes = b""
+    last: bool = False
 
 
 class StatusAcknowledged(Part, frozen=True):
@@ -170,6 +178,7 @@ OutgoingMessage = (
 IncomingMessage = (
     SessionStarted
     | Pace
+    | Piece
     | StatusAcknowledged
     | Assignments
     | NetworkTable

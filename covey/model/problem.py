@@ -26,6 +26,7 @@ class ProblemKind(StrEnum):
     MASS_SILENCE = "mass-silence"
     NODE_DOWN = "node-down"
     MANAGER_SILENT = "manager-silent"
+    MANAGER_CUT_OFF = "manager-cut-off"
     NODE_CLONED = "node-cloned"
     NODE_CERTIFICATE = "node-certificate"
     VOLUME_IN_DOUBT = "volume-in-doubt"

@@ -29,7 +29,7 @@ class ClusterFacts(Struct, frozen=True):
     """What one manager knows of all of them. `answered_by` is its node id; `store` is "raft" or "etcd".
 
     `write_error` is why it cannot write its own log, `problem` why it knows no leader in etcd, and `join_error` why it
-    could not join the others yet.
+    could not join the others yet. `is_cut_off`: others hear the leader, but it does not answer this manager.
     """
 
     managers: tuple[ManagerInfo, ...]
@@ -38,6 +38,7 @@ class ClusterFacts(Struct, frozen=True):
     write_error: str = ""
     problem: str = ""
     join_error: str = ""
+    is_cut_off: bool = False
 
     @property
     def voters(self) -> tuple[ManagerInfo, ...]:
@@ -52,7 +53,7 @@ class ClusterFacts(Struct, frozen=True):
     @property
     def has_quorum(self) -> bool:
         """Tell whether a majority is known to answer."""
-        if self.store != "raft":
+        if self.store != "raft" or self.is_cut_off:
             return self.leader is not None
         answering = [each for each in self.voters if each.reachability is Reachability.REACHABLE]
         return 2 * len(answering) > len(self.voters)

@@ -6,6 +6,8 @@ from covey import limits
 from covey.client.views import Reachability
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
+from covey.model.conditions import LEADER_UNREACHABLE
+from covey.model.objects import Node
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 
 from .facts import ProblemFacts
@@ -99,8 +101,44 @@ def _of_quorum(facts: ProblemFacts, managers: ClusterFacts) -> Iterator[ClusterP
         )
     elif managers.leader is None and not managers.write_error:
         yield _no_leader(*_ELECTING)
-    elif missing:
-        spare = len(voters) - len(missing) - needed
+    else:
+        cut_off = [each for each in voters if _is_cut_off(facts, managers, each)]
+        yield from (_cut_off(each, managers) for each in cut_off)
+        if not managers.is_cut_off:  # or it cannot know who else is missing
+            yield from _silent(facts, managers, [each for each in missing if each not in cut_off])
+
+
+def _is_cut_off(facts: ProblemFacts, managers: ClusterFacts, manager: ManagerInfo) -> bool:
+    """Tell whether a manager's host is known to run, though it has no connection with the leader."""
+    is_silent = manager.reachability is Reachability.UNREACHABLE
+    if managers.leader is None:
+        return False
+    if manager.node_id == managers.answered_by:
+        return managers.is_cut_off or (is_silent and not managers.write_error)
+    node = facts.view.get(Node, manager.node_id)
+    if not is_silent or node is None or node.id in facts.down:
+        return False
+    return any(each.kind == LEADER_UNREACHABLE for each in node.description.conditions)
+
+
+def _cut_off(manager: ManagerInfo, managers: ClusterFacts) -> ClusterProblem:
+    return ClusterProblem(
+        f"{ProblemKind.MANAGER_CUT_OFF}:{manager.node_id}",
+        ProblemKind.MANAGER_CUT_OFF,
+        ProblemSeverity.WARNING,
+        f"Manager {manager.hostname or manager.node_id} is cut off from the leader",
+        f"the path between {manager} and the leader {managers.leader} is broken. The others have a quorum without it",
+        "Check the routes and firewalls between the two, both ways. Until then, give commands at another manager",
+        node_id=manager.node_id,
+    )
+
+
+def _silent(
+    facts: ProblemFacts, managers: ClusterFacts, missing: Sequence[ManagerInfo]
+) -> Iterator[ClusterProblem]:
+    if missing:
+        answering = sum(each.reachability is Reachability.REACHABLE for each in managers.voters)
+        spare = max(0, answering - len(managers.voters) // 2 - 1)
         silent_ms = max(manager.silent_ms for manager in missing)
         yield ClusterProblem(
             ProblemKind.MANAGER_SILENT,
@@ -113,8 +151,8 @@ def _of_quorum(facts: ProblemFacts, managers: ClusterFacts) -> Iterator[ClusterP
                 if spare
                 else "the cluster cannot lose another one"
             ),
-            "Start it again. If it is lost for good, run `covey node demote` and `covey node rm`, and promote "
-            "another node",
+            "Start it again, or check the network if it runs. If it is lost for good, run `covey node demote` and "
+            "`covey node rm`, and promote another node",
             began_at_ns=facts.now_ns - silent_ms * 1_000_000 if silent_ms > 0 else 0,
             caused_by=min(facts.outage_of([manager.node_id]) for manager in missing),
             node_id=missing[0].node_id,

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from covey import limits
-from covey.model.conditions import excluding, in_effect
+from covey.model.conditions import LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import DOWN, trouble_name
 from covey.model.objects import AuditSummary, Node
@@ -31,7 +31,7 @@ def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             ProblemSeverity.ADVICE if is_meant else ProblemSeverity.CRITICAL,
             f"Node {name} is down",
             node.status.message,
-            ("" if has_left else "check that coveyd runs there; ")
+            ("" if has_left else "check that coveyd runs there and can reach the managers; ")
             + f"`covey node rm {name}` removes it if it is gone for good",
             began_at_ns=_down_since(node),
             caused_by=ProblemKind.LOG_LOST if node.id in ahead else silence,
@@ -101,6 +101,7 @@ def conditions(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             key += "+"
         keys.add(key)
         way_back = f"{condition.kind}:{condition.peer_id}:{node.id}"
+        cut_off = f"{ProblemKind.MANAGER_CUT_OFF}:{node.id}" if condition.kind == LEADER_UNREACHABLE else ""
         yield ClusterProblem(
             key,
             ProblemKind.NODE_CONDITION,
@@ -109,7 +110,7 @@ def conditions(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             f"{each.place}: {condition.cause}",
             condition.remedy,
             began_at_ns=node.troubles_began_ns.get(trouble_name(condition), 0),
-            caused_by=way_back if way_back in keys else "",
+            caused_by=way_back if way_back in keys else cut_off,
             node_id=node.id,
         )
 

@@ -13,25 +13,47 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class CheckInRequest(_message.Message):
+    __slots__ = ("session_id",)
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    session_id: str
+    def __init__(self, session_id: _Optional[str] = ...) -> None: ...
+
+class CheckInResponse(_message.Message):
+    __slots__ = ("leader", "leader_id")
+    LEADER_FIELD_NUMBER: _ClassVar[int]
+    LEADER_ID_FIELD_NUMBER: _ClassVar[int]
+    leader: str
+    leader_id: str
+    def __init__(self, leader: _Optional[str] = ..., leader_id: _Optional[str] = ...) -> None: ...
+
 class FetchFileRequest(_message.Message):
-    __slots__ = ("task_id", "file_id", "version")
+    __slots__ = ("task_id", "file_id", "version", "offset", "length")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     FILE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LENGTH_FIELD_NUMBER: _ClassVar[int]
     task_id: str
     file_id: str
     version: int
-    def __init__(self, task_id: _Optional[str] = ..., file_id: _Optional[str] = ..., version: _Optional[int] = ...) -> None: ...
+    offset: int
+    length: int
+    def __init__(self, task_id: _Optional[str] = ..., file_id: _Optional[str] = ..., version: _Optional[int] = ..., offset: _Optional[int] = ..., length: _Optional[int] = ...) -> None: ...
 
 class FetchFileResponse(_message.Message):
-    __slots__ = ("data", "templated", "name")
+    __slots__ = ("data", "templated", "name", "size", "digest")
     DATA_FIELD_NUMBER: _ClassVar[int]
     TEMPLATED_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    SIZE_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
     data: bytes
     templated: bool
     name: str
-    def __init__(self, data: _Optional[bytes] = ..., templated: _Optional[bool] = ..., name: _Optional[str] = ...) -> None: ...
+    size: int
+    digest: bytes
+    def __init__(self, data: _Optional[bytes] = ..., templated: _Optional[bool] = ..., name: _Optional[str] = ..., size: _Optional[int] = ..., digest: _Optional[bytes] = ...) -> None: ...
 
 class FetchRegistryLoginRequest(_message.Message):
     __slots__ = ("task_id",)
@@ -72,18 +94,20 @@ class AgentMessage(_message.Message):
     def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., status_report: _Optional[_Union[StatusReport, _Mapping]] = ..., tables_applied: _Optional[_Union[TablesApplied, _Mapping]] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., audit_answer: _Optional[_Union[AuditAnswer, _Mapping]] = ..., volume_report: _Optional[_Union[_assignments_pb2.VolumeReport, _Mapping]] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ("description", "last_seen", "tables", "takes_batches", "certificates_digest")
+    __slots__ = ("description", "last_seen", "tables", "takes_batches", "certificates_digest", "takes_pieces")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     LAST_SEEN_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     TAKES_BATCHES_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATES_DIGEST_FIELD_NUMBER: _ClassVar[int]
+    TAKES_PIECES_FIELD_NUMBER: _ClassVar[int]
     description: _objects_pb2.NodeDescription
     last_seen: _objects_pb2.ClusterVersion
     tables: _containers.RepeatedCompositeFieldContainer[TableVersion]
     takes_batches: bool
     certificates_digest: bytes
-    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., takes_batches: _Optional[bool] = ..., certificates_digest: _Optional[bytes] = ...) -> None: ...
+    takes_pieces: bool
+    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., takes_batches: _Optional[bool] = ..., certificates_digest: _Optional[bytes] = ..., takes_pieces: _Optional[bool] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
     __slots__ = ("sent_ns", "clock_offset_ns", "tables", "samples")
@@ -136,7 +160,7 @@ class TableVersion(_message.Message):
     def __init__(self, network_id: _Optional[str] = ..., version: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., digest: _Optional[bytes] = ...) -> None: ...
 
 class ManagerMessage(_message.Message):
-    __slots__ = ("session_started", "status_acknowledged", "assignments", "table", "table_delta", "log_subscription", "redirect", "alive", "membership", "withdrawn", "audit_question", "incoming_call", "named_volumes", "kept_volumes", "clone_refused", "batch", "pace", "proxy_certificates")
+    __slots__ = ("session_started", "status_acknowledged", "assignments", "table", "table_delta", "log_subscription", "redirect", "alive", "membership", "withdrawn", "audit_question", "incoming_call", "named_volumes", "kept_volumes", "clone_refused", "batch", "pace", "proxy_certificates", "piece")
     SESSION_STARTED_FIELD_NUMBER: _ClassVar[int]
     STATUS_ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
     ASSIGNMENTS_FIELD_NUMBER: _ClassVar[int]
@@ -155,6 +179,7 @@ class ManagerMessage(_message.Message):
     BATCH_FIELD_NUMBER: _ClassVar[int]
     PACE_FIELD_NUMBER: _ClassVar[int]
     PROXY_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
+    PIECE_FIELD_NUMBER: _ClassVar[int]
     session_started: SessionStarted
     status_acknowledged: StatusAcknowledged
     assignments: _assignments_pb2.Assignments
@@ -173,13 +198,22 @@ class ManagerMessage(_message.Message):
     batch: Batch
     pace: Pace
     proxy_certificates: _assignments_pb2.ProxyCertificates
-    def __init__(self, session_started: _Optional[_Union[SessionStarted, _Mapping]] = ..., status_acknowledged: _Optional[_Union[StatusAcknowledged, _Mapping]] = ..., assignments: _Optional[_Union[_assignments_pb2.Assignments, _Mapping]] = ..., table: _Optional[_Union[_tables_pb2.NetworkTable, _Mapping]] = ..., table_delta: _Optional[_Union[_tables_pb2.NetworkTableDelta, _Mapping]] = ..., log_subscription: _Optional[_Union[LogSubscription, _Mapping]] = ..., redirect: _Optional[_Union[Redirect, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., withdrawn: _Optional[_Union[Withdrawn, _Mapping]] = ..., audit_question: _Optional[_Union[AuditQuestion, _Mapping]] = ..., incoming_call: _Optional[_Union[_incoming_call_pb2.IncomingCall, _Mapping]] = ..., named_volumes: _Optional[_Union[_assignments_pb2.NamedVolumes, _Mapping]] = ..., kept_volumes: _Optional[_Union[_assignments_pb2.KeptVolumes, _Mapping]] = ..., clone_refused: _Optional[_Union[CloneRefused, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., pace: _Optional[_Union[Pace, _Mapping]] = ..., proxy_certificates: _Optional[_Union[_assignments_pb2.ProxyCertificates, _Mapping]] = ...) -> None: ...
+    piece: Piece
+    def __init__(self, session_started: _Optional[_Union[SessionStarted, _Mapping]] = ..., status_acknowledged: _Optional[_Union[StatusAcknowledged, _Mapping]] = ..., assignments: _Optional[_Union[_assignments_pb2.Assignments, _Mapping]] = ..., table: _Optional[_Union[_tables_pb2.NetworkTable, _Mapping]] = ..., table_delta: _Optional[_Union[_tables_pb2.NetworkTableDelta, _Mapping]] = ..., log_subscription: _Optional[_Union[LogSubscription, _Mapping]] = ..., redirect: _Optional[_Union[Redirect, _Mapping]] = ..., alive: _Optional[_Union[Alive, _Mapping]] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., withdrawn: _Optional[_Union[Withdrawn, _Mapping]] = ..., audit_question: _Optional[_Union[AuditQuestion, _Mapping]] = ..., incoming_call: _Optional[_Union[_incoming_call_pb2.IncomingCall, _Mapping]] = ..., named_volumes: _Optional[_Union[_assignments_pb2.NamedVolumes, _Mapping]] = ..., kept_volumes: _Optional[_Union[_assignments_pb2.KeptVolumes, _Mapping]] = ..., clone_refused: _Optional[_Union[CloneRefused, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., pace: _Optional[_Union[Pace, _Mapping]] = ..., proxy_certificates: _Optional[_Union[_assignments_pb2.ProxyCertificates, _Mapping]] = ..., piece: _Optional[_Union[Piece, _Mapping]] = ...) -> None: ...
 
 class Batch(_message.Message):
     __slots__ = ("messages",)
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
     messages: _containers.RepeatedScalarFieldContainer[bytes]
     def __init__(self, messages: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class Piece(_message.Message):
+    __slots__ = ("data", "last")
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    LAST_FIELD_NUMBER: _ClassVar[int]
+    data: bytes
+    last: bool
+    def __init__(self, data: _Optional[bytes] = ..., last: _Optional[bool] = ...) -> None: ...
 
 class Pace(_message.Message):
     __slots__ = ("heartbeat_period_ms", "reconnect_spread_ms")

@@ -23,7 +23,7 @@ from covey.identity.validity import date_text, renewal_remedy
 from covey.model.objects import ClientCertificate
 from covey.model.states import ClientRole, NodeRole
 
-from .metadata import CALLER_HOST, CALLER_NODE, CALLER_ROLE, CALLER_SERIAL, READ, STALE, read_user
+from .metadata import CALLER_HOST, CALLER_NODE, CALLER_ROLE, CALLER_SERIAL, READ, RELAY, STALE, read_user
 from .method import CERTIFIED_PEOPLE, Caller, Method, Role
 
 PEER_CERTIFICATES_CACHED = 4096
@@ -90,7 +90,15 @@ def authenticate(
         )
     certified = Role.MANAGER if identity.role is NodeRole.MANAGER else Role.WORKER
     role = _lesser(certified, identity.node_id, method, role_of)
-    caller = Caller(role, identity.node_id, identity.cluster_id, host, stale=stale, user=user)
+    caller = Caller(
+        role,
+        identity.node_id,
+        identity.cluster_id,
+        host,
+        stale=stale,
+        user=user,
+        wants_relay=RELAY in metadata,
+    )
     if CALLER_ROLE not in metadata:
         return caller
     return _original(caller, metadata, method, role_of, find_operator)

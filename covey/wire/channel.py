@@ -10,6 +10,7 @@ from typing import Any, Self
 
 import grpc
 import grpc.aio
+from google.protobuf.message import Message
 
 from covey import limits
 from covey.errors import CoveyError, Interrupted
@@ -29,6 +30,9 @@ class Channel:
     A call raises the same error of `covey.errors` as the handler on the server. It raises `Unavailable`, with
     the address, if there is no server, no response in time, or if TLS fails. `own_problem` says what is
     wrong with the caller's certificate: a server that refuses one only closes the connection.
+
+    Large requests, and streams of requests, take the connection `uploads` if there is one. So other calls and their
+    pings never wait behind them.
     """
 
     def __init__(
@@ -37,26 +41,28 @@ class Channel:
         channel: Any,
         metadata: Metadata | None = None,
         own_problem: Callable[[], str] = str,
+        uploads: Any = None,
     ) -> None:
         self.address = address
         self._channel = channel
+        self._uploads = uploads or channel
         self._metadata = metadata
         self._own_problem = own_problem
 
     def with_metadata(self, metadata: Metadata) -> "Channel":
-        """Return this channel with `metadata` added to each call. Only the original channel must be closed."""
-        return Channel(self.address, self._channel, metadata, self._own_problem)
+        """Return this channel with `metadata` added to each call. Closing either closes both."""
+        return Channel(self.address, self._channel, metadata, self._own_problem, self._uploads)
 
     @property
     def is_connected(self) -> bool:
         """Whether there is a connection now, on which the server takes new calls."""
-        return self._channel.get_state() is grpc.ChannelConnectivity.READY
+        return grpc.ChannelConnectivity.READY in (self._channel.get_state(), self._uploads.get_state())
 
     async def call(
         self, method: Unary[RequestT, ResponseT], request: RequestT, timeout_s: float = limits.rpc_timeout_s
     ) -> ResponseT:
         """Send one request and return its response."""
-        stub = self._channel.unary_unary(*_shape(method))
+        stub = self._channel_for(request).unary_unary(*_shape(method))
         response: ResponseT = await self._one(stub(request, timeout=timeout_s, metadata=self._sent), None)
         return response
 
@@ -64,7 +70,7 @@ class Channel:
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, timeout_s: float | None = None
     ) -> AsyncGenerator[ResponseT, None]:
         """Send one request and yield its responses. Leaving the loop ends the call (use `aclosing`)."""
-        stub = self._channel.unary_stream(*_shape(method))
+        stub = self._channel_for(request).unary_stream(*_shape(method))
         return self._many(method, stub(request, timeout=timeout_s, metadata=self._sent), None)
 
     async def send(
@@ -74,7 +80,7 @@ class Channel:
         timeout_s: float | None = None,
     ) -> ResponseT:
         """Send a stream of requests and return their one response."""
-        call = self._channel.stream_unary(*_shape(method))(timeout=timeout_s, metadata=self._sent)
+        call = self._uploads.stream_unary(*_shape(method))(timeout=timeout_s, metadata=self._sent)
         response: ResponseT = await self._one(call, _Source(call, requests))
         return response
 
@@ -85,12 +91,13 @@ class Channel:
         timeout_s: float | None = None,
     ) -> AsyncGenerator[ResponseT, None]:
         """Send a stream of requests and yield responses. An error in `requests` ends the call and is raised here."""
-        call = self._channel.stream_stream(*_shape(method))(timeout=timeout_s, metadata=self._sent)
+        call = self._uploads.stream_stream(*_shape(method))(timeout=timeout_s, metadata=self._sent)
         return self._many(method, call, _Source(call, requests))
 
     async def close(self) -> None:
         """End the connection and every call on it."""
         await self._channel.close()
+        await self._uploads.close()
 
     async def __aenter__(self) -> Self:
         return self
@@ -99,6 +106,9 @@ class Channel:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await self.close()
+
+    def _channel_for(self, request: Message) -> Any:
+        return self._uploads if request.ByteSize() >= limits.upload_bytes_min else self._channel
 
     @property
     def _sent(self) -> tuple[tuple[str, str], ...] | None:
@@ -263,9 +273,12 @@ def connect_unix(path: Path, name: str = "", *, idle_ms: int = 0) -> Channel:
 
 def connect_control(address: str, identity: tls.ClientKeys) -> Channel:
     """Open a channel to the control port of a manager, with the certificate of this node or of a person."""
-    options = tls.channel_options(verified=True)
-    channel = grpc.aio.secure_channel(address, tls.control_channel_credentials(identity), options=options)
-    return Channel(address, channel, own_problem=lambda: identity.problem(time.time_ns()))
+    credentials = tls.control_channel_credentials(identity)
+    channel, uploads = (  # each connects only if it is used
+        grpc.aio.secure_channel(address, credentials, tls.channel_options(verified=True, uploads=each))
+        for each in (False, True)
+    )
+    return Channel(address, channel, own_problem=lambda: identity.problem(time.time_ns()), uploads=uploads)
 
 
 def connect_bootstrap(address: str, trusted_pem: bytes) -> Channel:

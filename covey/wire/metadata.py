@@ -22,6 +22,7 @@ CALLER_ROLE: Final = "covey-caller-role"
 CALLER_NODE: Final = "covey-caller-node"
 CALLER_HOST: Final = "covey-caller-host"
 CALLER_SERIAL: Final = "covey-caller-serial"  # of an operator's certificate
+RELAY: Final = "covey-relay"
 USER: Final = "covey-user"
 
 MetadataPairs = tuple[tuple[str, str], ...]
@@ -46,6 +47,11 @@ class Metadata(Struct):
 def stale_reads() -> Metadata:
     """Request stale reads: the manager responds at once with the data it has, however old that is."""
     return Metadata(((READ, STALE),))
+
+
+def relayed_to_leader() -> Metadata:
+    """Ask a manager to pass an agent's stream on to the leader."""
+    return Metadata(((RELAY, "1"),))
 
 
 def user_metadata(user: str) -> MetadataPairs:

@@ -60,6 +60,7 @@ class Caller(Struct, frozen=True):
     serial: str = ""
     certificate: str = ""
     response_metadata: dict[str, str] = {}
+    wants_relay: bool = False  # an agent cannot reach the leader; never set with `via`
 
     def __str__(self) -> str:
         """Name the caller in a log line or a refusal."""

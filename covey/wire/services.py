@@ -63,6 +63,7 @@ class DispatcherService:
 
     name = "covey.v1.Dispatcher"
     session = Bidirectional(dispatcher_pb2.AgentMessage, dispatcher_pb2.ManagerMessage, NODES, ServedBy.ANY)
+    check_in = Unary(dispatcher_pb2.CheckInRequest, dispatcher_pb2.CheckInResponse, NODES)
     fetch_file = Unary(
         dispatcher_pb2.FetchFileRequest, dispatcher_pb2.FetchFileResponse, NODES, ServedBy.UP_TO_DATE
     )

@@ -106,6 +106,7 @@ def server_options() -> list[tuple[str, int]]:
         ("grpc.keepalive_timeout_ms", limits.keepalive_timeout_ms),
         ("grpc.keepalive_permit_without_calls", 1),
         ("grpc.http2.min_recv_ping_interval_without_data_ms", limits.keepalive_period_ms // 2),
+        ("grpc.http2.ping_timeout_ms", limits.keepalive_behind_data_ms),  # see `channel_options`
         ("grpc.http2.max_ping_strikes", 0),
     ]
 
@@ -123,8 +124,13 @@ def bootstrap_server_options() -> list[tuple[str, int]]:
     return list({**dict(server_options()), **bounds}.items())
 
 
-def channel_options(*, verified: bool) -> list[tuple[str, int | str]]:
-    """Return the options of every channel. With TLS (`verified`), the server must be a manager of the cluster."""
+def channel_options(*, verified: bool, uploads: bool = False) -> list[tuple[str, int | str]]:
+    """Return the options of every channel. With TLS (`verified`), the server must be a manager of the cluster.
+
+    grpc pings when it has received nothing for a while, and only `ping_timeout_ms` bounds the wait for the answer. A
+    ping waits behind all that was sent before it, so whoever `uploads` over a network has to wait longer.
+    """
+    ping_ms = limits.keepalive_behind_data_ms if uploads else limits.keepalive_timeout_ms
     options: list[tuple[str, int | str]] = [
         *_FIXED_WINDOW,
         ("grpc.max_receive_message_length", limits.message_bytes_max),
@@ -133,6 +139,7 @@ def channel_options(*, verified: bool) -> list[tuple[str, int | str]]:
         ("grpc.keepalive_time_ms", limits.keepalive_period_ms),
         ("grpc.keepalive_timeout_ms", limits.keepalive_timeout_ms),
         ("grpc.keepalive_permit_without_calls", 1),
+        ("grpc.http2.ping_timeout_ms", ping_ms),
         ("grpc.http2.max_pings_without_data", 0),
         ("grpc.initial_reconnect_backoff_ms", limits.reconnect_backoff_ms_min),
         ("grpc.min_reconnect_backoff_ms", limits.connect_timeout_ms),

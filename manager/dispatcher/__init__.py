@@ -28,6 +28,7 @@ for an agent is sent as one, and in a large cluster what is not urgent waits for
 * `encoding`: tables as messages, each row encoded once for all nodes.
 
 Only the leader has a dispatcher. Other managers answer agents with `Redirect`, and so does one that loses the lead.
+They relay the session of an agent that asks for it (`manager/api/forwarding/relay.py`), which makes no difference here.
 The leader answers every heartbeat (`Alive`). It also tells agents their node's role and the addresses of the managers
 (`Membership`), which they pass on to their coveyd.
 

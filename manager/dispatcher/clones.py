@@ -15,7 +15,6 @@ node until a minute ago, it wins, and the other is the clone.
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from covey import limits
 from covey.model.names import node_name
 from covey.model.objects import Node, NodeHost
 from covey.model.refused_nodes import clone_text
@@ -32,7 +31,7 @@ from manager.dispatcher.events import (
 from manager.dispatcher.liveness import Liveness
 from manager.store.view import View
 
-SILENT_PERIODS = 2  # as long as an agent waits for its manager, and less than it takes to mark a node down
+SILENT_PERIODS = 2  # by then a living agent checks in; less than it takes to mark a node down
 CLONE_FORGET_MS = 30_000  # after its last attempt; agents make one at least every 10 s
 FORMER_HOST_MS = 60_000
 CLONES_MAX = 8  # listed for one node, and as many challengers; further ones are turned away meanwhile
@@ -105,7 +104,7 @@ class Clones:
 
     def _is_silent(self, node_id: str) -> bool:
         left_ms = self.liveness.deadline_ms.get(node_id, 0) - self.liveness.now_ms
-        return left_ms <= (limits.heartbeat_grace_periods - SILENT_PERIODS) * self.liveness.period_ms
+        return left_ms <= self.liveness.grace_ms - SILENT_PERIODS * self.liveness.period_ms
 
     def _is_former(self, host: NodeHost, holder: AgentSession) -> bool:
         if holder.node_id not in self.former:

@@ -24,6 +24,7 @@ from covey.statemachine.backoff import Backoff
 from covey.v1 import objects_pb2, types_pb2
 from covey.v1.dispatcher_pb2 import (
     Alive,
+    CheckInResponse,
     CloneRefused,
     ManagerMessage,
     Membership,
@@ -40,6 +41,7 @@ from manager.dispatcher.events import (
     AcknowledgeStatuses,
     AnswerHeartbeat,
     BacklogChanged,
+    CheckedIn,
     CommitApplied,
     Effect,
     EndSession,
@@ -179,10 +181,17 @@ class Dispatcher:
 
     async def register(self, event: Registered) -> None:
         """Wait for a new session's turn, and queue its event. So the sessions that exist are served meanwhile."""
-        self._queues[event.session_id].takes_batches = event.takes_batches
+        queue = self._queues[event.session_id]
+        queue.takes_batches, queue.takes_pieces = event.takes_batches, event.takes_pieces
         async with self._admission:
             self.post(event)
             await self._turn_ended.wait()
+
+    def check_in(self, event: CheckedIn) -> CheckInResponse:
+        """Count a check-in as a heartbeat, and say who leads."""
+        self.post(event)
+        status = self._store.leader_status
+        return CheckInResponse(leader=status.address, leader_id=status.leader)
 
     def close(self, session_id: str) -> None:
         """Delete the queue of a session whose stream has ended."""

@@ -24,6 +24,8 @@ from covey.v1 import assignments_pb2, objects_pb2
 from covey.v1.dispatcher_pb2 import (
     AgentMessage,
     AuditAnswer,
+    CheckInRequest,
+    CheckInResponse,
     ManagerMessage,
     Redirect,
     SignOffRequest,
@@ -35,6 +37,7 @@ from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from manager.dispatcher.dispatcher import Dispatcher
 from manager.dispatcher.events import (
+    CheckedIn,
     Event,
     HeartbeatReceived,
     NodeDescribed,
@@ -76,13 +79,21 @@ class DispatcherServer:
         """List the methods this serves."""
         return [
             bind(services.DispatcherService.session, self._session),
+            bind(services.DispatcherService.check_in, self._check_in),
             bind(services.DispatcherService.sign_off, self._sign_off),
         ]
 
-    async def _sign_off(self, request: SignOffRequest, caller: Caller) -> SignOffResponse:
+    def _leading(self) -> Dispatcher:
         dispatcher = self._dispatcher()
         if dispatcher is None:
             raise NotLeader("this manager does not lead any more; ask again")
+        return dispatcher
+
+    async def _check_in(self, request: CheckInRequest, caller: Caller) -> CheckInResponse:
+        return self._leading().check_in(CheckedIn(caller.node_id, request.session_id))
+
+    async def _sign_off(self, request: SignOffRequest, caller: Caller) -> SignOffResponse:
+        dispatcher = self._leading()
         log.info("node %s leaves the cluster", caller.node_id)
         dispatcher.post(SignedOff(caller.node_id, caller.host))
         return SignOffResponse()
@@ -169,6 +180,7 @@ def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
                 tuple((table.network_id, table.digest) for table in message.register.tables),
                 message.register.takes_batches,
                 message.register.certificates_digest,
+                message.register.takes_pieces,
             )
         case kind:
             raise PeerFault(

@@ -36,6 +36,7 @@ class Registered:
     digests: tuple[tuple[str, bytes], ...] = ()
     takes_batches: bool = False
     certificates_digest: bytes = b""
+    takes_pieces: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +55,14 @@ class HeartbeatReceived:
     clock_offset_ns: int = 0
     versions: tuple[tuple[str, ClusterVersion], ...] = ()
     samples: tuple[UsageSample, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class CheckedIn:
+    """A node has called on another connection, because its session is silent."""
+
+    node_id: str
+    session_id: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +146,7 @@ Event = (
     Registered
     | SessionClosed
     | HeartbeatReceived
+    | CheckedIn
     | BacklogChanged
     | LoopLagged
     | StatusesReported

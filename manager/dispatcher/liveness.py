@@ -70,6 +70,7 @@ class Liveness:
     """
 
     period_ms: int = limits.heartbeat_period_ms
+    margin_ms: int = limits.heartbeat_margin_ms
     now_ms: int = 0
     deadline_ms: dict[str, int] = field(default_factory=dict[str, int])
     heard_ms: dict[str, int] = field(default_factory=dict[str, int])
@@ -82,7 +83,7 @@ class Liveness:
     @property
     def grace_ms(self) -> int:
         """How long a node may send nothing."""
-        return self.period_ms * limits.heartbeat_grace_periods
+        return self.period_ms * limits.heartbeat_grace_periods + self.margin_ms
 
     @property
     def _search_ms(self) -> int:
@@ -107,7 +108,7 @@ class Liveness:
                         # Another agent may just have given up waiting for its turn.
                         self.expected_until_ms = self.now_ms + self._search_ms
             case NodeExpected(node_id):
-                self._set_deadline(node_id, self.grace_ms + 2 * _ATTEMPT_MS)
+                self._set_deadline(node_id, self.grace_ms - self.margin_ms + 2 * _ATTEMPT_MS)
                 self.expected.add(node_id)
             case ConnectionClosed(node_id):
                 # Only a host that is up closes a connection; one without power or link just stops sending.

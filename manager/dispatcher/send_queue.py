@@ -7,25 +7,26 @@ from collections import deque
 from collections.abc import Callable
 
 from covey import limits
-from covey.v1.dispatcher_pb2 import Batch, ManagerMessage
+from covey.v1.dispatcher_pb2 import Batch, ManagerMessage, Piece
 
 SESSION_QUEUE_MESSAGES_MAX = 10_000
-BACKLOG_BYTES = 1024 * 1024  # in the queue, from which on a stream is backlogged; also the size of a batch
+BACKLOG_BYTES = 1024 * 1024  # in the queue, from which on a stream is backlogged
 
 
 class SendQueue:
     """Encoded messages, in order. It is bounded, so that a stuck agent costs little.
 
-    With `takes_batches`, all that are waiting are sent as one. `on_backlog` is called with True when much is waiting,
-    and then with False when all of it has been taken.
+    With `takes_batches`, small ones are sent as one, and with `takes_pieces` a large one as several. `on_backlog` is
+    called with True when much is waiting, and then with False when all of it has been taken.
     """
 
     def __init__(self, on_backlog: Callable[[bool], None] = lambda _: None) -> None:
-        self.takes_batches = False
+        self.takes_batches = self.takes_pieces = False
         self.reason = ""
         self._on_backlog = on_backlog
         self._messages = deque[bytes]()
         self._bytes = 0
+        self._offset = 0  # how much of the first message has been sent in pieces
         self._is_backlogged = False
         self._is_due = asyncio.Event()
         self._ended = False
@@ -58,17 +59,31 @@ class SendQueue:
         await self._is_due.wait()
         if not self._messages:
             return None
-        taken = [self._messages.popleft()]
-        size = len(taken[0])
-        while self.takes_batches and self._messages and size + len(self._messages[0]) <= BACKLOG_BYTES:
-            taken.append(self._messages.popleft())
-            size += len(taken[-1])
-        self._bytes -= size
+        is_large = len(self._messages[0]) > limits.session_piece_bytes
+        message = self._take_piece() if is_large and self.takes_pieces else self._take_whole()
         if not (self._messages or self._ended):
             self._is_due.clear()
             if self._is_backlogged:
                 self._is_backlogged = False
                 self._on_backlog(False)
+        return message
+
+    def _take_piece(self) -> ManagerMessage:
+        data = self._messages[0][self._offset : self._offset + limits.session_piece_bytes]
+        self._offset += len(data)
+        self._bytes -= len(data)
+        if self._offset == len(self._messages[0]):
+            self._messages.popleft()
+            self._offset = 0
+        return ManagerMessage(piece=Piece(data=data, last=not self._offset))
+
+    def _take_whole(self) -> ManagerMessage:
+        taken = [self._messages.popleft()]
+        size, most = len(taken[0]), limits.session_piece_bytes
+        while self.takes_batches and self._messages and size + len(self._messages[0]) <= most:
+            taken.append(self._messages.popleft())
+            size += len(taken[-1])
+        self._bytes -= size
         if self.takes_batches:
             return ManagerMessage(batch=Batch(messages=taken))
         return ManagerMessage.FromString(taken[0])

@@ -28,6 +28,7 @@ from manager.dispatcher.events import (
     AcknowledgeStatuses,
     AnswerHeartbeat,
     BacklogChanged,
+    CheckedIn,
     CommitApplied,
     Effect,
     EndSession,
@@ -190,6 +191,10 @@ class Sessions:
             case SignedOff(node_id, address):
                 is_clone = self.clones.is_other_host(node_id, address, self.by_node.get(node_id))
                 return () if is_clone else self._sign_off(node_id)
+            case CheckedIn(node_id, session_id):
+                if self.session_id_of(node_id) == session_id:
+                    self.liveness.step(NodeHeard(node_id))
+                return ()
             case ManagersChanged(managers):
                 self.managers = managers
                 return self._send_membership(self.by_node)
@@ -397,15 +402,25 @@ class Sessions:
                 self.delivery = TableDelivery(self.view, self.sessions)
                 effects.extend(self._begin_anew("the cluster has begun a new epoch"))
             elif _changes_heartbeat(change):
-                effects.extend(self._begin_anew("the heartbeat period has changed"))
+                effects.extend(self._change_period())
             elif _raises_feature_level(change):
                 effects.extend(self._store_descriptions())
             if _changes_trust(change):
                 effects.extend(self._send_membership(self.by_node))
         return effects
 
+    def _change_period(self) -> Iterator[Effect]:
+        """Tell all agents the new heartbeat period. The oldest learn it only when a session starts."""
+        self.liveness.period_ms = period_ms = self._period_ms(len(self.liveness.deadline_ms))
+        for node_id, session in list(self.by_node.items()):
+            self.liveness.step(NodeExpected(node_id))
+            if session.takes_batches:
+                yield SendPace(session.id, period_ms, reconnect_spread_ms(session.paced_for))
+            else:
+                yield from self._end_session(node_id, "the heartbeat period has changed")
+
     def _begin_anew(self, reason: str) -> list[Effect]:
-        """Have all agents connect again at once: they learn the heartbeat period when a session starts."""
+        """Have all agents connect again at once."""
         self.liveness.period_ms = self._period_ms(len(self.liveness.deadline_ms))
         for node_id in self.by_node:
             self.liveness.step(NodeExpected(node_id))

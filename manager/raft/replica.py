@@ -167,8 +167,8 @@ class Replica:
                     "own state"
                 ) from error
             raise errors.Unavailable(
-                f"no majority of the managers answered within {limits.raft_read_timeout_s:g} s; `covey cluster status` "
-                "shows which are missing, and `--stale` reads this manager's own state"
+                f"no majority of the managers answered within {limits.raft_read_timeout_s:g} s, or this one cannot "
+                "reach the leader; `covey cluster status` says which, and `--stale` reads this manager's own state"
             ) from error
 
     @property

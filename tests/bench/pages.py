@@ -44,6 +44,11 @@ SECTIONS = {
         "**An overloaded machine can lose requests.** A task waits only for a limited time until all nodes have stopped "
         "sending it connections, and a very busy node can take longer. The agent's log says when that happened.",
     ),
+    "test_short_outages.py": (
+        "Short outages",
+        "Docker Swarm bears longer outages because it takes longer to notice a dead node. Covey does the same with "
+        "[a longer heartbeat period](../explanation/liveness.md#short-outages).",
+    ),
     "test_placing_speed.py": (
         "Placing tasks",
         "For other sizes: `.venv/bin/python -m tests.bench.placing real NODES TASKS`.",

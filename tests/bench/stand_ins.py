@@ -137,6 +137,8 @@ class StandIn:
         session.deadline_ms += lag_ms
         if session.manager_timeout_at_ms is not None:
             session.manager_timeout_at_ms += lag_ms
+        if session.check_ins.round_at_ms is not None:
+            session.check_ins.round_at_ms += lag_ms
 
     def _perform(self, effects: Sequence[events.Effect]) -> None:
         for effect in effects:
@@ -154,8 +156,10 @@ class StandIn:
                     self._stop(task_ids)
                 case events.ApplyMembership():
                     self._inbox.append(events.MembershipApplied(ok=True))
-                case events.OpenStream(number, to):
-                    self._streams.open(number, to)
+                case events.OpenStream(number, to, relayed):
+                    self._streams.open(number, to, relayed)
+                case events.CheckIn(to, session_id):
+                    self._streams.check_in(to, session_id)
                 case events.CloseStream(number, _):
                     self._totals["streams closed"] += 1
                     self._streams.close(number)

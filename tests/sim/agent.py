@@ -235,8 +235,10 @@ class Agent:
     def _do(self, effect: Effect) -> Sequence[Event]:
         """Carry out one effect, and return the events that it causes immediately."""
         match effect:
-            case session_events.OpenStream(number, address):
-                self._dial(number, address)
+            case session_events.OpenStream(number, address, relayed):
+                self._dial(number, address, relayed)
+            case session_events.CheckIn(address, session_id):
+                self._check_in(address, session_id)
             case session_events.SendToManager(number, message):
                 self._send(number, message)
             case session_events.CloseStream(number, _):
@@ -308,14 +310,41 @@ class Agent:
 
     # --- streams ---
 
-    def _dial(self, number: int, address: str) -> None:
-        manager, network = self.world.managers.get(address), self.world.network
+    def _leader_behind(self, address: str) -> "Manager | None":
+        """The leader that this agent reaches through a manager now."""
+        manager, is_up = self.world.managers.get(address), self.world.network.is_up
+        if manager is None or manager.core is None:
+            return None
+        leader = self.world.by_id(manager.core.soft_state.leader)
+        if leader is None or leader.leading is None:
+            return None
+        return (
+            leader
+            if is_up(self.name, leader.name, address) and is_up(leader.name, self.name, address)
+            else None
+        )
+
+    def _check_in(self, address: str, session_id: str) -> None:
+        deliver = self._callback()
+
+        def arrive() -> None:
+            if (leader := self._leader_behind(address)) is not None and leader.leading is not None:
+                leader.leading.handle(events.CheckedIn(self.name, session_id))
+                deliver(session_events.LeaderReached(address, leader.name, leader.name))
+
+        self.world.clock.after(10, arrive)
+
+    def _dial(self, number: int, address: str, relayed: bool) -> None:
+        manager = self._leader_behind(address) if relayed else self.world.managers.get(address)
+        network = self.world.network
         deliver = self._callback()
         reachable = network.is_up(self.name, address) and network.is_up(address, self.name)
         if manager is None or not manager.is_member or not reachable:
             self.world.clock.after(20, lambda: deliver(session_events.StreamClosed(number, "no answer")))
             return
-        self.stream = AgentStream(self, manager, number, network.connect(self.name, address))
+        self.stream = AgentStream(
+            self, manager, number, network.connect(self.name, manager.name, address if relayed else "")
+        )
         self.world.streams.append(self.stream)
         self.world.clock.after(2, lambda: deliver(session_events.StreamOpened(number)))
 

@@ -16,8 +16,10 @@ class Network:
         self.delay_ms = (0.3, 2.0)
         self.stream_delay_ms_max = 1e9
 
-    def is_up(self, source: str, target: str) -> bool:
-        """Whether the link from source to target is up."""
+    def is_up(self, source: str, target: str, via: str = "") -> bool:
+        """Whether the link from source to target is up, or both links by way of a third host."""
+        if via:
+            return self.is_up(source, via) and self.is_up(via, target)
         return (source, target) not in self.cut
 
     def send_unreliable(self, source: str, target: str, deliver: Callable[[], None]) -> None:
@@ -36,9 +38,9 @@ class Network:
         late = self._rng.random() < 0.02
         return self._rng.uniform(low, high) * (30 if late else 1)
 
-    def connect(self, source: str, target: str) -> "Connection":
+    def connect(self, source: str, target: str, via: str = "") -> "Connection":
         """Open a stream, which delivers in order and breaks instead of losing a message."""
-        return Connection(self, self._clock, source, target)
+        return Connection(self, self._clock, source, target, via)
 
 
 class Connection:
@@ -49,8 +51,8 @@ class Connection:
 
     break_ms = 10_000  # `limits.keepalive_timeout_ms`: nodes are marked down before that
 
-    def __init__(self, network: Network, clock: Clock, source: str, target: str) -> None:
-        self._network, self._clock = network, clock
+    def __init__(self, network: Network, clock: Clock, source: str, target: str, via: str = "") -> None:
+        self._network, self._clock, self._via = network, clock, via
         self.ends = source, target
         self.broken = False
         self.on_break: list[Callable[[], None]] = []
@@ -67,7 +69,7 @@ class Connection:
     def _arrive(self, sender: str, receiver: str, deliver: Callable[[], None], since_ms: float) -> None:
         if self.broken:
             return
-        if self._network.is_up(sender, receiver):
+        if self._network.is_up(sender, receiver, self._via):
             deliver()
         elif self._clock.now_ms - since_ms > self.break_ms:
             self.end()
@@ -85,5 +87,5 @@ class Connection:
             return
         self.broken = True
         for host, notify in zip(self.ends, self.on_break, strict=True):
-            immediately = not by or host == by or (not silently and self._network.is_up(by, host))
+            immediately = not by or host == by or (not silently and self._network.is_up(by, host, self._via))
             self._clock.after(1.0 if immediately else self.break_ms, notify)

@@ -1,8 +1,10 @@
 """Opens the sockets behind a container's 127.0.0.11, and those to upstream servers."""
 
 import errno
+import fcntl
 import os
 import socket
+import struct
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -13,6 +15,8 @@ from ..feed import Upstream
 from .redirect import is_redirected, redirect_port_53
 
 _LISTEN_BACKLOG = 16
+_SIOCGIFINDEX = 0x8933
+_IFREQ = struct.Struct("16si20x")  # the name and the index of an interface; see netdevice(7)
 _NON_BLOCKING_UDP = socket.SOCK_DGRAM | socket.SOCK_NONBLOCK
 _NON_BLOCKING_TCP = socket.SOCK_STREAM | socket.SOCK_NONBLOCK
 
@@ -114,7 +118,7 @@ def send_query(path: Path | None, upstream: Upstream, data: bytes) -> socket.soc
     """
     sock = netns.socket_inside(path, _family(upstream), _NON_BLOCKING_UDP)
     try:
-        sock.connect((upstream.address, upstream.port))
+        sock.connect(socket_address(sock, upstream))
         sock.send(data)
     except BaseException:
         sock.close()
@@ -125,6 +129,20 @@ def send_query(path: Path | None, upstream: Upstream, data: bytes) -> socket.soc
 def stream_socket(path: Path | None, upstream: Upstream) -> socket.socket:
     """Open an unconnected TCP socket towards `upstream`."""
     return netns.socket_inside(path, _family(upstream), _NON_BLOCKING_TCP)
+
+
+def socket_address(sock: socket.socket, upstream: Upstream) -> tuple[str, int] | tuple[str, int, int, int]:
+    """Return what `sock` connects to. The zone of `fe80::1%eth0` is an interface in the namespace of that socket.
+
+    Raises OSError if there is no such interface.
+    """
+    address, _, zone = upstream.address.partition("%")
+    if not zone or sock.family != socket.AF_INET6:
+        return address, upstream.port
+    if zone.isdecimal() and len(zone) < 10:
+        return address, upstream.port, 0, int(zone)
+    _, index = _IFREQ.unpack(fcntl.ioctl(sock, _SIOCGIFINDEX, _IFREQ.pack(zone.encode(), 0)))
+    return address, upstream.port, 0, index
 
 
 def _family(upstream: Upstream) -> int:

@@ -148,7 +148,7 @@ class UpstreamClient:
     async def _ask_stream(self, send: SendQuery) -> bytes:
         sock = sockets.stream_socket(self._namespace(send), send.upstream)
         try:
-            await self._loop.sock_connect(sock, (send.upstream.address, send.upstream.port))
+            await self._loop.sock_connect(sock, sockets.socket_address(sock, send.upstream))
             reader, writer = await asyncio.open_connection(sock=sock)
         except BaseException:
             sock.close()

@@ -16,6 +16,7 @@ from covey.wire.codec import from_message
 from covey.wire.services import DispatcherService
 
 FILE_FETCHES_AT_ONCE = 8  # tasks of one node that get their secrets and configs at the same time
+LARGE_FILES_AT_ONCE = 2  # more would fill the queue of a thin link, in which the session waits too
 
 
 class FileFetcher:
@@ -26,6 +27,7 @@ class FileFetcher:
         self._session = session
         self._rng = rng
         self._slots = asyncio.Semaphore(FILE_FETCHES_AT_ONCE)
+        self._large = asyncio.Semaphore(LARGE_FILES_AT_ONCE)
 
     async def fetch(self, task_id: str, files: Sequence[WantedFile]) -> tuple[FetchedFile, ...]:
         """Fetch the data of `files` for a task of this node.
@@ -40,13 +42,29 @@ class FileFetcher:
             for address in self._managers():
                 try:
                     async with self._connect(address) as channel:
-                        return tuple([await _fetch_one(channel, task_id, each) for each in files])
+                        return tuple([await self._fetch_one(channel, task_id, each) for each in files])
                 except (NotFound, PermissionDenied):
                     raise
                 except (CoveyError, OSError) as error:
                     reason = str(error)
         titles = ", ".join(each.title for each in files)
         raise Unavailable(f"waiting for {titles}, which no manager gives now: {reason}")
+
+    async def _fetch_one(self, channel: Channel, task_id: str, file: WantedFile) -> FetchedFile:
+        """Fetch a file in pieces, so that a slow link has as long as it needs, and a silent manager has not."""
+        request = FetchFileRequest(
+            task_id=task_id, file_id=file.file_id, version=file.version, length=limits.file_piece_bytes
+        )
+        first = await channel.call(DispatcherService.fetch_file, request, limits.file_fetch_timeout_s)
+        data = first.data
+        while len(data) < first.size:
+            request.offset = len(data)
+            async with self._large:
+                piece = await channel.call(DispatcherService.fetch_file, request, limits.file_fetch_timeout_s)
+            if piece.digest != first.digest or not piece.data:
+                raise Unavailable(f"{file.title} was changed while {channel.address} sent it")
+            data += piece.data
+        return FetchedFile(file.file_id, file.version, data, first.templated)
 
     async def fetch_login(self, task_id: str) -> RegistryAuth | None:
         """Fetch the cluster's login for the registry of a task's image, if there is one. Raises `Unavailable`."""
@@ -75,9 +93,3 @@ class FileFetcher:
         return sorted(
             addresses, key=lambda each: session.phase is not SessionPhase.OPEN or each != session.address
         )
-
-
-async def _fetch_one(channel: Channel, task_id: str, file: WantedFile) -> FetchedFile:
-    request = FetchFileRequest(task_id=task_id, file_id=file.file_id, version=file.version)
-    response = await channel.call(DispatcherService.fetch_file, request, limits.file_fetch_timeout_s)
-    return FetchedFile(file.file_id, file.version, response.data, response.templated)

@@ -16,6 +16,7 @@ call that was sent but not answered is not repeated, as it may have been carried
 
 * `leader_connection`: waits for a leader and keeps a channel to it.
 * `forwarding`: wraps the handlers.
+* `relay`: passes on the streams of agents that cannot reach the leader.
 * `wait_deadline`: how long a request waits for a leader, and the error if there is none.
 """
 

@@ -6,8 +6,8 @@ from covey import limits
 from covey.errors import Unavailable
 
 NO_LEADER = (
-    "no manager leads at the moment, so nothing can be changed; `covey cluster status` says which managers are missing, "
-    "and `--stale` shows what this manager knows"
+    "no manager leads at the moment, or this one cannot reach the leader, so nothing can be changed here; "
+    "`covey cluster status` says why, and `--stale` shows what this manager knows"
 )
 
 

@@ -6,11 +6,12 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.client.views import Reachability
 from covey.errors import CoveyError, Unavailable
 from covey.feature_level import FEATURE_LEVEL
-from covey.identity import NodeIdentity
 from covey.model.objects import AuditSummary, Node
 from covey.model.problem import ClusterProblem
 from covey.problems.facts import ProblemFacts
@@ -19,7 +20,6 @@ from covey.problems.manager_facts import ClusterFacts, ManagerInfo
 from covey.problems.nodes import lost_log
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
-from covey.wire.channel import connect_control
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -32,7 +32,7 @@ from .advice import notes_on, notes_on_autolock, notes_on_ingress, notes_on_move
 from .cluster_facts import describe_managers, with_answers
 from .current_problems import CurrentProblems, StoreView
 
-STATUS_ASK_TIMEOUT_S = 1.0  # how long a manager waits for the leader when asked for the cluster status
+HEARD_LATER_MS = 2_500  # above the wait for all answers, by which that of another manager may be outdated
 
 AskStatus = Callable[[str, bool], Awaitable[pb.GetClusterStatusResponse]]
 """Ask the manager at an address; with True, for what it knows itself. Raises the errors of the wire."""
@@ -80,17 +80,17 @@ class StatusServer:
     ) -> pb.GetClusterStatusResponse:
         """Answer with the status of all managers, as far as it is known."""
         leader = self._store.leader_status
-        managers = self._managers()
+        facts = self._facts(self._managers())
         audit = to_message(self._last_audit(), objects_pb2.AuditSummary) if leader.leads else None
         if not request.local and self._group is not None and not leader.leads:
-            managers, audit = await self._with_others(managers, leader.address)
-        facts, now_ns = self._facts(managers), time.time_ns()
+            facts, audit = await self._with_others(leader.address)
+        now_ns = time.time_ns()
         cluster = find_cluster(self._store)
         stored = ProblemFacts(StoreView(self._store), now_ns, facts)
         summary = AuditSummary() if audit is None else from_message(audit, AuditSummary)
         problems = self._problems.find(facts, summary, now_ns) if request.problems else []
         return pb.GetClusterStatusResponse(
-            managers=[_message(manager) for manager in managers],
+            managers=[_message(manager) for manager in facts.managers],
             answered_by=self._node_id,
             has_quorum=facts.has_quorum,
             term=leader.term,
@@ -126,42 +126,47 @@ class StatusServer:
             return ClusterFacts(managers, own, "etcd", problem=problem, join_error=joining)
         return ClusterFacts(managers, own, "raft", self._group.status().write_error, join_error=joining)
 
-    async def _with_others(
-        self, managers: tuple[ManagerInfo, ...], leader: str
-    ) -> tuple[tuple[ManagerInfo, ...], objects_pb2.AuditSummary | None]:
-        """Ask the leader how the other managers are. If it does not answer, ask each of them whether it is up."""
-        if leader:
-            try:
-                told = await self._ask(leader, True)
-            except CoveyError:
-                pass
-            else:
-                if any(manager.leader and manager.node_id == told.answered_by for manager in told.managers):
-                    return tuple(_manager(message) for message in told.managers), told.audit
-        others = [manager for manager in managers if manager.address and manager.node_id != self._node_id]
-        answers = await asyncio.gather(*(self._answers(manager.address) for manager in others))
-        known = dict(zip((other.node_id for other in others), answers, strict=True))
-        return tuple(with_answers(managers, known)), None
+    async def _with_others(self, leader: str) -> tuple[ClusterFacts, objects_pb2.AuditSummary | None]:
+        """Ask the leader how the other managers are. If it does not answer, ask each of them whom it follows."""
+        answers = {leader: await self._answer_of(leader)} if leader else {}
+        if not any(map(_is_of_leader, answers.values())):
+            others = [
+                m.address
+                for m in self._managers()
+                if m.node_id != self._node_id and m.address not in ("", leader)
+            ]
+            answers.update(zip(others, await asyncio.gather(*map(self._answer_of, others)), strict=True))
+        term = self._store.leader_status.term
+        current = [each for each in answers.values() if each is not None and each.term >= term]
+        if told := next(filter(_is_of_leader, answers.values()), None):
+            return self._facts(tuple(map(_manager, told.managers))), told.audit
+        managers = self._managers()
+        known = {m.node_id: answers[m.address] is not None for m in managers if m.address in answers}
+        managers = tuple(with_answers(managers, known))
+        if heard := next(filter(None, map(self._leader_heard_by, current)), ""):
+            managers = tuple(replace(each, leader=each.node_id == heard) for each in managers)
+        return replace(self._facts(managers), is_cut_off=not known.get(heard, True)), None
 
-    async def _answers(self, address: str) -> bool:
+    async def _answer_of(self, address: str) -> pb.GetClusterStatusResponse | None:
         try:
-            await self._ask(address, True)
+            return await self._ask(address, True)
         except Unavailable:
-            return False
+            return None
         except CoveyError:
-            return True  # it is up, and refuses the request
-        return True
+            return pb.GetClusterStatusResponse()  # it is up, and refuses the request
+
+    def _leader_heard_by(self, other: pb.GetClusterStatusResponse) -> str:
+        """Return the id of a leader that another manager has heard much later than this one. A dead one is none."""
+        own_ms, other_ms = self._leader_silent_ms(), other.leader_silent_ms
+        if other_ms < 0 or 0 <= own_ms < other_ms + HEARD_LATER_MS:
+            return ""
+        return next((each.node_id for each in other.managers if each.leader), "")
 
 
-def status_client(identity: Callable[[], NodeIdentity]) -> AskStatus:
-    """Return a function that asks another manager for its status, with this node's certificate."""
-
-    async def ask(address: str, local: bool) -> pb.GetClusterStatusResponse:
-        request = pb.GetClusterStatusRequest(local=local)
-        async with connect_control(address, identity()) as channel:
-            return await channel.call(ControlService.get_cluster_status, request, STATUS_ASK_TIMEOUT_S)
-
-    return ask
+def _is_of_leader(told: pb.GetClusterStatusResponse | None) -> bool:
+    return told is not None and any(
+        each.leader and each.node_id == told.answered_by for each in told.managers
+    )
 
 
 def _message(manager: ManagerInfo) -> pb.ManagerStatus:

@@ -2,6 +2,7 @@
 
 # shell: serves the requests about secrets and configs
 
+import hashlib
 import logging
 import time
 from collections.abc import AsyncIterator
@@ -150,4 +151,10 @@ class FileServer:
         except Refused as error:
             log.warning("node %s was refused the data of %s: %s", caller.node_id, request.file_id, error)
             raise
-        return dispatcher_pb2.FetchFileResponse(data=data, templated=file.spec.templated, name=file.spec.name)
+        response = dispatcher_pb2.FetchFileResponse(
+            data=data, templated=file.spec.templated, name=file.spec.name
+        )
+        if request.length:
+            response.size, response.digest = len(data), hashlib.sha256(data).digest()
+            response.data = data[request.offset : request.offset + request.length]
+        return response

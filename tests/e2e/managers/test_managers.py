@@ -304,3 +304,55 @@ def test_readers_of_the_feed_miss_nothing_while_leaders_die(dev: SeveralManagers
         first, second = (reader.result(120) for reader in readers)
     assert first == second
     assert [name for _, name in first] == names
+
+
+def _until_problem(dev: SeveralManagers, asked: str, words: str) -> str:
+    """The status of a manager, once it has these words."""
+    return dev.until(words, lambda: text if words in (text := str(dev.status(asked))) else "")
+
+
+def test_a_worker_that_is_cut_from_the_leader_alone_is_relayed(dev: SeveralManagers) -> None:
+    dev.create(
+        "web",
+        "--constraint",
+        "node.hostname==w1",
+        "--stop-signal",
+        "KILL",
+        dev.tools,
+        "sh",
+        "-c",
+        "echo here; sleep 999",
+    )
+    before, leader = dev.processes("web"), dev.leader()
+    Fabric(dev.paths).block("w1", leader)
+    _until_problem(dev, leader, f"w1 to {leader}: it cannot reach the leader")
+    assert "inside" in dev.covey("exec", "web", "echo", "inside", node=leader)
+    assert "here" in dev.covey("service", "logs", "web", node=leader)
+    Fabric(dev.paths).unblock()
+    dev.until("the direct way", lambda: "leader-unreachable" not in str(dev.status(leader)))
+    assert dev.processes("web") == before
+
+
+@pytest.mark.campaign
+def test_a_relayed_node_outlives_its_relay_and_is_down_when_it_dies(dev: SeveralManagers) -> None:
+    dev.create("web", "--constraint", "node.hostname==w1", f"{dev.web}:1")
+    before, leader, (relay, other) = dev.processes("web"), dev.leader(), dev.followers()
+    Fabric(dev.paths).block("w1", leader)
+    if f"{address_of(other)}:2377 relays" in _until_problem(dev, leader, "relays its session"):
+        relay, other = other, relay
+    Fabric(dev.paths).cut(relay)
+    nodes.power_loss(dev.paths, relay)
+    _until_problem(dev, leader, f"{address_of(other)}:2377 relays")
+    assert dev.processes("web") == before
+    Fabric(dev.paths).cut("w1")
+    _until_problem(dev, leader, "Node w1 is down")
+
+
+@pytest.mark.campaign
+def test_all_managers_name_the_broken_path_between_a_follower_and_the_leader(dev: SeveralManagers) -> None:
+    leader, (follower, _) = dev.leader(), dev.followers()
+    Fabric(dev.paths).block(leader, follower)
+    for asked in MANAGERS:
+        status = _until_problem(dev, asked, f"Manager {follower} is cut off from the leader")
+        assert "'has_quorum': True" in status
+        assert not [words for words in ("electing", "is down", "Start it again") if words in status]

@@ -74,7 +74,10 @@ def store_of(node_id: str) -> Tables:
     return tables
 
 
-def test_a_node_gets_the_secrets_of_its_own_tasks_and_no_others(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_node_gets_the_secrets_of_its_own_tasks_and_no_others(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("covey.limits.file_piece_bytes", 4)
     own, other = AUTHORITY.node(), AUTHORITY.node()
     manager = AUTHORITY.node(NodeRole.MANAGER)
 

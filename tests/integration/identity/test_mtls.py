@@ -60,6 +60,7 @@ class Handlers:
             bind(LogBrokerService.publish_logs, self.client_stream),
             bind(DispatcherService.session, self.bidirectional),
             bind(DispatcherService.sign_off, self.sign_off),
+            bind(DispatcherService.check_in, self.check_in),
             bind(DispatcherService.fetch_file, self.fetch_file),
             bind(DispatcherService.fetch_registry_login, self.fetch_login),
         ]
@@ -71,6 +72,11 @@ class Handlers:
         if self.failure is not None:
             raise self.failure
         return ca_pb2.RenewCertificateResponse(certificate_pem=request.signing_request_pem)
+
+    async def check_in(
+        self, request: dispatcher_pb2.CheckInRequest, caller: Caller
+    ) -> dispatcher_pb2.CheckInResponse:
+        raise AssertionError("nobody here checks in")
 
     async def sign_off(
         self, request: dispatcher_pb2.SignOffRequest, caller: Caller

@@ -25,6 +25,8 @@ from covey.model.states import NodeRole, TaskState
 from covey.v1 import specs_pb2
 from covey.v1.dispatcher_pb2 import (
     AgentMessage,
+    CheckInRequest,
+    CheckInResponse,
     FetchFileRequest,
     FetchFileResponse,
     FetchRegistryLoginRequest,
@@ -79,6 +81,7 @@ class FakeManager:
         return [
             bind(DispatcherService.session, self._session),
             bind(DispatcherService.sign_off, self._sign_off),
+            bind(DispatcherService.check_in, self._check_in),
             bind(DispatcherService.fetch_file, self._fetch_file),
             bind(DispatcherService.fetch_registry_login, self._fetch_login),
             bind(LogBrokerService.publish_logs, self._publish),
@@ -95,6 +98,9 @@ class FakeManager:
         assert self._server is not None
         self.end_sessions()
         await self._server.stop(0)
+
+    async def _check_in(self, request: CheckInRequest, caller: Caller) -> CheckInResponse:
+        raise Unavailable("this manager answers no heartbeats, and its agents shall stay")
 
     async def _sign_off(self, request: SignOffRequest, caller: Caller) -> SignOffResponse:
         raise AssertionError("it is coveyd that signs off, not the agent")

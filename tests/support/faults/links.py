@@ -1,11 +1,12 @@
 """Slow and lossy links between the nodes of a dev cluster, with the TCP that users' hosts have."""
 
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from devcluster import cluster, namespaces, slow_links
 from devcluster.cluster_config import DevClusterConfig
-from devcluster.paths import ClusterPaths, address_of
+from devcluster.paths import FABRIC, ClusterPaths, address_of
 from devcluster.slow_links import SlowLink
 from tests.support.clusters.dev_cluster import DevCluster, boot_hosts, remove_cluster
 
@@ -33,6 +34,19 @@ def cluster_with_cubic(name: str, config: DevClusterConfig) -> Iterator[DevClust
         yield DevCluster(paths, cluster.up(paths, config, lambda _step: None))
     finally:
         remove_cluster(paths)
+
+
+def outage(paths: ClusterPaths, member: str, seconds: float) -> None:
+    """Drop all of a member's packets at the switch. The kernel ends that, so it is no longer on a busy machine."""
+    rules = f"""table bridge outage
+        delete table bridge outage
+        table bridge outage {{
+            set ports {{ type ifname; flags timeout; elements = {{ "to-{member}" timeout {seconds * 1000:.0f}ms }}; }}
+            chain forward {{ type filter hook forward priority 0; iifname @ports drop; oifname @ports drop; }}
+        }}
+    """
+    namespaces.run(paths.netns(FABRIC), ["nft", "-f", "-"], given=rules)
+    time.sleep(seconds)
 
 
 @contextmanager

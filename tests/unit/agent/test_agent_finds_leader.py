@@ -23,6 +23,7 @@ from agent.session.manager_selector import (
     REDIRECTS_IN_A_ROW_MAX,
 )
 from agent.session.manager_session import (
+    CHECKING_IN_MS,
     MANAGER_GRACE_PERIODS,
     NEVER,
     REGISTER_TIMEOUT_MS,
@@ -85,7 +86,9 @@ def test_a_redirect_to_the_leader_is_followed_at_once(seed: int) -> None:
     assert dialled(effects) == [leader]
     assert session.failures == 0
     assert list(session.step(StreamOpened(session.number))) == [
-        SendToManager(session.number, Register(NodeDescription(), NEVER, takes_batches=True))
+        SendToManager(
+            session.number, Register(NodeDescription(), NEVER, takes_batches=True, takes_pieces=True)
+        )
     ]
 
 
@@ -191,7 +194,7 @@ def test_a_manager_that_stops_answering_is_replaced() -> None:
     heard_ms = session.now_ms
     while session.phase is SessionPhase.OPEN:
         beat(session)
-    assert session.now_ms - heard_ms == MANAGER_GRACE_PERIODS * PERIOD_MS
+    assert session.now_ms - heard_ms == MANAGER_GRACE_PERIODS * PERIOD_MS + CHECKING_IN_MS
     assert next_dial(session) != silent
 
 
@@ -200,7 +203,7 @@ def test_a_manager_that_never_answers_heartbeats_is_replaced_too() -> None:
     while session.phase is SessionPhase.OPEN:
         beat(session)
         assert session.now_ms < 10_000
-    assert session.now_ms == MANAGER_GRACE_PERIODS * PERIOD_MS
+    assert session.now_ms == MANAGER_GRACE_PERIODS * PERIOD_MS + CHECKING_IN_MS
 
 
 def test_a_delay_of_this_agent_is_not_counted_against_the_manager() -> None:

@@ -83,7 +83,7 @@ def test_the_agent_connects_and_registers() -> None:
     session = new(last_seen=ClusterVersion(1, 7))
     assert session.step(Tick(0)) == (OpenStream(1, "m1:2377"),)
     assert session.step(StreamOpened(1)) == (
-        SendToManager(1, Register(ME, ClusterVersion(1, 7), takes_batches=True)),
+        SendToManager(1, Register(ME, ClusterVersion(1, 7), takes_batches=True, takes_pieces=True)),
     )
 
 

@@ -17,7 +17,7 @@ from manager.dispatcher.liveness import (
 
 
 def test_a_silent_node_is_marked_down_once() -> None:
-    liveness = Liveness(period_ms=10)
+    liveness = Liveness(period_ms=10, margin_ms=0)
     liveness.step(NodeHeard("a"))
     assert liveness.step(Tick(10)) == []
     assert liveness.step(Tick(20)) == []
@@ -26,7 +26,7 @@ def test_a_silent_node_is_marked_down_once() -> None:
 
 
 def test_a_stall_of_the_manager_moves_all_deadlines() -> None:
-    liveness = Liveness(period_ms=10)
+    liveness = Liveness(period_ms=10, margin_ms=0)
     liveness.step(NodeHeard("a"))
     assert liveness.step(Tick(500)) == []
     assert liveness.step(Tick(510)) == []
@@ -34,7 +34,7 @@ def test_a_stall_of_the_manager_moves_all_deadlines() -> None:
 
 
 def test_a_removed_node_is_never_marked_down() -> None:
-    liveness = Liveness(period_ms=10)
+    liveness = Liveness(period_ms=10, margin_ms=0)
     liveness.step(NodeHeard("a"))
     liveness.step(NodeForgotten("a"))
     assert [liveness.step(Tick(now)) for now in range(10, 100, 10)] == [[]] * 9
@@ -42,7 +42,7 @@ def test_a_removed_node_is_never_marked_down() -> None:
 
 @given(st.lists(st.one_of(st.sampled_from("abc"), st.integers(0, 30)), max_size=50))
 def test_no_node_is_marked_down_within_its_grace_period(script: list[str | int]) -> None:
-    liveness, now, last = Liveness(period_ms=10), 0, dict[str, int]()
+    liveness, now, last = Liveness(period_ms=10, margin_ms=0), 0, dict[str, int]()
     for item in script:
         if isinstance(item, str):
             liveness.step(NodeHeard(item))
@@ -59,7 +59,7 @@ def test_many_nodes_send_heartbeats_less_often() -> None:
 
 
 def test_time_in_which_the_manager_lagged_does_not_count() -> None:
-    liveness = Liveness(period_ms=10)
+    liveness = Liveness(period_ms=10, margin_ms=0)
     liveness.step(NodeHeard("a"))
     for now in range(10, 110, 10):  # no gap between two ticks is a stall
         liveness.step(LoopLagged(9))

@@ -27,6 +27,7 @@ from covey.option import Option
 from covey.statemachine import Tick
 from manager.dispatcher.events import (
     AcknowledgeStatuses,
+    CheckedIn,
     CommitApplied,
     Effect,
     EndSession,
@@ -34,6 +35,7 @@ from manager.dispatcher.events import (
     NodeDescribed,
     Registered,
     SendMembership,
+    SendPace,
     SendUpdate,
     SessionClosed,
     SignedOff,
@@ -178,7 +180,7 @@ def test_a_node_without_heartbeats_is_marked_down() -> None:
     register(sessions, "s", "n1")
     # N2 was only expected: agents come back late.
     assert marked_down(sessions) == [
-        (3000, "n1"),
+        (4500, "n1"),
         (15_000, "n2"),
     ]
 
@@ -195,7 +197,7 @@ def test_closing_a_replaced_session_has_no_effect() -> None:
     register(sessions, "s", "n1")
     register(sessions, "s2", "n1")
     sessions.step(SessionClosed("s"))
-    assert marked_down(sessions)[0] == (3000, "n1")
+    assert marked_down(sessions)[0] == (4500, "n1")
 
 
 def test_a_node_that_signs_off_is_marked_down_at_once() -> None:
@@ -230,7 +232,7 @@ def test_a_new_leader_knows_the_configured_heartbeat_from_the_start() -> None:
     assert [each for each in effects if isinstance(each, WriteNode)] == []
 
 
-def test_agents_learn_another_heartbeat_period_at_once() -> None:
+def test_the_oldest_agents_learn_another_heartbeat_period_by_a_new_session() -> None:
     tables = two_nodes_one_service()
     sessions = Sessions(tables)
     sessions.step(Tick(0))
@@ -244,7 +246,7 @@ def test_agents_learn_another_heartbeat_period_at_once() -> None:
             each for each in register(sessions, f"s{number}", "n1") if isinstance(each, StartSession)
         ]
         assert started.heartbeat_period_ms == period_ms
-        assert sessions.liveness.grace_ms == 3 * period_ms
+        assert sessions.liveness.grace_ms == 3 * period_ms + 1_500
 
 
 def test_agents_learn_each_step_of_a_rotation_of_the_root_at_once_or_when_they_connect() -> None:
@@ -435,3 +437,26 @@ def test_each_field_that_an_agent_reports_is_stored_from_its_own_level_on() -> N
             stored[level] = node.description, reported.status.pid
     at_3 = replace(latest, networking=NodeNetworking(encryption="kernel"))
     assert stored == {2: (replace(at_3, engine_version=""), 0), 3: (at_3, 0), 4: (latest, 7)}
+
+
+def test_another_heartbeat_period_ends_no_session() -> None:
+    tables = two_nodes_one_service()
+    sessions = Sessions(tables)
+    sessions.step(Registered("s", "n1", "192.0.2.9", DESCRIPTION, ClusterVersion(), takes_batches=True))
+    (cluster,) = tables.all(Cluster)
+    changed = change(tables, replace(cluster, spec=ClusterSpec(heartbeat_period_ms=500)))
+    assert sessions.step(CommitApplied(changed)) == [SendPace("s", 500, 0)]
+
+
+@pytest.mark.parametrize(
+    ("node_id", "session_id", "down_ms"),
+    [("n1", "s", 5_000), ("n1", "", 4_500), ("n1", "old", 4_500), ("n2", "s", 4_500)],
+)
+def test_a_check_in_counts_only_for_the_callers_own_session(
+    node_id: str, session_id: str, down_ms: int
+) -> None:
+    sessions = Sessions(two_nodes_one_service())
+    register(sessions, "s", "n1")
+    sessions.step(Tick(500))
+    sessions.step(CheckedIn(node_id, session_id))
+    assert marked_down(sessions) == [(down_ms, "n1"), (15_000, "n2")]

@@ -75,19 +75,19 @@ class Workers:
 def test_up_to_half_of_the_workers_lose_their_tasks_at_once(workers: int, silent: int) -> None:
     cluster = Workers(workers)
     cluster.cut(cluster.names[:silent])
-    cluster.run(3.1)
+    cluster.run(4.6)
     assert len(cluster.evicted_s) == silent
 
 
 @pytest.mark.parametrize("workers", [2, 3, 10])
-@pytest.mark.parametrize("cut_s", [2.2, 2.5, 3, 10, 50])
+@pytest.mark.parametrize("cut_s", [3.7, 4, 4.5, 10, 50])
 def test_workers_that_come_back_one_by_one_lose_nothing(workers: int, cut_s: float) -> None:
     cluster = Workers(workers)
     cluster.cut(cluster.names)
     cluster.run(cut_s)
     for name in reversed(cluster.names):
         cluster.silent.remove(name)
-        cluster.run(8 / workers if cut_s > 3 else 0)
+        cluster.run(8 / workers if cut_s > 4.5 else 0)
     cluster.run(90)
     assert (cluster.evicted_s, cluster.down()) == ({}, [])
 
@@ -100,11 +100,15 @@ def test_after_a_minute_evictions_are_rationed_and_cluster_status_says_so() -> N
     assert "not replaced for now: w0, w1, w2" in texts_of(mass_silence, cluster.tables)[0]
     cluster.run(90)
     first, second, third = sorted(cluster.evicted_s.values())
-    assert (62 <= first <= 63, second - first, third - second) == (True, pytest.approx(10), pytest.approx(10))
+    assert (63.5 <= first <= 64.5, second - first, third - second) == (
+        True,
+        pytest.approx(10),
+        pytest.approx(10),
+    )
     assert texts_of(mass_silence, cluster.tables) == []
 
 
-@pytest.mark.parametrize(("back_s", "evicted_s"), [(10, 63), (55, 71)])
+@pytest.mark.parametrize(("back_s", "evicted_s"), [(10, 64), (55, 71)])
 def test_nodes_that_stay_away_lose_their_tasks_together_after_the_hold(back_s: int, evicted_s: int) -> None:
     cluster = Workers(5)
     cluster.cut(cluster.names)
@@ -139,7 +143,7 @@ def test_workers_that_died_long_ago_do_not_count() -> None:
     for name in cluster.names[:4]:
         cluster.cut([name])
         cluster.run(70)
-        assert cluster.evicted_s[name] <= 3
+        assert cluster.evicted_s[name] <= 4.5
 
 
 def test_a_new_leader_goes_on_with_the_hold_and_ends_it() -> None:
@@ -154,7 +158,7 @@ def test_a_new_leader_goes_on_with_the_hold_and_ends_it() -> None:
 def test_nothing_is_held_while_older_managers_could_not_read_it() -> None:
     cluster = Workers(3, level=2)
     cluster.cut(cluster.names)
-    cluster.run(3.1)
+    cluster.run(4.6)
     assert len(cluster.evicted_s) == 3
 
 
@@ -187,5 +191,5 @@ def test_former_managers_do_not_hold_back_the_eviction_of_a_worker() -> None:
     cluster = recovered_without_w0_and_w1()
     cluster.run(2)
     cluster.cut(["w2"])
-    cluster.run(4)
+    cluster.run(5.5)
     assert list(cluster.evicted_s) == ["w2"]

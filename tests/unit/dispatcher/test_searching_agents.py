@@ -93,7 +93,7 @@ def test_a_new_leader_waits_for_an_agent_whose_first_session_came_to_nothing() -
 
 
 def test_a_leader_of_few_gives_a_new_session_no_extra_time() -> None:
-    assert marked_down([0, 2_000, 4_000], NodeRegistered) == ["2"]
+    assert marked_down([0, 4_000, 6_000], NodeRegistered) == ["2"]
 
 
 @pytest.mark.parametrize("managers", [MANAGERS, (LEADER,)], ids=["three", "one"])

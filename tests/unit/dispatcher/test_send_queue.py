@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from agent.session.manager_streams import unpack
+from agent.session.manager_streams import join_pieces, unpack
 from covey import limits
 from covey.v1.dispatcher_pb2 import CloneRefused, ManagerMessage
 from manager.dispatcher.send_queue import BACKLOG_BYTES, SESSION_QUEUE_MESSAGES_MAX, SendQueue
@@ -63,7 +63,7 @@ def test_a_backlog_is_reported_when_it_begins_and_when_it_has_been_sent() -> Non
     for _ in range(4):
         queue.put(message("x" * (BACKLOG_BYTES // 3)))
     assert reported == [True]
-    assert [len(each or ()) for each in drain(queue)] == [2, 2]
+    assert [len(each or ()) for each in drain(queue)] == [1, 1, 1, 1]
     assert reported == [True, False]
 
 
@@ -77,3 +77,19 @@ def test_an_agent_that_is_too_far_behind_is_disconnected(count: int, size: int) 
     queue.end("something else")
     assert drain(queue) == [None]
     assert f"{count} messages behind" in queue.reason
+
+
+def test_large_messages_go_in_pieces_and_keep_their_places() -> None:
+    queue, texts = (
+        SendQueue(),
+        ["a", "b" * 3 * limits.session_piece_bytes, "c" * limits.session_piece_bytes, "d"],
+    )
+    queue.takes_batches = queue.takes_pieces = True
+    for text in texts:
+        queue.put(message(text))
+    queue.end("")
+    begun, received = bytearray(), list[str]()
+    while (sent := asyncio.run(queue.next())) is not None:
+        assert sent.ByteSize() < limits.session_piece_bytes + 20
+        received += [each.clone_refused.reason for each in unpack(join_pieces(sent, begun))]
+    assert list(filter(None, received)) == texts

@@ -122,7 +122,7 @@ def test_nodes_have_time_to_find_their_new_leader() -> None:
     machine.step(Tick(0))
     machine.step(Registered("s", "n1", "192.0.2.9", described, ClusterVersion()))
     downs = []
-    grace_ms = limits.heartbeat_period_ms * limits.heartbeat_grace_periods
+    grace_ms = limits.heartbeat_period_ms * limits.heartbeat_grace_periods + limits.heartbeat_margin_ms
     for now_ms in range(0, 60_000, 500):
         effects = machine.step(Tick(now_ms))
         downs += [

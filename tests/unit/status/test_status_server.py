@@ -48,6 +48,7 @@ def ask(
     answers: Answers,
     *,
     local: bool = False,
+    silent_ms: int = 1234,
     asked: Callable[[str], None] = lambda _: None,
 ) -> pb.GetClusterStatusResponse:
     async def ask_other(address: str, only_local: bool) -> pb.GetClusterStatusResponse:
@@ -66,7 +67,7 @@ def ask(
                 "n1",
                 group,
                 ask_other,
-                lambda: 1234,
+                lambda: silent_ms,
                 last_audit=lambda: AuditSummary(at_ns=7, compared=3),
             )
             return await server.status(pb.GetClusterStatusRequest(local=local), Caller(Role.LOCAL))
@@ -231,3 +232,27 @@ def test_a_cluster_of_an_earlier_release_gets_a_note_and_no_advice() -> None:
     told = ask(filled_log(), None, {})
     assert "empty volume" in told.notes[0]
     assert not told.advice
+
+
+@pytest.mark.parametrize(
+    ("others_silent_ms", "said"),
+    [
+        (50, "the path between m1 (10.0.0.1:2377) and the leader m3 (10.0.0.3:2377) is broken"),
+        (9_000, "electing"),
+    ],
+)
+def test_there_is_no_election_while_another_manager_hears_the_leader(
+    others_silent_ms: int, said: str
+) -> None:
+    group = FakeGroup(MEMBERS[0], MEMBERS[1:])
+    group.leader = 0
+    other = pb.GetClusterStatusResponse(
+        answered_by="n2",
+        term=99,
+        leader_silent_ms=others_silent_ms,
+        managers=[pb.ManagerStatus(node_id="n3", leader=True)],
+    )
+    told = ask(leaderless_log(), group, {"10.0.0.2:2377": other}, silent_ms=9_000)
+    (advice,) = told.advice
+    assert said in advice
+    assert (told.has_quorum, told.managers[2].leader) == (True, said != "electing")
