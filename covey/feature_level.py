@@ -91,6 +91,7 @@ DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that 
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
 SINGLE_CONTAINERS = _feature(Service, "ended", "changes of one-off tasks")
+SIDECARS = _feature(Task, "owner_id", "a task in the network of another")
 CONTAINER_NAMES = Feature(5, "a name that no service can have, such as one with dots")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")

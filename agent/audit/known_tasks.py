@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from agent.runtime.runtime import HOST_NETNS, ContainerState, ObservedContainer
+from agent.runtime.runtime import ContainerState, ObservedContainer
 from agent.tasks.container import image_reference
 from agent.tasks.lifecycle import ContainerPhase, Goal
 from agent.tasks.task_record import TaskRecord
@@ -43,7 +43,7 @@ def known_tasks(records: Iterable[TaskRecord], revisions: Mapping[str, Revision]
         in_progress=frozenset(r.task.id for r in each if r.action is not None),
         assigned=frozenset(r.task.id for r in each if r.goal is not Goal.REMOVE),
         images=frozenset(_images(each, revisions)),
-        with_network=frozenset(r.task.id for r in each if r.netns != HOST_NETNS),
+        with_network=frozenset(r.task.id for r in each if r.has_own_network),
     )
 
 

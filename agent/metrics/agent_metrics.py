@@ -12,7 +12,6 @@ from agent.logs.forwarding.forwarder import ForwardingStats, forwarding_families
 from agent.proxy.proxy import Proxy
 from agent.proxy.traffic import route_families
 from agent.runtime.oci.cgroups import hierarchies
-from agent.runtime.runtime import HOST_NETNS
 from agent.tasks.io.action_stats import ActionStats
 from agent.tasks.lifecycle import ActionKind, ContainerPhase
 from agent.tasks.task_record import TaskRecord
@@ -62,7 +61,7 @@ def read_agent(
         health[record.health] += 1
         spec = revisions[record.task.revision_id].spec
         limit = spec.task.resources.limits.memory_bytes
-        own_network = record.netns != HOST_NETNS
+        own_network = record.has_own_network
         name = task_name(spec, record.task)
         running.append(RunningTask(record.task.id, spec.name, name, record.pid, own_network, limit))
     return AgentFacts(connected, states, health, running, actions)

@@ -50,6 +50,7 @@ Which file does what
 - `state`, `firewall`, `frame_statements`, `names`: the types for that, which are links, routes, FDB entries and nftables
   rules; and the names by which ours are recognised.
 - `plan`, `ops`: the operations that lead from what is there to what should be.
+- `self_managed`: what a container with NET_ADMIN has changed in its namespace is left alone.
 - `delta_dict`: dictionaries that know what changed in them, for tables with thousands of rows.
 - `stale_flows`: which conntrack entries must be deleted once an endpoint is gone.
 - `host_problems`: what on this host keeps networks from working, with the remedy. `packet_filter`: what other programs'

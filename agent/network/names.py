@@ -2,7 +2,8 @@
 
 In the node's own namespace, which belongs to the host, our links and tables begin with `covey_`, and nothing else there
 is ours. In the namespaces that we created, everything is ours, except for tables of other parts of the agent in a task's
-namespace (`covey_dns`). A link's name has at most 15 bytes, so the name of a task's link contains a hash of the task's
+namespace (`covey_dns`), and what a container manages itself (`self_managed`).
+A link's name has at most 15 bytes, so the name of a task's link contains a hash of the task's
 and network's ids.
 """
 
@@ -24,10 +25,13 @@ VIP_TABLE = "covey_vip"
 MESH_TABLE = "covey_mesh"
 GATEWAY_TABLE = "covey_gateway"
 RETURN_TABLE = "covey_return"
+HOST_RETURN_TABLE = "covey_host_return"
 EGRESS_TABLE = "covey_egress"
 UNDERLAY_TABLE = "covey_underlay"
 INVALID_TABLE = "covey_invalid"
-TABLES = frozenset({VIP_TABLE, MESH_TABLE, GATEWAY_TABLE, RETURN_TABLE, UNDERLAY_TABLE, INVALID_TABLE})
+TABLES = frozenset(
+    {VIP_TABLE, MESH_TABLE, GATEWAY_TABLE, RETURN_TABLE, HOST_RETURN_TABLE, UNDERLAY_TABLE, INVALID_TABLE}
+)
 """Tables of IPv4. IPv6 has the same, each with a `6` behind its name."""
 TABLES_IPV6 = frozenset(f"{name}6" for name in TABLES)
 TUNNELS_TABLE = "covey_tunnels"

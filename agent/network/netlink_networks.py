@@ -36,6 +36,7 @@ from .io.observe import macvlan_parents, observe_host, observe_node, with_sysctl
 from .io.port_reservations import HostPorts
 from .networks import NO_PROCESSES, NetworkFault, Networks, Sandbox
 from .reconcile_state import Attempt, Phase, ReconcileState, netns_of_sandboxes, require_data_address
+from .self_managed import as_built
 from .settings import NetworkSettings
 from .stale_flows import can_leave_stale_flows
 from .state import NODE
@@ -65,6 +66,7 @@ class NetlinkNetworks:
             lambda: self._state.host_requirements(settings.data_address),
             lambda: self._state.have,
             self._follow_host,
+            lambda: self._state.built,
         )
         self._cleaner = ConntrackCleaner(
             self._channels, self._run, lambda: self._state.facts, lambda name: name in self._state.have
@@ -120,6 +122,19 @@ class NetlinkNetworks:
             if (sandbox := state.sandboxes.get(task_id)) is not None:
                 state.sandboxes[task_id] = replace(sandbox, allow_from=allow_from)
                 self._converge({NODE})
+
+        await self._run(work)
+
+    async def leave_alone(self, task_id: str) -> None:
+        """See `Networks.leave_alone`."""
+        state = self._state
+
+        def work() -> None:
+            if (sandbox := state.sandboxes.get(task_id)) is not None and not sandbox.self_managed:
+                self._converge({task_id})  # what is missing now would never be made
+                state.sandboxes[task_id] = replace(sandbox, self_managed=True)
+                self._converge({task_id})
+                self._monitor.check_rule_order()
 
         await self._run(work)
 
@@ -398,7 +413,9 @@ class NetlinkNetworks:
                 name: with_sysctls(self._channels, name, each, attempt.want.get(name))
                 for name, each in attempt.have.items()
             }
-            attempt = replace(attempt, have=have)
+            attempt = replace(
+                attempt, have=as_built(have, attempt.want, self._state.self_managed(attempt.want))
+            )
         try:
             apply_plan(self._channels, steps := attempt.plan())
         except BaseException:

@@ -49,6 +49,8 @@ class Sandbox:
 
     `places` is for tasks whose networks change while they run: the id of the network of each interface by its number,
     `bridge` for the gateway, and "" for a number that is free.
+
+    It is `self_managed` once a container that can change it has been started in it (`agent.network.self_managed`).
     """
 
     task_id: str
@@ -58,6 +60,8 @@ class Sandbox:
     allow_from: tuple[str, ...] = ()
     on_bridge: bool = False
     places: tuple[str, ...] = ()
+
+    self_managed: bool = False
 
     def place_of(self, network_id: str) -> int:
         """The number of its interface to a network."""
@@ -99,6 +103,10 @@ class Networks(Protocol):
 
     async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
         """Replace the allow list of the task's host-mode ports, also for open connections. No error if it is not here."""
+        ...
+
+    async def leave_alone(self, task_id: str) -> None:
+        """Make the task's namespace `self_managed`. No error if it is not here."""
         ...
 
     async def wait_drained(self, pid: int) -> None:

@@ -87,6 +87,9 @@ class ReconcileState:
     have: dict[str, Netns] = field(default_factory=dict[str, Netns])
     unbound: tuple[str, ...] = ()
     facts: NetworkFacts | None = None
+    built: dict[str, Netns] = field(
+        default_factory=dict[str, Netns]
+    )  # the self-managed namespaces, as we left them
     _gone: dict[str, GoneAddresses] = field(default_factory=dict[str, GoneAddresses])  # by network
     _excluded_tasks: frozenset[str] = frozenset()  # of the last attempt that succeeded
     _remote_vteps: frozenset[str] | None = None  # that the node's firewall lets in
@@ -126,6 +129,12 @@ class ReconcileState:
             require_data_address(host)
         taken = [*foreign_routes, *self.host_requirements(host.vtep).subnets]
         found = gateway.recover(node, taken) or gateway.choose(taken, self.gateway_subnet)
+        if self.facts is not None and self.facts.gateway.subnet == found.subnet:
+            # A container that has deleted its interface must not get a new one, for another address.
+            kept = {
+                task: own for task, own in self.facts.gateway.task_addresses.items() if task in self.built
+            }
+            found = replace(found, task_addresses={**found.task_addresses, **kept})
         self.have, self.unbound = dict(node), unbound
         self.facts = NetworkFacts(host, found)
 
@@ -152,13 +161,20 @@ class ReconcileState:
             excluded_tasks=frozenset(excluded),
         )
 
+    def self_managed(self, want: Namespaces) -> dict[str, Netns]:
+        """The self-managed ones of these namespaces, as they were built. An earlier agent has built what is wanted."""
+        names = (name for name in want if name in self.sandboxes and self.sandboxes[name].self_managed)
+        return {name: self.built.get(name, want[name]) for name in names}
+
     def succeed(self, attempt: Attempt) -> None:
         """The kernel holds what the attempt wanted."""
         assert self.facts is not None, "an attempt begins with facts"
         for name in attempt.names - attempt.want.keys():
             self.have.pop(name, None)
+            self.built.pop(name, None)
             self.facts.cache.forget_task(name)
         self.have.update(attempt.want)
+        self.built.update({name: attempt.want[name] for name in self.self_managed(attempt.want)})
         self.unbound = tuple(name for name in self.unbound if name not in attempt.names)
         self._excluded_tasks = attempt.excluded_tasks
         if NODE in attempt.names:

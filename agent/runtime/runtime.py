@@ -68,6 +68,7 @@ class Container(Struct, frozen=True, kw_only=True):
     - `devices`: those of the spec, and those that are reserved for the task. The node allows them.
     - `netns`: the path of the network namespace to join, `HOST_NETNS`, or empty for a new one without interfaces.
     - `resolv_conf`, `hosts`: the contents of these files; empty leaves the image's own.
+    - `network_files_of`: the container whose two files it has instead. `pidns`: the path of a PID namespace to join.
     - `stop_signal`: saved for the next agent (`ObservedContainer.stop_signal`).
     - `mounts`: an anonymous volume (kind volume, no source) is removed with the container.
     - `files`, `secret_variables`: secrets and configs. They are gone once the container has ended.
@@ -92,6 +93,8 @@ class Container(Struct, frozen=True, kw_only=True):
     netns: str = ""
     resolv_conf: str = ""
     hosts: str = ""
+    network_files_of: str = ""
+    pidns: str = ""
     labels: dict[str, str] = {}
     stop_signal: str = ""
     log: LogLimits = LogLimits()

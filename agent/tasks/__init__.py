@@ -25,6 +25,7 @@ Also here:
 * `task_files.py`: the secrets and configs of a task. Their data is in memory only until the container is created.
 * `volume_exclusion.py`: when a task has to wait for another one that has its volume.
 * `one_offs.py`: the tasks of a one-off share their files, and follow changes of their networks and limits.
+* `sidecars.py`: tasks in the network of another start after it, and end before it.
 * `kept_volumes.py`: which volumes no prune removes.
 * `concurrency_limits.py`: how many actions may run at once, and which goes first.
 * `table_queue.py`: applies network tables to the kernel and the DNS server, one at a time for each network.

@@ -1,6 +1,7 @@
 """Builds the actions of tasks: fills in everything that is needed to perform them."""
 
 import dataclasses
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -9,11 +10,12 @@ from agent.dns.feed import Resolver
 from agent.health.check import check_of, with_early_checks
 from agent.network.networks import Sandbox
 from covey.model.one_offs import follows_docker
+from covey.model.sidecars import manages_network
 from covey.model.signals import signal_number
 from covey.model.states import HealthState
 
 from .assignment_cache import REDACTED, AssignmentCache
-from .container import build_container, image_reference, uses_host_network
+from .container import JoinedContainer, build_container, image_reference, uses_host_network
 from .container_files import NodeFacts, build_resolver, own_addresses
 from .events import (
     Action,
@@ -25,13 +27,15 @@ from .events import (
     FetchFiles,
     PullImage,
     RemoveContainer,
+    RestoreNetworks,
     SignalContainer,
     StartContainer,
     UpdateContainer,
 )
 from .lifecycle import ActionKind, Goal
+from .sidecars import network_holder
 from .task_files import container_files, secret_variables, wanted_files
-from .task_record import TaskRecord
+from .task_record import TASK_TABLE_WAIT_MS, TaskRecord
 from .volume_exclusion import volume_use
 
 
@@ -41,6 +45,7 @@ class ActionBuilder:
 
     node: NodeFacts
     assignments: AssignmentCache
+    records: Mapping[str, TaskRecord]
 
     def build(self, record: TaskRecord, kind: ActionKind) -> Action:
         """The action of this kind for a task. Updates the `record` with what the action will change.
@@ -60,12 +65,7 @@ class ActionBuilder:
                     task_id, image_reference(spec), auth, spec.pull, spec.image_from_cluster, known
                 )
             case ActionKind.ATTACH:
-                sandbox = self.next_sandbox(record)
-                # From now on parts of the network may exist. `netns` is set once all of it does.
-                record.network_exists = True
-                record.netns = ""
-                record.awaited_networks = frozenset(a.network.id for a in sandbox.attachments)
-                return AttachNetwork(task_id, None if self.uses_host_network(record) else sandbox)
+                return self._attach(record)
             case ActionKind.FETCH:
                 spec = self.assignments.revision_of(record.task).spec.task.container
                 return FetchFiles(task_id, wanted_files(spec))
@@ -74,7 +74,7 @@ class ActionBuilder:
             case ActionKind.UPDATE:
                 return self._update(record)
             case ActionKind.START:
-                return StartContainer(task_id)
+                return self._start(record)
             case ActionKind.CLOSE_PORTS:
                 return ClosePorts(task_id)
             case ActionKind.DRAIN:
@@ -89,6 +89,31 @@ class ActionBuilder:
             case _:
                 return RemoveContainer(task_id, record.goal is Goal.REMOVE)
 
+    def _attach(self, record: TaskRecord) -> AttachNetwork:
+        sandbox = self.next_sandbox(record)
+        # From now on parts of the network may exist. `netns` is set once all of it does.
+        record.network_exists = True
+        record.netns = ""
+        record.awaited_networks = frozenset(a.network.id for a in sandbox.attachments)
+        if record.task.owner_id:
+            return AttachNetwork(record.task.id, None, self.records[record.task.owner_id].netns)
+        return AttachNetwork(record.task.id, None if self.shares_network(record) else sandbox)
+
+    def _start(self, record: TaskRecord) -> StartContainer:
+        if not manages_network(self.assignments.revision_of(record.task).spec.task.container):
+            return StartContainer(record.task.id)
+        holder = network_holder(record, self.records)
+        holder.self_managed = True
+        holder.sandbox = holder.sandbox and dataclasses.replace(holder.sandbox, self_managed=True)
+        return StartContainer(record.task.id, holder.task.id)
+
+    def _joined(self, record: TaskRecord) -> JoinedContainer | None:
+        if not record.task.owner_id:
+            return None
+        owner, holder = self.records[record.task.owner_id], network_holder(record, self.records).task
+        spec = self.assignments.revision_of(owner.task).spec.task.container
+        return JoinedContainer(spec, owner.pid, holder, self.assignments.expanded_revision(holder))
+
     def _create(self, record: TaskRecord) -> CreateContainer:
         revision = self.assignments.expanded_revision(record.task)
         sandbox = self.sandbox(record)
@@ -96,7 +121,14 @@ class ActionBuilder:
         assert record.image is not None, "the image is pulled before"
         addresses = own_addresses(sandbox, record.gateway_addresses)
         container = build_container(
-            record.task, revision, self.node, record.image, addresses, record.netns, resolver
+            record.task,
+            revision,
+            self.node,
+            record.image,
+            addresses,
+            record.netns,
+            resolver,
+            self._joined(record),
         )
         if record.files:
             spec, facts = revision.spec.task.container, None
@@ -128,7 +160,7 @@ class ActionBuilder:
         assert record.one_off is not None, "only one-off tasks are updated"
         limits = None if task.resources.limits == record.one_off.limits else task.resources.limits
         record.one_off = replace(record.one_off, limits=task.resources.limits)
-        changed = None if sandbox == before or self.uses_host_network(record) else sandbox
+        changed = None if sandbox == before or self.shares_network(record) else sandbox
         return UpdateContainer(
             record.task.id, limits, changed, self.resolver(record, sandbox), task.container.hosts, self.node
         )
@@ -143,17 +175,36 @@ class ActionBuilder:
 
     def sandbox(self, record: TaskRecord, *, complete: bool = True) -> Sandbox:
         """The task's networks. With `complete` False, those that the managers have sent so far."""
-        return self.assignments.sandbox(
+        sandbox = self.assignments.sandbox(
             record.task, self.assignments.revision_of(record.task), complete=complete
         )
+        return dataclasses.replace(sandbox, self_managed=True) if record.self_managed else sandbox
 
-    def uses_host_network(self, record: TaskRecord) -> bool:
-        """Whether the task's container shares the node's network namespace."""
-        return uses_host_network(self.assignments.revision_of(record.task))
+    def shares_network(self, record: TaskRecord) -> bool:
+        """Whether the task's container is in the network namespace of its node, or of another task."""
+        return bool(record.task.owner_id) or uses_host_network(self.assignments.revision_of(record.task))
+
+    def restore_networks(self, now_ms: int) -> RestoreNetworks:
+        """The networks that the tasks have from before a restart of the agent."""
+        own = [
+            each for each in self.records.values() if each.network_exists and not self.shares_network(each)
+        ]
+        sandboxes = tuple(self._restored_sandbox(record, now_ms) for record in own)
+        resolvers = tuple(filter(None, map(self.resolver, own, sandboxes)))
+        return RestoreNetworks(tuple(self.assignments.networks.values()), sandboxes, resolvers)
+
+    def _restored_sandbox(self, record: TaskRecord, now_ms: int) -> Sandbox:
+        """A task that is to stop gets no published ports."""
+        sandbox = self.next_sandbox(record, complete=False)
+        record.awaited_networks = frozenset(attachment.network.id for attachment in sandbox.attachments)
+        record.start_deadline_ms = now_ms + TASK_TABLE_WAIT_MS
+        drains = record.goal >= Goal.STOP and record.drain.drain_time_ms
+        record.allow_from = sandbox.allow_from
+        return dataclasses.replace(sandbox, host_ports=()) if drains else sandbox
 
     def resolver(self, record: TaskRecord, sandbox: Sandbox) -> Resolver | None:
         """The DNS resolver of the task's container; None if it uses the node's own name servers, or none."""
-        if sandbox.loopback_only or self.uses_host_network(record):
+        if sandbox.loopback_only or self.shares_network(record):
             return None
         spec = self.assignments.revision_of(record.task).spec.task.container
         return build_resolver(sandbox, record.netns, spec, self.node)

@@ -6,6 +6,7 @@ without `=` removes it.
 """
 
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -23,6 +24,7 @@ from covey.model.names import container_id, container_name, task_name
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import anonymous_volume_name
 from covey.model.secret_variables import variables_of
+from covey.model.sidecars import OWNERS_PROCESSES
 from covey.model.signals import signal_number
 from covey.model.specs import FORWARDING_DRIVERS, ContainerSpec, Device, LogConfig, Mount
 from covey.model.states import MountKind
@@ -33,6 +35,15 @@ from .container_files import NodeFacts, hostname_of, hosts_file, static_resolv_c
 from .one_offs import owner_of
 
 PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+class JoinedContainer(NamedTuple):
+    """The spec and the first process of a sidecar's owner. `holder` is the task that the network belongs to."""
+
+    spec: ContainerSpec
+    pid: int
+    holder: Task
+    holder_revision: Revision
 
 
 def image_reference(spec: ContainerSpec) -> str:
@@ -50,6 +61,7 @@ def build_container(
     own_addresses: tuple[str, ...],
     netns: str,
     resolver: Resolver | None,
+    joined: JoinedContainer | None = None,
 ) -> Container:
     """Everything that the runtime needs to run `task`. Its host name resolves to `own_addresses`.
 
@@ -59,8 +71,7 @@ def build_container(
     """
     spec = revision.spec.task.container
     _check_allowed(spec, node)
-    shared = uses_host_network(revision)
-    hostname = hostname_of(container_id(revision.spec, task), spec, node if shared else None)
+    shared, hostname = uses_host_network(revision), _hostname(task, revision, node, joined)
     log = with_node_default(spec.log, node.log)
     container = Container(
         id=task.id,
@@ -87,9 +98,25 @@ def build_container(
         exposed_ports=image.config.exposed_ports,
         entrypoint=_entrypoint(spec, image.config),
     )
-    return _with_owner(
-        replace(container, log_origin=_log_origin(container, log, task, revision, node)), revision
+    container = replace(container, log_origin=_log_origin(container, log, task, revision, node))
+    return _with_owner(_joining(container, joined, node) if joined else container, revision)
+
+
+def _hostname(task: Task, revision: Revision, node: NodeFacts, joined: JoinedContainer | None) -> str:
+    if joined is not None:
+        task, revision = joined.holder, joined.holder_revision
+    spec = revision.spec
+    return hostname_of(
+        container_id(spec, task), spec.task.container, node if uses_host_network(revision) else None
     )
+
+
+def _joining(container: Container, joined: JoinedContainer, node: NodeFacts) -> Container:
+    """Return the container of a sidecar. It can reach what its owner has, so the node must still allow that."""
+    for spec in (joined.spec, joined.holder_revision.spec.task.container):
+        _check_allowed(spec, node)
+    pidns = f"/proc/{joined.pid}/ns/pid" if container.spec.pid_mode == OWNERS_PROCESSES else ""
+    return replace(container, resolv_conf="", hosts="", network_files_of=joined.holder.id, pidns=pidns)
 
 
 def _with_owner(container: Container, revision: Revision) -> Container:

@@ -15,7 +15,7 @@ from agent.health.check import Check
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import LocalImage
 from agent.network.networks import Sandbox
-from agent.runtime.runtime import Container, Exit, ObservedContainer
+from agent.runtime.runtime import HOST_NETNS, Container, Exit, ObservedContainer
 from covey.model.assignments import Assignments, AssignmentSet, TaskReport
 from covey.model.objects import Network, TaskStatus, Timeline
 from covey.model.reasons import TaskReason
@@ -62,6 +62,8 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     reason: str = ""
     image_volumes: bool | None = None  # of its status too, and kept apart for the same reason
     one_off: OneOffRun | None = None
+    owner_id: str = ""
+    self_managed: bool = False  # see `Sandbox`
 
 
 class FailureKind(Enum):
@@ -201,13 +203,14 @@ class PullImage(Struct, frozen=True):
 
 
 class AttachNetwork(Struct, frozen=True):
-    """Build the task's network namespace. Without a `sandbox` the task shares the node's.
+    """Build the task's network namespace. Without a `sandbox` the task has the `shared` one: the node's, or its owner's.
 
     The result is an AttachedNetwork.
     """
 
     task_id: str
     sandbox: Sandbox | None
+    shared: str = HOST_NETNS
 
 
 class FetchFiles(Struct, frozen=True):
@@ -240,9 +243,10 @@ class UpdateContainer(Struct, frozen=True):
 
 
 class StartContainer(Struct, frozen=True):
-    """Start the container, which is created."""
+    """Start the container, which is created. `manages` is the task whose network it can change, if any."""
 
     task_id: str
+    manages: str = ""
 
 
 class ClosePorts(Struct, frozen=True):

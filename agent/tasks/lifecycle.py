@@ -109,6 +109,8 @@ class Situation(Struct, frozen=True, gc=False, kw_only=True):
     tables_in_force: bool = True  # of all the task's networks
     volumes_free: bool = True  # no task that has to end first has a volume that it writes to
     files_in_use: bool = False  # another container of its one-off task has not ended
+    awaits_owner: bool = False  # it is a sidecar, and its owner is not up
+    has_sidecars: bool = False  # containers of other tasks are in its network
     outdated: bool = False  # the networks or limits of its one-off task may have changed
     failed: bool = False  # an action has failed for good
     drain: DrainPhase = DrainPhase.DRAINED  # matters only for a container that is to stop
@@ -131,6 +133,8 @@ class LifecycleRule(Struct, frozen=True):
     tables_in_force: bool | None = None
     volumes_free: bool | None = None
     files_in_use: bool | None = None
+    awaits_owner: bool | None = None
+    has_sidecars: bool | None = None
     outdated: bool | None = None
     failed: bool | None = None
     drain: DrainPhase | None = None
@@ -151,6 +155,8 @@ class LifecycleRule(Struct, frozen=True):
             and (self.tables_in_force is None or now.tables_in_force is self.tables_in_force)
             and (self.volumes_free is None or now.volumes_free is self.volumes_free)
             and (self.files_in_use is None or now.files_in_use is self.files_in_use)
+            and (self.awaits_owner is None or now.awaits_owner is self.awaits_owner)
+            and (self.has_sidecars is None or now.has_sidecars is self.has_sidecars)
             and (self.outdated is None or now.outdated is self.outdated)
             and (self.failed is None or now.failed is self.failed)
             and (self.drain is None or now.drain is self.drain)
@@ -201,6 +207,7 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_STOP, RUNNING, UP, ActionKind.CLOSE_PORTS, drain=DrainPhase.PORTS_OPEN),
     Rule(TO_STOP, RUNNING, UP, Wait(), drain=DrainPhase.AWAITING_WITHDRAWAL),
     Rule(TO_STOP, RUNNING, UP, ActionKind.DRAIN, drain=DrainPhase.CONNECTIONS_OPEN),
+    Rule(TO_STOP, NOT_ENDED, UP, Wait(), has_sidecars=True),
     Rule(TO_STOP, NOT_ENDED, UP, ActionKind.SIGNAL),
     Rule(TO_STOP, STARTED, EXITED, EnterState(S.COMPLETE), job_done=True),
     Rule(TO_STOP, PREPARING | READY, EXITED, ActionKind.REMOVE),  # half made: a process of it may still wait
@@ -214,12 +221,14 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_RUN, RUNNING, UP, ActionKind.CLOSE_PORTS, drain=DrainPhase.PORTS_OPEN, health=UNWELL),
     Rule(TO_RUN, RUNNING, UP, Wait(), drain=DrainPhase.AWAITING_WITHDRAWAL, health=UNWELL),
     Rule(TO_RUN, RUNNING, UP, ActionKind.DRAIN, drain=DrainPhase.CONNECTIONS_OPEN, health=UNWELL),
+    Rule(TO_RUN, STARTED, UP, Wait(), has_sidecars=True, health=UNWELL),
     Rule(TO_RUN, STARTED, UP, ActionKind.SIGNAL, health=UNWELL),
     Rule(TO_RUN, STARTED, EXITED, EnterState(S.FAILED), health=UNWELL),
     # The task is prepared.
     Rule(TO_RUN, NEW, None, EnterState(S.ACCEPTED)),
     Rule(TO_RUN, ACCEPTED, None, EnterState(S.PREPARING)),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.PULL, image_present=False),
+    Rule(TO_RUN, PREPARING | READY, ABSENT, Wait(), awaits_owner=True),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.ATTACH, network_ready=False),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.FETCH, files_missing=True),
     Rule(TO_RUN, PREPARING | READY, ABSENT, Wait(), files_in_use=True),
@@ -228,6 +237,7 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_RUN, PREPARING, CREATED | UP, EnterState(S.READY)),
     Rule(TO_RUN, READY | STARTED, CREATED | UP, ActionKind.UPDATE, outdated=True),
     # The task is started. STARTING is saved before the start, so that no task is started twice.
+    Rule(TO_RUN, READY, CREATED, Wait(), awaits_owner=True),
     Rule(TO_START, READY, CREATED, EnterState(S.STARTING), tables_in_force=True, volumes_free=True),
     Rule(TO_RUN, READY, UP, EnterState(S.STARTING)),
     Rule(TO_RUN, READY, CREATED, Wait()),
@@ -239,6 +249,7 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_RUN, STARTED, None, EnterState(S.FAILED)),  # its container is gone, and nobody saw how it ended
     # The task has ended. Its network goes at once; its container stays, with its log, until the managers remove the task.
     Rule(None, ENDED, CREATED | UP, ActionKind.REMOVE),
+    Rule(None, ENDED, None, Wait(), has_sidecars=True),
     Rule(None, ENDED, None, ActionKind.DETACH, network_exists=True),
     Rule(TO_REMOVE, ENDED, EXITED, ActionKind.REMOVE),
     Rule(TO_REMOVE, ENDED, None, ActionKind.FORGET),

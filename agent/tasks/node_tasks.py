@@ -4,7 +4,6 @@ Every event ends in `_advance`, which asks the lifecycle for the next step of a 
 task has to wait.
 """
 
-import dataclasses
 import heapq
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -13,7 +12,6 @@ from msgspec.structs import replace
 
 from agent.health.health_checks import HealthChecks, ProbeFinished
 from agent.health.monitor import HealthMonitor
-from agent.network.networks import Sandbox
 from covey import limits
 from covey.errors import Refused, Unavailable
 from covey.model.assignments import Assignments, TaskReport
@@ -47,8 +45,8 @@ from .events import (
     RemoveOrphans,
     ReportStatus,
     ResolvConfRead,
-    RestoreNetworks,
     SaveRow,
+    StartContainer,
     StateRestored,
     StopPlanned,
     TasksWithdrawn,
@@ -71,7 +69,8 @@ from .lifecycle import (
 )
 from .one_offs import files_are_in_use, may_be_changed_by, new_run
 from .restore import grace_period_ms, recover_records
-from .task_record import NO_MONITOR, TASK_TABLE_WAIT_MS, TaskRecord, printable
+from .sidecars import NodeSidecars
+from .task_record import NO_MONITOR, TaskRecord, printable
 from .volume_exclusion import reason_to_wait
 
 TASK_PROGRESS_REPORT_MS = 1_000  # after which an agent reports a step of a task that has led to no new state
@@ -104,6 +103,7 @@ class NodeTasks:
     _wakeups: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
     _awaiting_volumes: set[str] = field(default_factory=set[str])
     _awaiting_files: set[str] = field(default_factory=set[str])
+    _sidecars: NodeSidecars = field(default_factory=NodeSidecars)
     _effects: list[Effect] = field(default_factory=list[Effect])
 
     @property
@@ -116,7 +116,7 @@ class NodeTasks:
 
     @property
     def _builder(self) -> ActionBuilder:
-        return ActionBuilder(self.node, self.assignments)
+        return ActionBuilder(self.node, self.assignments, self.records)
 
     def has_ended(self, task_id: str) -> bool:
         """Whether the task's container writes nothing more: it has ended, or the task is not on this node."""
@@ -164,6 +164,11 @@ class NodeTasks:
         waiting, self._awaiting_files = self._awaiting_files, set()
         for task_id in sorted(id for id in waiting if id in self.records):
             self._advance(self.records[task_id])
+        while changed := list(self._sidecars.changed(self.records, self.now_ms)):
+            for record, goal in changed:
+                self._raise_goal(record, goal)
+                if record.task.id in self.records:
+                    self._advance(record)
         self._start_queued()
         self._start_where_volumes_are_free()
         self._effects += self.checks.due_probes(self.now_ms)
@@ -176,17 +181,8 @@ class NodeTasks:
         assert not self.records, "the state is restored once, before anything else"
         self.assignments.load(event.assigned)
         self.records, orphans = recover_records(self.assignments, event)
-        sandboxes = tuple(
-            self._restored_sandbox(record)
-            for record in self.records.values()
-            if record.network_exists and not self._builder.uses_host_network(record)
-        )
-        resolvers = tuple(
-            resolver
-            for sandbox in sandboxes
-            if (resolver := self._builder.resolver(self.records[sandbox.task_id], sandbox)) is not None
-        )
-        self._effects.append(RestoreNetworks(tuple(self.assignments.networks.values()), sandboxes, resolvers))
+        self._sidecars.add(*self.records.values())
+        self._effects.append(self._builder.restore_networks(self.now_ms))
         if orphans:
             self._effects.append(RemoveOrphans(orphans))
         for record in list(self.records.values()):
@@ -220,15 +216,6 @@ class NodeTasks:
                 resolver = self._builder.resolver(record, self._builder.sandbox(record, complete=False))
                 if resolver is not None and any(each.from_node for each in resolver.upstreams):
                     self._effects.append(UpdateResolver(resolver))
-
-    def _restored_sandbox(self, record: TaskRecord) -> Sandbox:
-        """The network of a task that has one from before the restart. A task that is to stop gets no published ports."""
-        sandbox = self._builder.next_sandbox(record, complete=False)
-        record.awaited_networks = frozenset(attachment.network.id for attachment in sandbox.attachments)
-        record.start_deadline_ms = self.now_ms + TASK_TABLE_WAIT_MS
-        drains = record.goal >= Goal.STOP and record.drain.drain_time_ms
-        record.allow_from = sandbox.allow_from
-        return dataclasses.replace(sandbox, host_ports=()) if drains else sandbox
 
     def _follow_allow_list(self, record: TaskRecord) -> None:
         """Tell the networks if the task's allow list has changed. While it is being attached, that has to wait."""
@@ -300,6 +287,7 @@ class NodeTasks:
         record.drain.update(self.assignments, task)
         record.one_off = new_run(self.assignments.revisions.get(task.revision_id), self.records.values())
         self.records[task.id] = record
+        self._sidecars.add(record)
         self._effects.append(SaveRow("local", task.id, record.saved_state))
         self._advance(record)
 
@@ -336,6 +324,7 @@ class NodeTasks:
             record.files_in_use = files_are_in_use(record, self.records.values())
             if record.files_in_use:
                 self._awaiting_files.add(record.task.id)
+            self._sidecars.refresh(record, self.records)
             situation = record.situation(self.now_ms, self.ready_networks, volumes_free=volumes_free)
             match next_step(situation):
                 case EnterState(state):
@@ -346,6 +335,10 @@ class NodeTasks:
                     self._enter_state(record, S.COMPLETE if succeeded else S.FAILED)
                 case Wait():
                     self._set_timer(record, situation)
+                    if situation.awaits_owner and record.one_off is None:
+                        self._report_problem(
+                            record, "owner", "waits until the owner of its network is up and healthy"
+                        )
                     if _lacks_only_volumes(situation):
                         self._awaiting_volumes.add(record.task.id)
                     return
@@ -429,6 +422,8 @@ class NodeTasks:
         record.action = kind
         if isinstance(action, AttachNetwork) and action.sandbox is not None:
             record.allow_from = action.sandbox.allow_from
+        elif isinstance(action, StartContainer) and action.manages:
+            self._effects.append(SaveRow("local", action.manages, self.records[action.manages].saved_state))
         self._effects.append(action)
         if kind is ActionKind.SIGNAL:
             self._reach(record, Stage.DRAINED)
@@ -551,7 +546,7 @@ class NodeTasks:
             self._report_problem(record, monitor.failure_kind, f"its health check fails: {monitor.failure}")
 
     def _report_problem(self, record: TaskRecord, kind: str, text: str) -> None:
-        """Report a problem with the health check, if its `kind` is not the one reported last."""
+        """Report why a task does not get on, if its `kind` is not the one reported last."""
         if kind != record.reported_problem:
             record.reported_problem = kind
             record.status = replace(record.status, err=printable(text), reason="")

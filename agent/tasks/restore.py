@@ -8,6 +8,7 @@ from agent.runtime.runtime import ContainerState, ObservedContainer
 from covey import limits
 from covey.errors import CoveyError
 from covey.model.objects import Revision, Task, TaskStatus
+from covey.model.sidecars import manages_network
 from covey.model.states import HealthState, TaskState
 
 from .assignment_cache import AssignmentCache
@@ -76,6 +77,11 @@ def _assigned(
     record.drain.update(assignments, task)
     record.grace_ms = grace_period_ms(assignments.revisions.get(task.revision_id))
     record.volumes = saved.volumes
+    revision = assignments.revisions.get(task.revision_id)
+    manages = revision is not None and manages_network(
+        revision.spec.task.container
+    )  # earlier releases did not save it
+    record.self_managed = saved.self_managed or (manages and saved.status.state >= TaskState.STARTING)
     if container is not None and record.volumes is None:  # an earlier release did not save them
         with suppress(CoveyError):  # then the container says which it has
             record.volumes = volume_use(task, assignments.expanded_revision(task))
@@ -87,7 +93,11 @@ def _assigned(
 def _removed(task_id: str, saved: SavedTaskState, container: ObservedContainer | None) -> TaskRecord:
     """A task that the managers have removed, but of which something is left on the host."""
     record = TaskRecord(
-        Task(id=task_id), Goal.REMOVE, _status(saved), netns=saved.netns, volumes=saved.volumes
+        Task(id=task_id, owner_id=saved.owner_id),
+        Goal.REMOVE,
+        _status(saved),
+        netns=saved.netns,
+        volumes=saved.volumes,
     )
     record.grace_ms = saved.grace_ms or grace_period_ms(None)
     if container is not None:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from agent.health.check import Check
 from agent.images.images import LocalImage
 from agent.network.networks import Sandbox
-from agent.runtime.runtime import Exit
+from agent.runtime.runtime import HOST_NETNS, Exit
 from covey import limits
 from covey.model.objects import Revision, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason
@@ -81,6 +81,11 @@ class TaskRecord:
     update_error: str = ""
     files_in_use: bool = False
 
+    # A sidecar, or an owner
+    awaits_owner: bool = False
+    ends_with_owner: bool = False
+    has_sidecars: bool = False
+
     # Secrets and configs
     has_files: bool = False  # known from the pull on
     files: tuple[FetchedFile, ...] | None = None  # in memory until the container has them
@@ -88,6 +93,7 @@ class TaskRecord:
     # The network
     network_exists: bool = False  # some part of its network namespace may exist
     netns: str = ""  # the path of the namespace, once it is complete
+    self_managed: bool = False  # see `Sandbox`
     gateway_addresses: tuple[
         str, ...
     ] = ()  # its addresses on the gateway bridge, until the container is created
@@ -140,12 +146,19 @@ class TaskRecord:
             tables_in_force=has_tables or now_ms >= self.start_deadline_ms,
             volumes_free=volumes_free or self.volumes is None or not self.volumes.writable,
             files_in_use=self.files_in_use,
+            awaits_owner=self.awaits_owner,
+            has_sidecars=self.has_sidecars,
             outdated=self.outdated,
             failed=self.failure is not None,
             drain=self.drain.phase(now_ms),
             health=self.health,
             job_done=self.job_done,
         )
+
+    @property
+    def has_own_network(self) -> bool:
+        """Whether its network namespace is neither the node's nor another task's."""
+        return self.netns != HOST_NETNS and not self.task.owner_id
 
     @property
     def shown_health(self) -> HealthState:
@@ -249,6 +262,8 @@ class TaskRecord:
             self.status.reason,
             self.status.image_volumes,
             self.one_off,
+            self.task.owner_id,
+            self.self_managed,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
@@ -276,6 +291,8 @@ class TaskRecord:
             return self.failure.text, self.failure.reason
         if self.unhealthy_reason and state is S.FAILED:
             return self.unhealthy_reason, TaskReason.UNHEALTHY
+        if self.ends_with_owner and state is S.SHUTDOWN:
+            return "stopped with the task whose network it shares", ""
         if self.exit is None:
             return (LOST, TaskReason.LOST) if state is S.FAILED else ("", "")
         if state in (S.COMPLETE, S.SHUTDOWN):

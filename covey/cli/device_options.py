@@ -41,8 +41,9 @@ SINGLE_DEVICE_OPTIONS = (
     ),
     SingleOption(
         "--pid",
-        _NAMESPACE,
-        "With host, share the processes of the node, which must allow it. [default: private]",
+        ParsedType("mode", devices.pid_mode),
+        "With host, share the processes of the node, which must allow it. `covey run` also takes container:NAME, beside "
+        "the same --network. [default: private]",
     ),
     SingleOption(
         "--ipc",

@@ -188,6 +188,11 @@ SINGLE_OPTIONS = (
         "How long a run of a job may take, with all its tasks and restarts. Then it is stopped, and has failed. "
         "[default: none]",
     ),
+    SingleOption(
+        "--network-of",
+        ParsedType("service", str),
+        "Run as a sidecar: in the network of this other service, and on its node. Both have one replica. '' ends that.",
+    ),
     *BACKUP_OPTIONS,
     SingleOption(
         "--linger",

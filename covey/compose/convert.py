@@ -40,6 +40,7 @@ from .load import LoadedStack
 from .manager_checks import check_as_managers
 from .problems import Path, Problems
 from .read_build import built_image_name
+from .sidecars import with_possible_sidecars
 from .stack import (
     DEFAULT_NETWORK,
     ComposeDeploy,
@@ -64,7 +65,7 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     """
     if fault := name_fault(name):
         raise InvalidArgument(f"the stack's name {name!r} {fault}")
-    stack, problems = with_grants(loaded.stack, grants, loaded.problems), loaded.problems
+    stack, problems = _in_effect(loaded, name, grants), loaded.problems
     needed = _needed_files(loaded)
     files = tuple(
         NewFile(_file_spec(kind, file, key, name), _data(loaded, (section, key), kind, file, read))
@@ -98,7 +99,7 @@ def check_convertible(loaded: LoadedStack, *, whole: bool = False) -> None:
     warns, as those may be mere bases, unless the files are known to be the `whole` stack.
     """
     name, problems = "STACK" if name_fault(loaded.stack.name) else loaded.stack.name, loaded.problems
-    services, networks = _specs(with_grants(loaded.stack, (), problems), name)
+    services, networks = _specs(_in_effect(loaded, name, ()), name)
     services = _as_meant(services, loaded)
     check_spec_names(services, networks, problems, is_project=loaded.is_project)
     problems.check()
@@ -107,6 +108,19 @@ def check_convertible(loaded: LoadedStack, *, whole: bool = False) -> None:
         problems.errors_to_warnings("a deploy refuses this: ")
     check_as_managers(services, networks, problems)
     problems.check()
+
+
+def _in_effect(loaded: LoadedStack, name: str, grants: Collection[str]) -> Stack:
+    """Return the stack without the keys that are not granted, or that name an owner in vain."""
+    stack = with_grants(loaded.stack, grants, loaded.problems)
+    if not any(each.owner for each in stack.services.values()):
+        return stack
+    asked = {
+        key: replace(each, privileged=loaded.stack.services[key].privileged)
+        for key, each in stack.services.items()
+    }
+    specs, _ = _specs(replace(stack, services=asked), name)
+    return with_possible_sidecars(stack, specs, loaded.absent_vpns, loaded.problems)
 
 
 def with_image_names(stack: Stack, name: str) -> Stack:
@@ -246,6 +260,7 @@ def _service(stack: Stack, key: str, name: str) -> model.ServiceSpec:
                 max_replicas_per_node=deploy.placement.max_replicas_per_node,
             ),
             networks=_attachments(stack, service, key, name),
+            network_of=service.owner and f"{name}_{service.owner}",
         ),
         mode=_mode(deploy),
         update=_update(deploy.update_config),
@@ -256,7 +271,7 @@ def _service(stack: Stack, key: str, name: str) -> model.ServiceSpec:
         ),
         depends_on=tuple(
             model.Dependency(f"{name}_{other}", _word(DependencyCondition, each.condition))
-            for other, each in sorted(service.depends_on.items())
+            for other, each in sorted(service.dependencies.items())
             if other in stack.services
         ),
         grants=needed_grants(service),
@@ -276,7 +291,9 @@ def _attachments(
     stack: Stack, service: ComposeService, key: str, name: str
 ) -> tuple[model.NetworkAttachmentSpec, ...]:
     """Return the networks of a service. On each of them it is also found by its short name and its container name."""
-    if service.network_mode:
+    if service.owner and not service.networks:
+        return ()
+    if service.network_mode and not service.owner:
         return (model.NetworkAttachmentSpec(service.network_mode),)
     more = (service.container_name,) if service.container_name not in ("", key, f"{name}_{key}") else ()
     found = list[model.NetworkAttachmentSpec]()

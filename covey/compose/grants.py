@@ -30,7 +30,7 @@ def needed_grants(service: ComposeService) -> tuple[str, ...]:
     return tuple(
         grant
         for grant, (key, _) in _KEYS.items()
-        if getattr(service, key) and getattr(service, key) != predefined.NONE
+        if (service.network_mode == predefined.HOST if grant == HOST_NETWORK else getattr(service, key))
     )
 
 

@@ -11,6 +11,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument, Refused
+from covey.model.sidecars import manages_network
+from covey.model.specs import ContainerSpec
 
 from .check import check_stack, with_usable_settings
 from .files import STANDARD_INPUT, ReadFile
@@ -46,6 +48,8 @@ class LoadedStack(Struct, frozen=True):
     is_project: bool = False
     named: tuple[str, ...] = ()
     """The services of a project that the command names. It is about these and their dependencies, or else all."""
+    absent_vpns: tuple[str, ...] = ()
+    """Those of `left_out` that have NET_ADMIN, or are privileged."""
     unchosen: Mapping[str, ComposeService] = {}
     """Those of `left_out` that were read, but that a command is not about. Others may need their images."""
 
@@ -156,7 +160,19 @@ def _loaded(
     problems.check()
     data = _file_data(stack, layers)
     used, corrected = sorted(variables.from_dotenv), sorted(variables.corrected)
-    return LoadedStack(stack, problems, tuple(used), tuple(corrected), data, tuple(left_out))
+    vpns = tuple(key for key in left_out if any(map(_manages_network, sections["services"][key])))
+    return LoadedStack(
+        stack, problems, tuple(used), tuple(corrected), data, tuple(left_out), absent_vpns=vpns
+    )
+
+
+def _manages_network(layer: Layer) -> bool:
+    """Judge a service that is left out. It is not read as a whole, since its faults must not count."""
+    added, privileged = layer.item.node.get("cap_add"), layer.item.node.get("privileged")
+    names = tuple(str(each.value) for each in added.value) if added and isinstance(added.value, list) else ()
+    return manages_network(
+        ContainerSpec(capability_add=names, privileged=bool(privileged and privileged.value))
+    )
 
 
 def _objects(section: Mapping[str, Sequence[Layer]], read: Callable[[StackItem], T]) -> dict[str, T]:

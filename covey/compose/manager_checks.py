@@ -49,6 +49,7 @@ KEYS: Mapping[str, Mapping[str, str]] = {
         "limit-pids": "deploy/resources/limits/pids pids_limit",
         "mount": "volumes tmpfs",
         "network": "networks",
+        "network-of": "network_mode",
         "no-healthcheck": "healthcheck/test",
         "placement-pref": "deploy/placement/preferences",
         "publish": "ports",

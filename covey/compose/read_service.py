@@ -53,6 +53,7 @@ from .read_devices import DEVICE_KEYS
 from .read_mounts import file_of_service, published, secret_of_service, tmpfs, volume
 from .stack import (
     PASS_THROUGH,
+    SERVICE_MODE,
     STARTED,
     Bytes,
     ComposeDependency,
@@ -205,8 +206,10 @@ def _network_mode(item: StackItem) -> str:
     as_compose = item.scope.variables.as_compose
     if said in (predefined.HOST, "") or (said == predefined.NONE and as_compose):
         return str(said)
-    counting = "none and host can count" if as_compose else "host can count, for the node's own network"
-    item.warn(f"this has no effect; use networks. Only {counting}")
+    if isinstance(said, str) and said.startswith(SERVICE_MODE) and said != SERVICE_MODE:
+        return said
+    counting = "service:NAME, none and host" if as_compose else "service:NAME and host"
+    item.warn(f"this has no effect, so the service has a network of its own; only {counting} can count")
     return ""
 
 

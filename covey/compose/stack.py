@@ -28,6 +28,7 @@ from covey.parse.labelled_options import (
     LabelledOption,
 )
 
+SERVICE_MODE = "service:"
 DEFAULT_NETWORK = "default"
 
 
@@ -374,6 +375,18 @@ class ComposeService(ComposePart, frozen=True):
     backup_command: str = field(default="", name=BACKUP_COMMAND.key)
     backup_database: str = field(default="", name=BACKUP_DATABASE.key)
 
+    @property
+    def owner(self) -> str:
+        """The service that its `network_mode` names, if any."""
+        return (
+            self.network_mode.removeprefix(SERVICE_MODE) if self.network_mode.startswith(SERVICE_MODE) else ""
+        )
+
+    @property
+    def dependencies(self) -> dict[str, ComposeDependency]:
+        """Its `depends_on`, and its owner."""
+        return ({self.owner: STARTED} if self.owner else {}) | self.depends_on
+
     def labelled_options(self) -> dict[LabelledOption, str]:
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
         return {
@@ -468,6 +481,8 @@ class Stack(ComposePart, frozen=True):
         found = list(dict.fromkeys(keys or self.services))
         for key in found:  # which grows
             found += [
-                each for each in self.services[key].depends_on if each in self.services and each not in found
+                each
+                for each in self.services[key].dependencies
+                if each in self.services and each not in found
             ]
         return found

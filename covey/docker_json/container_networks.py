@@ -93,6 +93,8 @@ def endpoints(container: NodeContainer) -> dict[str, DockerContainerEndpoint]:
     One without networks is on the node's own bridge. The others are, too, but Docker Swarm does not show that.
     """
     spec = container.revision.spec
+    if spec.task.network_of:
+        return {}
     kind = predefined.kind_of(spec.task.networks)
     if kind in (predefined.HOST, predefined.NONE):
         sent = wording_in(container.revision).host.get("NetworkMode", kind)

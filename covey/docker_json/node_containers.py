@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from covey.client.node_containers import ContainerHealth, ContainerStage, NodeContainer
 from covey.model import names, predefined
 from covey.model.one_offs import follows_docker
+from covey.model.sidecars import CONTAINER
 from covey.model.specs import ContainerSpec, ServiceSpec
 from covey.model.states import HealthState, RestartCondition
 from covey.model.swarm_labels import swarm_labels
@@ -228,6 +229,9 @@ def _image_id(container: NodeContainer) -> str:
 
 
 def _network_mode(container: NodeContainer) -> str:
+    if container.task.owner_id:
+        spec = container.revision.spec
+        return CONTAINER + (spec.task.network_of if spec.one_off else container.task.owner_id)
     kind = predefined.kind_of(container.revision.spec.task.networks)
     return kind if kind in (predefined.HOST, predefined.NONE) else "default"
 

@@ -41,7 +41,7 @@ def is_plain_path(text: str) -> bool:
 
 def needs_of(spec: ContainerSpec) -> tuple[str, ...]:
     """Return what a node must allow to run this container."""
-    asked = ((PRIVILEGED, spec.privileged), (HOST_PID, spec.pid_mode), (HOST_IPC, spec.ipc_mode))
+    asked = ((PRIVILEGED, spec.privileged), (HOST_PID, spec.pid_mode == HOST), (HOST_IPC, spec.ipc_mode))
     sources = dict.fromkeys(device.source for device in spec.devices)
     return (*(word for word, given in asked if given), *sources)
 

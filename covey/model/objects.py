@@ -610,6 +610,8 @@ class Task(Part, frozen=True):
     """Of a one-off task: how often its policy has restarted it since somebody started it, this task included."""
     files_left_on: Annotated[str, Option(since=5)] = ""
     """Of a one-off task that has moved: the name of the node that has the files of its last run."""
+    owner_id: Annotated[str, Option(since=5)] = ""
+    """Of a sidecar that has a node: the task in whose network it runs (`covey.model.sidecars`)."""
 
 
 class Subnet(Part, frozen=True):

@@ -167,6 +167,7 @@ def like(spec: ServiceSpec, *, mounts: bool = False) -> ServiceSpec:
     return ServiceSpec(
         labels={NAMESPACE_LABEL: stack} if stack else {},
         task=TaskSpec(
+            network_of=task.network_of,
             container=container if mounts else replace(container, mounts=()),
             resources=ResourceRequirements(limits=task.resources.limits),
             placement=Placement(constraints=task.placement.constraints, platforms=task.placement.platforms),

@@ -28,6 +28,8 @@ class TaskReason(StrEnum):
     """It waits for the node of its volume until that can take it, or somebody acts."""
     AWAITS_MOVE = "awaits-move"
     """Its volume is being moved."""
+    AWAITS_OWNER = "awaits-owner"
+    """It is a sidecar, and the task whose network it needs is not there yet."""
     COMMAND_NOT_FOUND = "command-not-found"
     """Its command, or the interpreter or loader of that, is not in the container. `covey run` exits with 127."""
     COMMAND_NOT_EXECUTABLE = "command-not-executable"

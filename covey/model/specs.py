@@ -418,6 +418,8 @@ class TaskSpec(Spec, frozen=True):
     force_update: Annotated[
         int, Option(label="force", in_stack_files=False, bounds=not_negative("it counts forced updates"))
     ] = 0
+    network_of: Annotated[str, Option(since=5)] = ""
+    """The service in whose network the task runs; of a one-off task, the container (`covey.model.sidecars`)."""
 
 
 class ServiceMode(Spec, frozen=True):
@@ -649,6 +651,14 @@ class BackupPolicy(Spec, frozen=True):
         return Schedule(self.cron, self.zone)
 
 
+class JoinedTask(Spec, frozen=True):
+    """The task whose network a one-off task has joined first. Later runs join the task in its `place` (`place_name`)."""
+
+    service_id: str = ""
+    place: str = ""
+    task_id: str = ""
+
+
 class OneOff(Spec, frozen=True):
     """Makes a service a one-off task (`covey.model.one_offs`). With `auto_remove`, it is removed when it has ended.
 
@@ -659,6 +669,7 @@ class OneOff(Spec, frozen=True):
     auto_remove: bool = False
     as_docker: Annotated[bool, Option(since=5)] = False
     made_sources: Annotated[tuple[str, ...], Option(since=5)] = ()
+    joined: Annotated[JoinedTask | None, Option(since=5)] = None  # the managers set it
 
 
 class ServiceSpec(Spec, frozen=True):

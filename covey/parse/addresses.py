@@ -12,10 +12,6 @@ from .pairs import pairs
 
 def attachment(text: str) -> NetworkAttachmentSpec:
     """Parse the value of `--network`: a name or id, or `name=NET,alias=A,alias=B`."""
-    if text.startswith("container:"):
-        raise InvalidArgument(
-            f"{text!r} cannot be used, as tasks share no network namespace; put both on one network, with --network NAME"
-        )
     if "=" not in text:
         if not text or "," in text:
             raise InvalidArgument(f"{text!r} is not a network: write its name, or name=NET,alias=ALIAS")

@@ -6,6 +6,7 @@ from posixpath import normpath
 from covey.errors import InvalidArgument
 from covey.model.node_access import HOST, is_cdi_name
 from covey.model.quantity import size_bytes
+from covey.model.sidecars import CONTAINER
 from covey.model.specs import Device, DeviceRate
 
 # Paths below /dev/disk/by-path have colons, so a colon only separates before a slash, or before the permissions.
@@ -50,9 +51,14 @@ def operations_rate(text: str) -> DeviceRate:
     return DeviceRate(normpath(path), int(rate))
 
 
+def pid_mode(text: str) -> str:
+    """Parse the value of `--pid`: as `namespace_mode`, or `container:NAME`."""
+    return text if text.startswith(CONTAINER) else namespace_mode(text)
+
+
 def namespace_mode(text: str) -> str:
     """Parse the value of `--pid` or `--ipc`. Returns `host`, or nothing for a namespace of the container's own."""
     if text not in (HOST, "", "private", "shareable"):
-        why = "tasks share no namespace with each other" if ":" in text else "there is no such mode"
+        why = "it cannot be shared with another task" if ":" in text else "there is no such mode"
         raise InvalidArgument(f"{text!r} cannot be used, as {why}; use host or private")
     return HOST if text == HOST else ""

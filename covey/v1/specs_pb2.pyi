@@ -376,20 +376,22 @@ class NetworkAttachmentSpec(_message.Message):
     def __init__(self, target: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class TaskSpec(_message.Message):
-    __slots__ = ("container", "resources", "restart", "placement", "networks", "force_update")
+    __slots__ = ("container", "resources", "restart", "placement", "networks", "force_update", "network_of")
     CONTAINER_FIELD_NUMBER: _ClassVar[int]
     RESOURCES_FIELD_NUMBER: _ClassVar[int]
     RESTART_FIELD_NUMBER: _ClassVar[int]
     PLACEMENT_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     FORCE_UPDATE_FIELD_NUMBER: _ClassVar[int]
+    NETWORK_OF_FIELD_NUMBER: _ClassVar[int]
     container: ContainerSpec
     resources: ResourceRequirements
     restart: RestartPolicy
     placement: Placement
     networks: _containers.RepeatedCompositeFieldContainer[NetworkAttachmentSpec]
     force_update: int
-    def __init__(self, container: _Optional[_Union[ContainerSpec, _Mapping]] = ..., resources: _Optional[_Union[ResourceRequirements, _Mapping]] = ..., restart: _Optional[_Union[RestartPolicy, _Mapping]] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachmentSpec, _Mapping]]] = ..., force_update: _Optional[int] = ...) -> None: ...
+    network_of: str
+    def __init__(self, container: _Optional[_Union[ContainerSpec, _Mapping]] = ..., resources: _Optional[_Union[ResourceRequirements, _Mapping]] = ..., restart: _Optional[_Union[RestartPolicy, _Mapping]] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachmentSpec, _Mapping]]] = ..., force_update: _Optional[int] = ..., network_of: _Optional[str] = ...) -> None: ...
 
 class ServiceMode(_message.Message):
     __slots__ = ("kind", "replicas", "total_completions", "max_concurrent")
@@ -637,14 +639,26 @@ class Autoscale(_message.Message):
     def __init__(self, min_replicas: _Optional[int] = ..., max_replicas: _Optional[int] = ..., nano_cpus: _Optional[int] = ..., cpu_percent: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., memory_percent: _Optional[int] = ..., connections: _Optional[int] = ..., window_ns: _Optional[int] = ..., warmup_ns: _Optional[int] = ...) -> None: ...
 
 class OneOff(_message.Message):
-    __slots__ = ("auto_remove", "as_docker", "made_sources")
+    __slots__ = ("auto_remove", "as_docker", "made_sources", "joined")
     AUTO_REMOVE_FIELD_NUMBER: _ClassVar[int]
     AS_DOCKER_FIELD_NUMBER: _ClassVar[int]
     MADE_SOURCES_FIELD_NUMBER: _ClassVar[int]
+    JOINED_FIELD_NUMBER: _ClassVar[int]
     auto_remove: bool
     as_docker: bool
     made_sources: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, auto_remove: _Optional[bool] = ..., as_docker: _Optional[bool] = ..., made_sources: _Optional[_Iterable[str]] = ...) -> None: ...
+    joined: JoinedTask
+    def __init__(self, auto_remove: _Optional[bool] = ..., as_docker: _Optional[bool] = ..., made_sources: _Optional[_Iterable[str]] = ..., joined: _Optional[_Union[JoinedTask, _Mapping]] = ...) -> None: ...
+
+class JoinedTask(_message.Message):
+    __slots__ = ("service_id", "place", "task_id")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    PLACE_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    place: str
+    task_id: str
+    def __init__(self, service_id: _Optional[str] = ..., place: _Optional[str] = ..., task_id: _Optional[str] = ...) -> None: ...
 
 class NodeSpec(_message.Message):
     __slots__ = ("labels", "role", "availability", "drain_deadline_ns", "routes_denied")

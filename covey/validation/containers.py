@@ -13,6 +13,7 @@ from covey.model.capability import CAPABILITIES
 from covey.model.log_drivers import check_log
 from covey.model.node_access import HOST, is_cdi_name, is_plain_path
 from covey.model.seccomp import parse_profile
+from covey.model.sidecars import OWNERS_PROCESSES
 from covey.model.signals import signal_number
 from covey.model.specs import (
     ContainerSpec,
@@ -319,7 +320,7 @@ def check_devices(container: ContainerSpec) -> None:
     check_unique("device", targets, "is given twice; use another target for one of them")
     _check_rates(container)
     for field, mode in (("pid", container.pid_mode), ("ipc", container.ipc_mode)):
-        if mode not in ("", HOST):
+        if mode not in ("", HOST) and (field, mode) != ("pid", OWNERS_PROCESSES):
             raise invalid(field, mode, "is not a mode; use host, or leave it out")
     for name in container.sysctls if container.ipc_mode else ():
         if name.replace("/", ".").startswith(_IPC_SYSCTLS):

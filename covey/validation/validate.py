@@ -5,8 +5,10 @@ import ipaddress
 import msgspec
 
 from covey import limits
+from covey.errors import InvalidArgument
 from covey.model import generic
 from covey.model.names import name_fault, one_off_name_fault
+from covey.model.sidecars import CONTAINER, OWNERS_PROCESSES, sidecar_fault
 from covey.model.specs import (
     EndpointSpec,
     GenericResource,
@@ -52,6 +54,7 @@ def check_service(
     check_labels("labels", spec.labels)
     check_bounds(spec)
     check_mode(spec.mode)
+    _check_sidecar(spec)
     check_autoscale(spec)
     check_schedule(spec)
     check_time_limit(spec)
@@ -88,6 +91,27 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
         *(("backup", text) for text in backup_doubts(spec)),
         *(("log-opt", text) for text in log_doubts(spec.task.container.log)),
     ]
+
+
+def _check_sidecar(spec: ServiceSpec) -> None:
+    owner, pid_mode = spec.task.network_of, spec.task.container.pid_mode
+    for target in (
+        each.target for each in spec.task.networks if each.target.startswith((CONTAINER, "service:"))
+    ):
+        problem = (
+            "is no network; use `covey run --network container:NAME`, or for a service --network-of SERVICE"
+        )
+        raise invalid("network", target, problem)
+    if pid_mode.startswith(OWNERS_PROCESSES) and not (owner and spec.one_off):
+        raise invalid("pid", pid_mode, "is only for `covey run --network container:NAME`; leave it out")
+    if not owner:
+        return
+    if spec.one_off is None:
+        check_name("network-of", owner)
+    if owner.lower() == spec.name.lower():
+        raise invalid("network-of", owner, "is this service itself; name another one")
+    if fault := sidecar_fault(spec, spec.name, "the container that it joins" if spec.one_off else owner):
+        raise InvalidArgument(fault if spec.one_off else f"network-of: {fault}", field="network-of")
 
 
 def _check_task(task: TaskSpec) -> None:

@@ -152,6 +152,8 @@ def states_page() -> str:
             "tables in force": row.tables_in_force,
             "volumes free": row.volumes_free,
             "files in use": row.files_in_use,
+            "awaits its owner": row.awaits_owner,
+            "has sidecars": row.has_sidecars,
             "outdated": row.outdated,
             "failed": row.failed,
             "job done": row.job_done,

@@ -1,6 +1,7 @@
 """Finds the slot that gets a restore, and its node."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from covey.derived.copy_state import OLD, copy_state
@@ -15,9 +16,10 @@ from covey.model.objects import AwaitedBackup, BackupSource, Node, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from manager.scheduler.feasibility import fits_once_stopped
+from manager.scheduler.sidecars import owner_service, sidecar_services
 from manager.scheduler.task_group import read_group
 from manager.store.lookup import find_service
-from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 
 from .sources import SlotCopies, slots_of
@@ -60,7 +62,21 @@ class RestoreTarget(NamedTuple):
             self.service.revision_id if self.service.stopped or not self.slot.task else task.revision_id
         )
         group = read_group(view, (self.service.id, revision_id))
-        return group is not None and fits_once_stopped(group, task, node)
+        groups = [(group, task)]
+        if (owner := owner_service(view, self.spec)) is not None:
+            groups.append(
+                (read_group(view, (owner.id, owner.revision_id)), Task(service_id=owner.id, slot=1))
+            )
+        return all(
+            each and fits_once_stopped(replace(each, confinement=None), its, node) for each, its in groups
+        )
+
+    def nodes_of_partners(self, view: View) -> list[str]:
+        """List the nodes that have data of the services which share a network with this one."""
+        owner = self.spec.task.network_of or self.name
+        names = sorted({owner, *(each.name for each in sidecar_services(view, owner))} - {self.name})
+        copies = (each for name in names for each in view.find(VolumeLocation, BY_SERVICE, name))
+        return [each.restored_on or each.node_id for each in copies]
 
 
 def own_target(view: View, source: BackupSource) -> RestoreTarget:
@@ -123,7 +139,8 @@ def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> 
     if target.service is not None and not is_global_place(slot.place):
         names = {*(copy.name for copy in slot.copies), *volumes}
         filled = {e.node_id for name in names for e in view.find(VolumeLocation, BY_VOLUME, name) if e.used}
-        for node in sorted(ready.values(), key=lambda each: _node_rank(view, target, each)):
+        near = target.nodes_of_partners(view)
+        for node in sorted(ready.values(), key=lambda e: (e.id not in near, _node_rank(view, target, e))):
             is_able = node.description.feature_level >= BACKUPS.level and node.id not in filled
             if is_able and target.fits(view, node):
                 return node

@@ -51,6 +51,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | | whether a move of a volume is called off, once for all services | `manager.volumes.moves` |
 | | what becomes of tasks on nodes that are down | `silent_nodes` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
+| | that a sidecar which ended with its owner has not failed; when an owner moves for a sidecar | `sidecars` |
 | | when a task that `rebalancer` moves to a better node hands over | `task_moves` |
 | 3 | how many slots there should be | `wanted_slots` (of a job: `jobs`, `schedules`) |
 | | when the run of a job has failed though its tasks have not | `time_limits`, `stalled_runs` |

@@ -3,6 +3,7 @@
 * A running task of a replicated service gets a *replacement* on another node, and stops when `hand_over` allows it.
   While the replacement finds no node, or fails, the old task runs on.
 * If the replacement waits for its data on the drained node, the old task stops at once: the drain must complete.
+* A sidecar gets no replacement: it ends with its owner, and follows that.
 * A task of a job runs to its end if it can.
 * All others stop at once (`eviction`): those of global services, whose slot is the node, and those that do not run yet.
 
@@ -23,6 +24,7 @@ from covey import limits
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Task
 from covey.model.states import Availability, NodeState, TaskState, UpdateOrder
+from manager.scheduler.sidecars import sidecars_of
 
 from . import backoff, hand_over
 from .service_context import ServiceContext
@@ -78,7 +80,7 @@ def replace_tasks(ctx: ServiceContext) -> bool:
         return False
     draining = False
     for slot in ctx.slots.values():
-        leaving = [task for task in slot.live if is_leaving(ctx, task)]
+        leaving = [task for task in slot.live if is_leaving(ctx, task) and not task.owner_id]
         if not leaving:
             known.pop(slot.key, None)
             continue
@@ -115,6 +117,12 @@ def _may_leave(ctx: ServiceContext, slot: Slot, leaving: list[Task], others: lis
     awaited = awaited_data(replacement)
     if awaited and any(task.node_id == awaited.node_id for task in leaving):
         return True  # the replacement waits for the data on the drained node, so it cannot take over first
+    if not replacement.node_id and (
+        drained := {task.node_id for task in leaving} & ctx.plan.drain_until_ms.keys()
+    ):
+        sidecars = sidecars_of(ctx.plan.draft, ctx.service.name)
+        if any(each.waits_for_data and each.data_nodes == frozenset(drained) for each in sidecars):
+            return True  # likewise
     in_other_slots = (task for other in ctx.slots.values() if other is not slot for task in other.live)
     order = ctx.plan.revision(replacement.revision_id).spec.update.order
     last_waits = any(not task.canary for task in in_other_slots)

@@ -13,8 +13,10 @@ from covey.feature_level import LINGERING, SILENT_TASKS
 from covey.model.autoscaling import new_scaling
 from covey.model.conditions import for_planners, is_ranked_last, is_unreachable
 from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
+from covey.model.reasons import TaskReason
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
+from manager.scheduler.sidecars import owner_service
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
 from manager.store.transaction import Change
@@ -36,6 +38,7 @@ from . import (
     restart,
     rollout,
     schedules,
+    sidecars,
     silent_nodes,
     slot_claims,
     start_order,
@@ -50,6 +53,8 @@ from .service_context import ServiceContext, build_service_context
 from .slots import Slot
 from .trackers import PausingClock, ServiceTracker
 from .wanted_slots import SlotsToOpen, adjust_slots, can_run, first_slots, slots_to_open
+
+_AWAITS_OWNER = TaskReason.AWAITS_OWNER  # enum lookups are slow
 
 
 class Orchestrator:
@@ -69,6 +74,9 @@ class Orchestrator:
         # Services in a rollout, a drain or the like: every new state of a task matters.
         self._watched: set[str] = set()
         self._global: set[str] = set()  # global services: every change of a node matters
+        self._unplaced_sidecars: dict[
+            str, str
+        ] = {}  # their owners' ids, by task; any change may let those move
         self._waiting = WaitingServices()  # every change of their dependencies matters
         self._removed_services: dict[str, set[str]] = {}  # by name; their tasks are stopping
         self._removed_networks: set[str] = set()  # to be deleted once nobody uses them
@@ -89,6 +97,7 @@ class Orchestrator:
 
     def observe(self, changes: Iterable[Change]) -> None:
         """Mark the services and nodes that these changes affect."""
+        change = None
         for change in changes:
             kind, before, after = change.kind, change.before, change.after
             if kind is Task:
@@ -108,6 +117,8 @@ class Orchestrator:
                 self._removed_networks.add(after.id)
             if self._removed_networks and (kind is Network or after is None):
                 self._check_networks = True
+        if change is not None:
+            self._dirty |= dict.fromkeys(self._unplaced_sidecars.values())
 
     def _observe_service(self, id: str, before: Object | None, after: Object | None) -> None:
         service = after if isinstance(after, Service) else None
@@ -145,6 +156,12 @@ class Orchestrator:
         self._dirty |= dict.fromkeys(service.id for service in self._view.find(Service, BY_NAME, name))
 
     def _observe_task(self, before: Object | None, after: Object | None) -> None:
+        if self._unplaced_sidecars and before is not None:
+            self._unplaced_sidecars.pop(before.id, None)
+        if isinstance(after, Task) and after.status.reason == _AWAITS_OWNER:
+            revision = self._view.get(Revision, after.revision_id)
+            if revision is not None and (owner := owner_service(self._view, revision.spec)) is not None:
+                self._unplaced_sidecars[after.id] = owner.id
         if self._waiting and isinstance(after, Task):
             service = self._view.get(Service, after.service_id)
             if service is not None:
@@ -395,6 +412,8 @@ class Orchestrator:
         eviction.stop_lost_tasks(ctx)
         eviction.stop_unfit_tasks(ctx)
         eviction.stop_unplaced_tasks(ctx)
+        sidecars.note_ends(ctx)
+        sidecars.move_owner(ctx)
         if (schedule := plan.revision(ctx.service.revision_id).spec.schedule) is not None:
             schedules.run_on_schedule(ctx, schedule)
         elif ctx.revision.spec.time_limit_ns:

@@ -15,6 +15,7 @@ from covey.model.platforms import made_for
 from covey.model.schedules import last_run, running_run
 from covey.model.states import DataState, TaskState
 from covey.model.volumes import writes_files
+from manager.scheduler.sidecars import sidecars_of
 from manager.store.view import BY_SERVICE
 from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
@@ -178,7 +179,11 @@ class ServiceContext:
         """How long others wait for a task to stop: never less than it may take to withdraw, drain and stop it."""
         own, current = self.plan.revision(task.revision_id).spec, self.revision.spec
         drain_ns = max(own.endpoint.drain_ns, current.endpoint.drain_ns)
-        grace_ns = own.task.container.stop_grace_ns
+        sidecars = (
+            sidecars_of(self.plan.draft, own.name) if own.mode.replicas == 1 else ()
+        )  # they stop before it
+        grace_ns = max((each.revision.spec.task.container.stop_grace_ns for each in sidecars), default=0)
+        grace_ns += own.task.container.stop_grace_ns
         stop_ms = limits.withdrawal_wait_ms + (drain_ns + grace_ns) // 1_000_000 + STOP_MARGIN_MS
         return max(limits.restart_old_task_wait_ms, stop_ms)
 

@@ -3,9 +3,11 @@
 from collections import Counter
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from covey.model.objects import Revision, Service, Task
 from covey.model.placement_rules import full_names
+from covey.model.quantity import mebibytes_text, memory_text
 from covey.model.specs import GenericResource
 from covey.model.states import Protocol, PublishMode, TaskState
 from manager.allocator.ports import with_numbers
@@ -28,6 +30,16 @@ class Demand(Struct, frozen=True, gc=False):
     ports: tuple[HostPort, ...] = ()
     generic: tuple[tuple[str, int], ...] = ()
     away_from: tuple[str, ...] = ()
+
+    def plus(self, other: "Demand") -> "Demand":
+        """Return this demand with the reservations of another added."""
+        generic = Counter(dict(self.generic)) + Counter(dict(other.generic))
+        return replace(
+            self,
+            nano_cpus=self.nano_cpus + other.nano_cpus,
+            memory_bytes=self.memory_bytes + other.memory_bytes,
+            generic=tuple(sorted(generic.items())),
+        )
 
 
 class Reservation(Struct, frozen=True, gc=False):
@@ -66,3 +78,18 @@ def demand_of(revision: Revision, service: Service | None) -> Demand:
 def occupies_node(task: Task) -> bool:
     """Tell whether a task uses resources of its node: it was assigned, and has not ended."""
     return bool(task.node_id) and _ASSIGNED <= task.status.state < _COMPLETE
+
+
+def format_cpus(nano_cpus: int) -> str:
+    """Write a number of CPUs."""
+    text = f"{nano_cpus / 1e9:.3f}".rstrip("0")
+    return text + "0" if text.endswith(".") else text
+
+
+def format_distinct(needed: int, free: int) -> tuple[str, str]:
+    """Write two amounts of memory so exactly that they look different."""
+    texts = memory_text(needed), memory_text(free)
+    if texts[0] != texts[1]:
+        return texts
+    texts = mebibytes_text(needed), mebibytes_text(free)
+    return texts if texts[0] != texts[1] else (f"{needed} bytes", f"{free} bytes")

@@ -7,12 +7,13 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from covey.model.objects import Node, Revision, Service, Task
-from covey.model.states import Protocol, TaskState
+from covey.model.states import NodeState, Protocol, TaskState
 from manager.store.view import BY_NODE, BY_SERVICE, View
 
 from .demand import Demand, Reservation, demand_of, occupies_node
 from .node_set import NodeInfo, NodeSet
 from .placement import RejectedNodes, reject
+from .sidecars import sidecar_services
 from .task_group import DataNodes, TaskGroup, read_group
 
 
@@ -44,7 +45,7 @@ def fits_in_place_of(view: View, revision: Revision, old: Task) -> bool:
     group, node = read_group(view, (revision.service_id, revision.id)), view.get(Node, old.node_id)
     if group is None or node is None:
         return False
-    others = [task for task in view.find(Task, BY_NODE, node.id) if task.id != old.id]
+    others = [task for task in view.find(Task, BY_NODE, node.id) if old.id not in (task.id, task.owner_id)]
     if group.demand.ports:
         others = [task for task in others if not _waits_for_port(view, task, old)]
     return not reject(group, _build_node_set(view, (node,), others).sorted())
@@ -71,13 +72,38 @@ def _host_ports(view: View, task: Task) -> set[tuple[Protocol, int]]:
 
 
 def fits_once_stopped(group: TaskGroup, task: Task, node: Node) -> bool:
-    """Tell whether a task would fit on a node once its predecessors in the slot, and all stopping tasks, have ended."""
+    """Tell whether a task would fit on a node once its predecessors in the slot, and all stopping tasks, have ended.
+
+    The tasks of its sidecars are left out, too: the group has their demands.
+    """
+    sidecars = {each.service.id for each in group.sidecars}
     others = (
         each
         for each in group.view.find(Task, BY_NODE, node.id)
-        if each.desired_state.wants_up and (each.service_id, each.slot) != (task.service_id, task.slot)
+        if each.desired_state.wants_up
+        and each.service_id not in sidecars
+        and (each.service_id, each.slot) != (task.service_id, task.slot)
     )
     return not reject(group, _build_node_set(group.view, (node,), others).sorted())
+
+
+def must_move_for_sidecars(view: View, task: Task) -> bool:
+    """Tell whether a sidecar waits that cannot run on the node of this task, while another node would do for all."""
+    service, node = view.get(Service, task.service_id), view.get(Node, task.node_id)
+    if service is None or node is None or node.status.state is not NodeState.READY:
+        return False
+    tasks = (t for each in sidecar_services(view, service.name) for t in view.find(Task, BY_SERVICE, each.id))
+    if not any(each.status.state is TaskState.PENDING and each.desired_state.wants_up for each in tasks):
+        return False
+    revision_id = (task if service.update_status.state.unfinished else service).revision_id
+    if (group := read_group(view, (service.id, revision_id))) is None:
+        return False
+    possible = {each.id: each for each in (node, *view.all(Node))}
+    if group.volumes is not None and (data := group.volumes.find(task)).copies:
+        possible = {id: each for id, each in possible.items() if id in data.nodes}
+    with_data = [each.data_nodes for each in group.sidecars if each.task and each.data_nodes]
+    ranked = sorted(possible.values(), key=lambda each: sum(each.id not in ids for ids in with_data))
+    return next((each for each in ranked if fits_once_stopped(group, task, each)), node).id != node.id
 
 
 def build_node_set(view: View) -> NodeSet:

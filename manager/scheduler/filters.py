@@ -18,15 +18,15 @@ from covey.model.names import listed, node_name
 from covey.model.network_options import LAN_DRIVERS, encrypted, parent
 from covey.model.objects import Node
 from covey.model.platforms import made_for
-from covey.model.quantity import mebibytes_text, memory_text
+from covey.model.quantity import memory_text
 from covey.model.specs import Platform
 from covey.model.states import Availability, NodeState
 from manager.store.lookup import name_of_node
 
-from .demand import Demand
+from .demand import Demand, format_cpus, format_distinct
 from .node_set import NodeInfo
 from .spread import IntArray
-from .task_group import DataNodes, TaskGroup
+from .task_group import Confinement, DataNodes, TaskGroup
 
 UNLIMITED = 1 << 40
 
@@ -86,6 +86,26 @@ class VolumeFilter:
             return Reason("no node has all of its volumes", "bring them together: covey volume move")
         names = sorted(name_of_node(self._group.view, id) for id in self._nodes.ids)
         return Reason(f"its data is on {listed(names)}")
+
+
+class SidecarFilter:
+    """The node has the task's owner, or the data of its sidecars."""
+
+    name = "sidecar"
+    _to = Confinement(frozenset(), "", "")
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies to sidecars, and to owners whose sidecars have data."""
+        self._to = group.confinement or self._to
+        return group.confinement
+
+    def capacity(self, info: NodeInfo) -> int:
+        """All or nothing."""
+        return UNLIMITED if info.node.id in self._to.ids else 0
+
+    def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
+        """Name the other service, and its node."""
+        return Reason(self._to.detail, self._to.remedy)
 
 
 class ReadyFilter:
@@ -297,7 +317,7 @@ class FeatureFilter:
 
     def prepare(self, group: TaskGroup) -> Hashable:
         """It applies to services with options that older agents would ignore."""
-        self._feature = needed_by_agents(group.revision.spec)
+        self._feature = newest(map(needed_by_agents, group.specs))
         for network in group.networks:
             self._feature = newest((self._feature, needed_by_agents(network.spec)))
         return self._feature.level > 1 and self._feature.level
@@ -321,7 +341,7 @@ class AccessFilter:
 
     def prepare(self, group: TaskGroup) -> Hashable:
         """It applies to tasks that need some."""
-        self._needs = node_access.needs_of(group.revision.spec.task.container)
+        self._needs = tuple({need: 0 for e in group.specs for need in node_access.needs_of(e.task.container)})
         return self._needs
 
     def capacity(self, info: NodeInfo) -> int:
@@ -381,21 +401,21 @@ class PlatformFilter:
     name = "platform"
 
     def __init__(self) -> None:
-        self._platforms: tuple[Platform, ...] = ()
+        self._platforms: tuple[tuple[Platform, ...], ...] = ()  # of each image
 
     def prepare(self, group: TaskGroup) -> Hashable:
         """It applies to services whose platforms are known."""
-        self._platforms = group.placement.platforms
+        self._platforms = tuple(filter(None, (each.task.placement.platforms for each in group.specs)))
         return self._platforms
 
     def capacity(self, info: NodeInfo) -> int:
         """All or nothing."""
-        return UNLIMITED if made_for(self._platforms, info.node) else 0
+        return UNLIMITED if all(made_for(each, info.node) for each in self._platforms) else 0
 
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
         """Name the platforms of the image and of the nodes."""
         theirs = sorted({_platform(info.node.description.platform) for info in nodes})
-        ours = ", ".join(_platform(p) for p in self._platforms)
+        ours = ", ".join(map(_platform, min(self._platforms, key=lambda each: made_for(each, nodes[0].node))))
         return Reason(f"the image is for {ours}, not {', '.join(theirs)}", f"add a node of {ours}")
 
 
@@ -541,6 +561,7 @@ FILTERS: tuple[type[Filter], ...] = (
     ParentInterfaceFilter,
     ReadyFilter,
     ConditionFilter,
+    SidecarFilter,
     UsableDeviceFilter,
     ResourceFilter,
     GenericResourceFilter,
@@ -566,18 +587,3 @@ def _label_of(constraint: Constraint) -> str:
 
 def _platform(platform: Platform) -> str:
     return "/".join(part for part in (platform.os, platform.architecture) if part) or "an unknown platform"
-
-
-def format_cpus(nano_cpus: int) -> str:
-    """Write a number of CPUs."""
-    text = f"{nano_cpus / 1e9:.3f}".rstrip("0")
-    return text + "0" if text.endswith(".") else text
-
-
-def format_distinct(needed: int, free: int) -> tuple[str, str]:
-    """Write two amounts of memory so exactly that they look different."""
-    texts = memory_text(needed), memory_text(free)
-    if texts[0] != texts[1]:
-        return texts
-    texts = mebibytes_text(needed), mebibytes_text(free)
-    return texts if texts[0] != texts[1] else (f"{needed} bytes", f"{free} bytes")

@@ -15,7 +15,7 @@ from manager.store.view import BY_TASK
 from manager.timeline import can_store, planned_timeline
 from manager.volumes.awaited_backups import awaited_backups, awaited_by, describe_wait
 
-from .demand import Reservation
+from .demand import Reservation, demand_of
 from .node_set import NodeInfo, NodeSet
 from .task_group import TaskGroup
 
@@ -39,7 +39,8 @@ class PlanWriter:
 
     def assign(self, tasks: Sequence[Task], infos: Sequence[NodeInfo], group: TaskGroup, why: str) -> None:
         """Assign tasks and their endpoints to `infos`, pairwise; surplus tasks stay pending. `why` is shown to users."""
-        service_id, demand = group.service.id, group.demand
+        service_id = group.service.id
+        demand = demand_of(group.revision, group.service) if group.sidecars else group.demand
         spec = group.revision.spec
         on_networks = spec.task.networks or spec.endpoint.ports or spec.endpoint.routes
         new_timelines: dict[int, Timeline] = {}  # by time of creation: thousands share one
@@ -57,6 +58,8 @@ class PlanWriter:
             placed = replace(task, node_id=node_id, status=status, generic=generic, timeline=timeline)
             if group.files_node is not None and group.files_node.id != node_id:
                 placed = replace(placed, files_left_on=node_name(group.files_node))
+            if group.owner is not None:
+                placed = replace(placed, owner_id=group.owner.id)
             has_waited = task.missing_data is not None and group.volumes is None  # for a backup
             self._draft.put(replace(placed, missing_data=None) if has_waited else placed)
             if on_networks:

@@ -26,6 +26,22 @@ class Preference(Protocol):
         ...
 
 
+class NearDataOfSidecars:
+    """Prefers the nodes with the data of sidecars, also of those that are stopped or would not wait for it."""
+
+    def __init__(self) -> None:
+        self._nodes: tuple[frozenset[str], ...] = ()
+
+    def prepare(self, group: TaskGroup) -> Hashable:
+        """It applies to owners whose sidecars have data."""
+        self._nodes = tuple(each.data_nodes for each in group.sidecars if each.data_nodes)
+        return self._nodes
+
+    def tier(self, info: NodeInfo) -> int:
+        """Count the sidecars whose data a node lacks."""
+        return sum(info.node.id not in ids for ids in self._nodes)
+
+
 class AvoidFailingNodes:
     """Prefers nodes on which the group's tasks have not kept failing recently."""
 
@@ -112,6 +128,7 @@ class PackTightly:
 
 
 PREFERENCES: tuple[type[Preference], ...] = (
+    NearDataOfSidecars,
     AvoidFailingNodes,
     AvoidNodesWithConditions,
     AwayFromServices,

@@ -6,6 +6,7 @@ from itertools import islice
 
 from covey import limits
 from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
+from covey.model.reasons import TaskReason
 from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.transaction import Change
@@ -13,10 +14,12 @@ from manager.store.view import BY_SERVICE, View
 
 from .data_placement import DataPlacer
 from .demand import Demand, Reservation, demand_of, occupies_node
+from .feasibility import must_move_for_sidecars
 from .node_set import NodeSet
 from .pending_reason import explain, explain_bound
 from .placement import Placer, describe_choice, find_better_node, reject
 from .plan_writer import PlanWriter
+from .sidecars import sidecar_services
 from .task_group import GroupKey, TaskGroup, read_group
 from .volume_partners import VolumePartners
 
@@ -88,6 +91,7 @@ class Scheduler:
         self._dirty_bound: set[str] = set()
         self._partners = VolumePartners(view)  # each pass has its own
         self._with_volumes: set[GroupKey] = set()  # the pending groups that are known to have volumes
+        self._paired: set[GroupKey] = set()  # those that are known to have an owner or sidecars
         self._tried: dict[GroupKey, int] = {}  # the version of `_nodes` at which a group was last tried
         self._tried_bound = -1
         self._explained_ms: dict[GroupKey, int] = {}  # when the reason was last written
@@ -97,6 +101,7 @@ class Scheduler:
 
     def observe(self, changes: Iterable[Change], view: View | None = None) -> None:
         """Take note of changes; `view` is the draft they were written in, if they are not committed."""
+        change = None
         for change in changes:
             kind, before, after = change.kind, change.before, change.after
             if kind is Task:
@@ -120,6 +125,8 @@ class Scheduler:
             elif kind is VolumeLocation or kind is Cluster:
                 self._dirty.update(self._with_volumes if kind is VolumeLocation else self._pending)
                 self._dirty_bound.update(self._bound if kind is Cluster else ())
+        if change is not None:  # they depend on the tasks, specs and volumes of other services
+            self._dirty |= self._paired
 
     def _observe_task(self, task: Task, view: View) -> None:
         if task.status.state is not _PENDING:
@@ -172,6 +179,7 @@ class Scheduler:
             by_group.pop(key, None)
         self._dirty.discard(key)
         self._with_volumes.discard(key)
+        self._paired.discard(key)
 
     @property
     def busy(self) -> bool:
@@ -208,15 +216,23 @@ class Scheduler:
         for key in sorted(
             keys,
             key=lambda key: (
+                _has_owner(draft, key),
                 not self._has_claims(draft, key),
                 _has_affinity(draft, key),
                 _is_job(draft, key),
             ),
         ):
-            if writer.left <= 0:
-                self._dirty.add(key)
-            else:
-                self._plan_group(draft, writer, key, now_ms, blocked)
+            # Sidecars follow their owner at once, before others take the room that was found for them.
+            for each in (key, *self._sidecar_groups(draft, key)):
+                if each in self._pending and writer.left <= 0:
+                    self._dirty.add(each)
+                elif each in self._pending:
+                    self._plan_group(draft, writer, each, now_ms, blocked)
+
+    def _sidecar_groups(self, draft: Draft, key: GroupKey) -> list[GroupKey]:
+        service = draft.get(Service, key[0])
+        sidecars = () if service is None else sidecar_services(draft, service.name)
+        return [other for each in sidecars for other in self._pending if other[0] == each.id]
 
     def better_node(
         self, view: View, service: Service, task: Task, avoided: Collection[str], now_ms: int
@@ -271,6 +287,13 @@ class Scheduler:
         group.last_failure_ms = self._failures.last_failure_ms(key[1])
         pending = (task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id)))
         pending = (task for task in pending if not writer.waits_for_backup(task, group))
+        if group.sidecars or group.confinement:
+            self._paired.add(key)
+        if text := _wait_for_owner(group):
+            self._tried[key] = self._nodes.version
+            for task in pending:
+                writer.explain(task, text, TaskReason.AWAITS_OWNER)
+            return
         if group.volumes is not None:
             self._plan_with_volumes(draft, writer, key, group, list(pending))
             return
@@ -329,6 +352,29 @@ class Scheduler:
         for id in stale[: max(writer.left, 0)]:
             if (task := draft.get(Task, id)) is not None and not writer.waits_for_backup(task, group):
                 writer.explain(task, text)
+
+
+def _has_owner(view: View, key: GroupKey) -> bool:
+    revision = view.get(Revision, key[1])
+    return revision is not None and bool(revision.spec.task.network_of)
+
+
+def _wait_for_owner(group: TaskGroup) -> str:
+    """Say why a sidecar is not even tried; empty if it is.
+
+    One with volumes is also tried while its owner finds no node. Its data may be the reason, and that wait must run.
+    """
+    owner, confined = group.owner, group.confinement
+    if confined is None or not group.revision.spec.task.network_of:
+        return ""
+    if owner is not None and confined.ids:
+        moves = group.revision.spec.one_off is None and must_move_for_sidecars(group.view, owner)
+        return (
+            f"waits until {group.revision.spec.task.network_of} has moved to a node that suits both" * moves
+        )
+    if owner is not None and owner.status.err and group.volumes is not None:
+        return ""
+    return f"{confined.detail}; hint: {confined.remedy}"
 
 
 def _is_job(view: View, key: GroupKey) -> bool:

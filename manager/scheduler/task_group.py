@@ -1,22 +1,24 @@
 """A task group: pending tasks of one service and revision. They are alike, so a node can take any of them or none."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from covey.feature_level import SINGLE_CONTAINERS
 from covey.model.conditions import is_unreachable
 from covey.model.constraint import Constraint, parse_all
-from covey.model.names import place_name
+from covey.model.names import listed, place_name
 from covey.model.objects import Network, Node, Revision, Service, Task
 from covey.model.one_offs import node_with_files, on_node
 from covey.model.placement_rules import full_names
-from covey.model.specs import Placement
-from covey.model.states import Availability, NodeState, PublishMode
+from covey.model.specs import Placement, ServiceSpec
+from covey.model.states import Availability, NodeState, PublishMode, TaskState
+from manager.store.lookup import name_of_node
 from manager.store.view import BY_INGRESS, BY_NAME, BY_SERVICE, View
 from manager.volumes.service_volumes import ServiceVolumes, volumes_of
 
 from .demand import Demand, demand_of
+from .sidecars import Sidecar, owner_service, owner_tasks, sidecars_of
 
 GroupKey = tuple[str, str]
 """(service id, revision id)"""
@@ -29,6 +31,14 @@ class DataNodes(NamedTuple):
     one_each: bool = False
 
 
+class Confinement(NamedTuple):
+    """The only nodes on which a task is together with its owner or its sidecars, why, and what would help."""
+
+    ids: frozenset[str]
+    detail: str
+    remedy: str
+
+
 @dataclass(slots=True)
 class TaskGroup:
     """What the tasks of a group ask for, read once for all of them."""
@@ -36,6 +46,7 @@ class TaskGroup:
     service: Service
     revision: Revision
     demand: Demand
+    """What must be free on a node: for a task, and for its sidecars."""
     constraints: tuple[Constraint, ...]
     networks: tuple[Network, ...]
     """The networks that the tasks are on, except predefined ones, which every node has."""
@@ -54,6 +65,15 @@ class TaskGroup:
     """The nodes to which the tasks that are being placed are confined by their volumes."""
     files_node: Node | None = None
     """The node that has the files of a one-off task."""
+    sidecars: Sequence[Sidecar] = ()
+    owner: Task | None = None
+    """The task that a sidecar joins. It may have no node yet."""
+    confinement: Confinement | None = None
+
+    @property
+    def specs(self) -> list[ServiceSpec]:
+        """The spec of the tasks, and those of the sidecars that are to run with them."""
+        return [self.revision.spec, *(each.revision.spec for each in self.sidecars if each.task)]
 
     @property
     def placement(self) -> Placement:
@@ -84,14 +104,55 @@ def read_group(view: View, key: GroupKey) -> TaskGroup | None:
     spec, files_node = revision.spec, None
     if spec.one_off is not None:
         files_node = view.get(Node, node_with_files(view.find(Task, BY_SERVICE, service.id)))
-        if files_node is not None and _stays_on(files_node, service):
+        follows_owner = spec.task.network_of and not service.unstarted
+        if files_node is not None and _stays_on(files_node, service) and not follows_owner:
             spec = on_node(spec, files_node.id)
     constraints = parse_all(spec.task.placement.constraints)
     networks = _find_networks(view, service, revision)
     demand, volumes = demand_of(revision, service), volumes_of(view, service, revision)
-    return TaskGroup(
+    group = TaskGroup(
         service, revision, demand, constraints, networks, view, volumes=volumes, files_node=files_node
     )
+    if spec.task.network_of:
+        _add_owner(group)
+    elif spec.mode.replicas == 1:
+        _add_sidecars(group)
+    return group
+
+
+def _add_owner(group: TaskGroup) -> None:
+    view, spec = group.view, group.revision.spec
+    service, task = owner_service(view, spec), next(iter(owner_tasks(view, spec)), None)
+    name, ids = service.name if service else spec.task.network_of, frozenset[str]()
+    state, remedy = "does not run", f"covey service why {name}"
+    if service is None:
+        state, remedy = "does not exist", "remove this task" if spec.one_off else "create that service again"
+    elif task is not None and task.status.state >= TaskState.ASSIGNED:
+        ids, state = frozenset({task.node_id}), f"is on node {name_of_node(view, task.node_id)}"
+    group.owner, group.confinement = (
+        task,
+        Confinement(ids, f"it needs the network of {name}, which {state}", remedy),
+    )
+
+
+def _add_sidecars(group: TaskGroup) -> None:
+    group.sidecars = sidecars_of(group.view, group.service.name)
+    for each in group.sidecars:
+        if each.task is not None:
+            group.demand = group.demand.plus(demand_of(each.revision, each.service))
+            group.constraints += parse_all(each.revision.spec.task.placement.constraints)
+    if bound := {
+        each.service.name: each.data_nodes or frozenset() for each in group.sidecars if each.waits_for_data
+    }:
+        nodes = {
+            name: listed(sorted(name_of_node(group.view, id) for id in ids)) for name, ids in bound.items()
+        }
+        detail = ", and ".join(
+            f"its sidecar {name} has its data on {on or 'several nodes'}" for name, on in nodes.items()
+        )
+        group.confinement = Confinement(
+            frozenset.intersection(*bound.values()), detail, f"covey service why {min(bound)}"
+        )
 
 
 def _stays_on(node: Node, service: Service) -> bool:

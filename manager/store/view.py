@@ -52,6 +52,7 @@ BY_LEAVER = Index("leaver")  # the volumes that a service went on without, by it
 BY_NODE = Index("node")  # "" finds the tasks that have no node yet
 BY_NETWORK = Index("network")
 BY_TASK = Index("task")
+BY_OWNER = Index("owner", folded=True)  # the name of the service whose sidecar a service is
 BY_FILE = Index("file")
 BY_LOGIN = Index("login")  # the name of its secret, in lower case; True finds all revisions that have one
 BY_VOLUME = Index("volume")  # unlike other names, those of volumes differ by case
@@ -94,6 +95,9 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
             ((name := revision.spec.endpoint.route_login) and (True, name.casefold())) or ()
         ),
         BY_IMAGE: lambda revision: cluster_image_of(revision.spec),
+        BY_OWNER: lambda revision: (
+            (name,) if (name := revision.spec.task.network_of) and not revision.spec.one_off else ()
+        ),
     },
     Task: {
         BY_SERVICE: lambda task: (task.service_id,),

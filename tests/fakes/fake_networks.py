@@ -62,6 +62,11 @@ class FakeNetworks:
         if task_id in self.sandboxes:
             self.sandboxes[task_id] = replace(self.sandboxes[task_id], host_ports=())
 
+    async def leave_alone(self, task_id: str) -> None:
+        """See `Networks.leave_alone`."""
+        if task_id in self.sandboxes:
+            self.sandboxes[task_id] = replace(self.sandboxes[task_id], self_managed=True)
+
     async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
         """See `Networks.limit_ports`."""
         self._raise_injected_error(task_id)

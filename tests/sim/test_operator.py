@@ -11,14 +11,20 @@ from covey.model.objects import BackupSeries, Cluster
 from manager.backups import planner, restore_plan
 from manager.orchestrator import trials
 from manager.store.view import View
-from tests.sim.__main__ import run_seeds, world_of
-from tests.sim.operations.operator import BACKUP_COMMANDS, COMMANDS
+from tests.sim.__main__ import run_seed, run_seeds, world_of
+from tests.sim.operations.operator import BACKUP_COMMANDS, COMMANDS, PAIR_EVERY
 from tests.sim.operations.world import OperatorWorld
 from tests.sim.planted import Plant, assert_detected
 
 
 def test_the_promises_hold_whatever_the_operator_types() -> None:
     assert run_seeds(1, 8, "operator") == []
+
+
+def test_a_sidecar_that_outlives_its_owner_breaks_a_promise(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("agent.tasks.sidecars._is_inside", lambda sidecar: False)
+    seeds = range(PAIR_EVERY, 10 * PAIR_EVERY, PAIR_EVERY)
+    assert any("is stopped before its sidecar" in run_seed(seed, "operator") for seed in seeds)
 
 
 def test_a_seed_gives_the_same_commands_again() -> None:

@@ -135,4 +135,9 @@ def recover(have: Namespaces, taken: Collection[str] = ()) -> Gateway | None:
         for each in holds.addresses
         if each.link != "lo" and (interface := ip_interface(each.cidr)).network in (subnet, ipv6)
     }
+    # A container may have changed its addresses. The bridge knows its MAC address, which ends with the one from us.
+    tasks = {names.gateway_port(netns): netns for netns in have}
+    for port, mac in sorted(have[NODE].bridge_fdb):
+        if port in tasks and (own := IPv4Address(bytes.fromhex(mac.replace(":", ""))[2:])) in subnet:
+            task_addresses[tasks[port]] = str(own)
     return Gateway(subnet, task_addresses, ipv6 or _choose_ipv6(taken))

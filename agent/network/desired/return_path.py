@@ -11,17 +11,19 @@ address, its number.
 3. A routing rule sends marked packets out of the ingress interface, to a gateway that does not exist.
 4. On the way out the mark replaces the end of the frame's destination address, so the frame goes to that node.
 
-Steps 1 to 3 exist once for each family. Step 4 is shared, since it works on frames. In IPv4 the routing rule matches
-marks in the ingress subnet; in IPv6 it matches all marks, since the numbers there need not have a common prefix.
+Steps 1 to 3 exist once for each family. Step 4 is shared, since it works on frames. The routing rules match marks in the
+ingress network's IPv4 subnet. Without one they match all marks, since the numbers then need not have a common prefix.
 
 A UDP program that listens on all addresses answers from the address of its default route, not from the one that was
 asked. So if the task has one, UDP requests from outside the ingress network are sent to that address.
 """
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network
+
+from covey.model.specs import PortConfig
 
 from .. import names
 from ..firewall import (
@@ -31,6 +33,7 @@ from ..firewall import (
     BaseChain,
     Chain,
     CtMarkUnset,
+    DestPort,
     DnatTarget,
     Family,
     Hook,
@@ -44,13 +47,16 @@ from ..firewall import (
 )
 from ..state import LinkIp, Route, RoutingRule
 from .addressing import IpNetwork
+from .gateway import Gateway
 
 # nobody has this address: its MAC address is set by us, and only the first two bytes of that are used
 RETURN_GATEWAY = {Family.IPV4: "169.254.0.1", Family.IPV6: "fe80::1"}
 DEFAULT_ROUTE = {Family.IPV4: "0.0.0.0/0", Family.IPV6: "::/0"}
 RETURN_GATEWAY_MAC = "02:42:00:00:00:00"
 RETURN_ROUTING_TABLE = 100
+HOST_RETURN_ROUTING_TABLE = 101
 _ALL = 0xFFFF_FFFF
+_ANSWERING = Chain("answering", ((RestoreMark(),),), BaseChain("route", Hook.OUTPUT, MANGLE))
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,19 +84,45 @@ def return_path(
         # Without any route to the client, the task could not even begin an answer.
         if family not in own_addresses:
             routes.append(Route(default, gateway, link, onlink=True))
-        routing_rules.append(_routing_rule(subnet))
+        routing_rules.append(_routing_rule(subnets.get(Family.IPV4, subnet), family))
         neighbours[link, gateway] = RETURN_GATEWAY_MAC
         tables.append(_mark_table(family, link, str(subnet), own_addresses.get(family, "")))
     return ReturnPath(tuple(routes), frozenset(routing_rules), neighbours, (*tables, _egress_table(link)))
 
 
-def _routing_rule(subnet: IpNetwork) -> RoutingRule:
+def with_host_ports(
+    path: ReturnPath, link: str, gateway: Gateway, families: Iterable[Family], ports: Iterable[PortConfig]
+) -> ReturnPath:
+    """Add the way back for ports in host mode, over the gateway's `link`. The default route may lead into a tunnel."""
+    mark = int.from_bytes(IPv4Address(gateway.address).packed, sys.byteorder)
+    targets = sorted({(port.protocol.name.lower(), port.target_port) for port in ports})
+    rules = tuple(
+        (Iifname(link), DestPort(*each), CtMarkUnset(), SetCtMarkFromSourceMac()) for each in targets
+    )
+    chains = (Chain("arriving", rules, BaseChain("filter", Hook.PREROUTING, MANGLE)), _ANSWERING)
+    for family in families:
+        route = Route(
+            DEFAULT_ROUTE[family], gateway.address_in(family), link, table=HOST_RETURN_ROUTING_TABLE
+        )
+        path = ReturnPath(
+            (*path.routes, route),
+            path.routing_rules | {RoutingRule(mark, _ALL, HOST_RETURN_ROUTING_TABLE, family)},
+            path.neighbours,
+            (
+                *path.tables,
+                NftTable(names.table_name(names.HOST_RETURN_TABLE, family), chains, family=family),
+            ),
+        )
+    return path
+
+
+def _routing_rule(subnet: IpNetwork, family: Family) -> RoutingRule:
     if not isinstance(subnet, IPv4Network):
         return RoutingRule(0, _ALL, RETURN_ROUTING_TABLE, Family.IPV6, negated=True)
     mark, mask = (
         int.from_bytes(each.packed, sys.byteorder) for each in (subnet.network_address, subnet.netmask)
     )
-    return RoutingRule(mark, mask, RETURN_ROUTING_TABLE)
+    return RoutingRule(mark, mask, RETURN_ROUTING_TABLE, family)
 
 
 def _mark_table(family: Family, link: str, subnet: str, own_address: str) -> NftTable:
@@ -100,7 +132,7 @@ def _mark_table(family: Family, link: str, subnet: str, own_address: str) -> Nft
             ((Iifname(link), CtMarkUnset(), SetCtMarkFromSourceMac()),),
             BaseChain("filter", Hook.PREROUTING, MANGLE),
         ),
-        Chain("answering", ((RestoreMark(),),), BaseChain("route", Hook.OUTPUT, MANGLE)),
+        _ANSWERING,
     ]
     if own_address:
         chains.append(

@@ -39,7 +39,7 @@ from .facts import (
     usable_addresses,
 )
 from .forwarding_rules import balance_rules, targets_at
-from .return_path import DEFAULT_ROUTE, ReturnPath, return_path
+from .return_path import DEFAULT_ROUTE, ReturnPath, return_path, with_host_ports
 from .table_index import TableIndex, virtual_ips_of
 
 HALF_CLOSED_TIMEOUT = "net/netfilter/nf_conntrack_tcp_timeout_close_wait"
@@ -104,6 +104,9 @@ def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
             addresses.append(Address(interface, f"{own}/{length}"))
             routes.append(Route(DEFAULT_ROUTE[family], gateway.address_in(family), interface))
     returning = task_return_path(facts, sandbox)
+    if sandbox.self_managed and sandbox.host_ports and uses_gateway(sandbox):
+        link = f"eth{sandbox.place_of(BRIDGE)}"
+        returning = with_host_ports(returning, link, facts.gateway, families, sandbox.host_ports)
     return Netns(
         links={link.name: link for link in links},
         addresses=frozenset(addresses),

@@ -11,6 +11,7 @@ from .. import names, stale_flows
 from ..audit_findings import audit_findings, count_elements
 from ..desired import NetworkFacts, desired_namespaces
 from ..plan import plan
+from ..self_managed import as_built
 from ..state import NODE
 from . import conntrack
 from .netns_channels import NetnsChannels
@@ -56,7 +57,8 @@ def _compare(
         for name, each in found.node.items()
         if name not in excluded.namespaces
     }
-    steps = plan(have, want, found.unbound)
+    built = {task: want[task] for task, sandbox in facts.sandboxes.items() if sandbox.self_managed}
+    steps = plan(as_built(have, want, built), want, found.unbound)
     flows = [each for name in want if name in have for each in _flows(channels, facts, name)]
     return AuditResult(
         count_elements(want) + len(flows),

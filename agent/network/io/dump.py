@@ -3,7 +3,7 @@
 import errno
 import socket
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from covey.model.address import is_loopback
@@ -171,17 +171,22 @@ def routes(channel: NetlinkChannel, names: Mapping[int, str]) -> frozenset[Route
 @decoding()
 def routing_rules(channel: NetlinkChannel) -> frozenset[RoutingRule]:
     """The routing rules that `rtnetlink.routing_rule` has made, known by their priority."""
-    found = set()
+    return frozenset(
+        rule for priority, rule in ranked_rules(channel) if rule and priority == rt.RULE_PRIORITY
+    )
+
+
+def ranked_rules(channel: NetlinkChannel) -> Iterator[tuple[int, RoutingRule | None]]:
+    """All routing rules with their priorities; None for one that is not about marks."""
     for _, body in channel.dump(NetlinkMessage(rt.RTM_GETRULE, 0, rt.RTMSG.pack(0, 0, 0, 0, 0, 0, 0, 0, 0))):
         family, _, _, _, table, _, _, _, flags = rt.RTMSG.unpack_from(body)
         entry = attributes(body[rt.RTMSG.size :])
-        if family not in _FAMILIES or _u32(entry.get(rt.FRA_PRIORITY, b"")) != rt.RULE_PRIORITY:
-            continue
-        mask = _u32(entry.get(rt.FRA_FWMASK, b""))
-        if mask:
-            mark = _u32(entry.get(rt.FRA_FWMARK, b""))  # left out if it is 0
-            found.add(RoutingRule(mark, mask, table, Family(family), bool(flags & rt.FIB_RULE_INVERT)))
-    return frozenset(found)
+        if family in _FAMILIES:
+            mark, mask = (
+                _u32(entry.get(key, b"")) for key in (rt.FRA_FWMARK, rt.FRA_FWMASK)
+            )  # left out if 0
+            rule = RoutingRule(mark, mask, table, Family(family), bool(flags & rt.FIB_RULE_INVERT))
+            yield _u32(entry.get(rt.FRA_PRIORITY, b"")), rule if mask else None
 
 
 def link_routes(channel: NetlinkChannel) -> list[tuple[str, str]]:

@@ -46,6 +46,7 @@ from .conntrack_cleaner import RunOnThread
 from .netns_channels import NetnsChannels
 from .nftables import counters, readback
 from .observe import bridge_filtered_families, macvlan_parents, observe_tables
+from .rule_order import keep_first
 from .survey import survey_host
 from .underlay import ChecksumErrors, narrowest_path
 
@@ -91,7 +92,9 @@ class HostMonitor:
         requirements: Callable[[], HostRequirements],
         have: Callable[[], Mapping[str, Netns]],
         host_changed: Callable[[frozenset[str], frozenset[Family], bool], None],
+        self_managed: Callable[[], Mapping[str, Netns]] = dict,
     ) -> None:
+        self._self_managed = self_managed
         self._scratch = scratch
         self._channels = channels
         self._vxlan_port = vxlan_port
@@ -134,6 +137,7 @@ class HostMonitor:
                 self._soon.clear()
                 await run(self.check)
                 await run(self.check_mtu)
+                await run(self.check_rule_order)
                 due_s = loop.time() + limits.network_check_s
             else:
                 await run(self._check_briefly)
@@ -142,6 +146,17 @@ class HostMonitor:
         self.check_tables()
         self.check_settings()
         self.check_mtu()
+        self.check_rule_order()
+
+    def check_rule_order(self) -> None:
+        """Keep our routing rules before those that containers have added. Blocks for a moment."""
+        for name, built in self._self_managed().items():
+            try:
+                if built.routing_rules:
+                    keep_first(self._channels.rtnetlink(name), built.routing_rules)
+            except OSError as error:
+                self._channels.forget(name)
+                _log.warning("task %s: its published ports may not answer beside a tunnel: %s", name, error)
 
     def note_applied(self, steps: Iterable[NetworkOperation]) -> None:
         """Count our own transactions on the host's firewall: after those alone, nothing needs to be read back."""

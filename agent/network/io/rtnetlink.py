@@ -244,11 +244,13 @@ def route(given: Route, index: int, *, remove: bool = False) -> NetlinkMessage:
     return NetlinkMessage(RTM_DELROUTE, _DO, body) if remove else NetlinkMessage(RTM_NEWROUTE, make, body)
 
 
-def routing_rule(given: RoutingRule, *, remove: bool = False) -> NetlinkMessage:
+def routing_rule(
+    given: RoutingRule, *, remove: bool = False, priority: int = RULE_PRIORITY
+) -> NetlinkMessage:
     """Add a rule that sends marked packets to another routing table, before the main one is used; or remove it."""
     family, flags = int(given.family), FIB_RULE_INVERT if given.negated else 0
     body = RTMSG.pack(family, 0, 0, 0, given.table, 0, 0, FR_ACT_TO_TBL, flags)
-    body += u32(FRA_PRIORITY, RULE_PRIORITY)
+    body += u32(FRA_PRIORITY, priority)
     body += u32(FRA_FWMARK, given.mark) + u32(FRA_FWMASK, given.mask)
     return NetlinkMessage(RTM_DELRULE, _DO, body) if remove else NetlinkMessage(RTM_NEWRULE, _MAKE, body)
 

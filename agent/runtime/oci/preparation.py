@@ -205,6 +205,9 @@ class Preparation:
                 bundle.file(name).write_text(content)
                 bundle.file(name).chmod(0o644)
                 out.append(BoundMount(target, "bind", str(bundle.file(name)), ("rbind", "rprivate")))
+        if container.network_files_of:
+            shared = _network_files(Bundle(bundle.directory.with_name(container.network_files_of)))
+            out += [each for each in shared if each.destination not in taken]
         out += [self._mount(each, number, bundle) for number, each in enumerate(container.mounts)]
         for file in container.files:
             _check_target(file.target, container, bundle.rootfs)
@@ -236,6 +239,16 @@ class Preparation:
         if mounted and copy:
             self._volumes.prepare_mounted(mount.source, data, bundle.rootfs, mount.target)
         return data
+
+
+class _SpecifiedMounts(msgspec.Struct):
+    mounts: list[BoundMount]
+
+
+def _network_files(owner: Bundle) -> list[BoundMount]:
+    """The very files that another container has, so that what a VPN client writes there counts for its sidecars."""
+    mounts = msgspec.json.decode(owner.config.read_bytes(), type=_SpecifiedMounts).mounts
+    return [each for each in mounts if each.destination in ("/etc/resolv.conf", "/etc/hosts")]
 
 
 def _tmpfs(target: str, options: TmpfsOptions, access: str) -> BoundMount:

@@ -254,7 +254,8 @@ def _namespaces(container: Container, host: HostInfo) -> list[dict[str, str]]:
     if host.layout is CgroupLayout.V2:
         # On v1 Docker leaves it out too: the mounts below already show only what is ours.
         kinds.append("cgroup")
-    return [*network, *({"type": kind} for kind in kinds)]
+    paths = {"pid": {"path": container.pidns}} if container.pidns else {}
+    return [*network, *({"type": kind, **paths.get(kind, {})} for kind in kinds)]
 
 
 def _resources(container: Container, host: HostInfo) -> dict[str, object]:

@@ -14,7 +14,7 @@ from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import Images, LocalImage
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.network.networks import Networks, Sandbox
-from agent.runtime.runtime import HOST_NETNS, CommandNotStarted, ExecResult, Exit, Runtime
+from agent.runtime.runtime import CommandNotStarted, ExecResult, Exit, Runtime
 from agent.tasks.container_files import hosts_file, own_addresses
 from agent.tasks.events import (
     Action,
@@ -156,8 +156,8 @@ class ActionRunner:
         match action:
             case PullImage():
                 return await self._pull(action)
-            case AttachNetwork(_, None):
-                return AttachedNetwork(HOST_NETNS)
+            case AttachNetwork(_, None, shared):
+                return AttachedNetwork(shared)
             case AttachNetwork(task_id, Sandbox() as sandbox):
                 netns = await self.networks.attach(sandbox)
                 return AttachedNetwork(netns, self.networks.gateway_addresses(task_id))
@@ -170,9 +170,8 @@ class ActionRunner:
                 return pid
             case UpdateContainer():
                 await self._update(action)
-            case StartContainer(task_id):
-                await self.start_holds.wait_released(task_id)
-                return await self.runtime.start(task_id)
+            case StartContainer():
+                return await self._start(action)
             case ClosePorts(task_id):
                 await self.networks.close_ports(task_id)
             case DrainConnections():
@@ -238,6 +237,12 @@ class ActionRunner:
             raise
         return pid
 
+    async def _start(self, action: StartContainer) -> int:
+        await self.start_holds.wait_released(action.task_id)
+        if action.manages:
+            await self.networks.leave_alone(action.manages)
+        return await self.runtime.start(action.task_id)
+
     async def _update(self, action: UpdateContainer) -> None:
         task_id, files = action.task_id, dict[str, str]()
         if action.sandbox is not None:
@@ -250,7 +255,8 @@ class ActionRunner:
             else:
                 self.names.set_resolver(action.resolver)
                 await self.names.wait_resolver(task_id)
-                files["resolv.conf"] = resolv_conf(action.resolver)
+                if not action.sandbox.self_managed:  # a VPN client may have written its own servers there
+                    files["resolv.conf"] = resolv_conf(action.resolver)
         await self.runtime.update(task_id, action.limits, files)
 
     async def _drain(self, drain: DrainConnections) -> None:

@@ -32,6 +32,8 @@ async def stop_everything(runtime: Runtime, networks: Networks, database: Databa
     }
 
     async def stop(container: ObservedContainer) -> None:
+        if sidecars := [each for id, each in stopping.items() if owners.get(id) == container.id]:
+            await asyncio.wait(sidecars)  # a VPN client that stops takes its firewall rules away
         await _stop(runtime, container, grace_periods.get(container.id, grace_period_ms(None)))
         forwarder.before_removal(container.id)
         await runtime.remove(container.id)
@@ -43,8 +45,9 @@ async def stop_everything(runtime: Runtime, networks: Networks, database: Databa
     forwarder = LogForwarder(runtime.log_path, lambda _: False)
     forwarder.take_over(await runtime.describe([each.id for each in containers]))
     log.info("stopping %d containers", len(containers))
-    stopping = [stop(each) for each in containers]
-    failures = [e for e in await asyncio.gather(*stopping, return_exceptions=True) if e is not None]
+    owners = {id: saved.owner_id for id, saved in stored.task_states.items()}
+    stopping = {each.id: asyncio.ensure_future(stop(each)) for each in containers}
+    failures = [e for e in await asyncio.gather(*stopping.values(), return_exceptions=True) if e is not None]
     await forwarder.close(limits.log_shutdown_wait_s)
     await networks.reconcile((), (), ())
     for failure in failures:

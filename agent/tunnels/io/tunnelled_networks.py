@@ -53,6 +53,10 @@ class TunnelledNetworks:
         """See `Networks.limit_ports`."""
         await self._inner.limit_ports(task_id, allow_from)
 
+    async def leave_alone(self, task_id: str) -> None:
+        """See `Networks.leave_alone`."""
+        await self._inner.leave_alone(task_id)
+
     async def wait_drained(self, pid: int) -> None:
         """See `Networks.wait_drained`."""
         await self._inner.wait_drained(pid)

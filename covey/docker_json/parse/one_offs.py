@@ -11,6 +11,7 @@ from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.model.expansion import variable_fault
 from covey.model.one_offs import as_one_off
+from covey.model.sidecars import CONTAINER, with_named_owner
 from covey.model.specs import (
     ContainerSpec,
     Device,
@@ -148,8 +149,6 @@ def check_honoured(body: bytes, wanted: DockerContainerCreate) -> None:
     config = wanted.HostConfig
     refused += swap_refusals(config.MemorySwap, config.Memory)
     refused += cpu_refusals(config.NanoCpus, config.CpuQuota, config.CpuPeriod)
-    if config.NetworkMode.startswith("container:"):
-        refused.append("NetworkMode container:NAME is not supported: put both on one network, with --network")
     refuse(refused)
 
 
@@ -173,7 +172,9 @@ def one_off_spec(
         endpoint=EndpointSpec(ports=_ports(wanted, exposed)),
     )
     restart = policy_of(config.RestartPolicy)
-    spec = as_one_off(spec, auto_remove=config.AutoRemove, restart=restart, as_docker=as_docker)
+    spec = as_one_off(
+        with_named_owner(spec), auto_remove=config.AutoRemove, restart=restart, as_docker=as_docker
+    )
     if as_docker and spec.one_off is not None:
         return replace(spec, one_off=replace(spec.one_off, made_sources=_made_sources(config)))
     return spec
@@ -250,7 +251,9 @@ def _with_devices(spec: ContainerSpec, config: DockerWantedHostConfig) -> Contai
             *(_device(each) for each in config.Devices),
             *(Device(name) for name in named),
         ),
-        pid_mode=_namespace("PidMode (--pid)", spec.pid_mode),
+        pid_mode=spec.pid_mode
+        if spec.pid_mode.startswith(CONTAINER)
+        else _namespace("PidMode (--pid)", spec.pid_mode),
         ipc_mode=_namespace("IpcMode (--ipc)", spec.ipc_mode),
         device_read_bps=rates(config.BlkioDeviceReadBps),
         device_write_bps=rates(config.BlkioDeviceWriteBps),

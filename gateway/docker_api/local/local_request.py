@@ -87,13 +87,13 @@ class LocalRequest:
         found = await list_containers(self.host, sizes=sizes, viewer=self.viewer)
         return sorted(found, key=lambda each: each.created_ns)
 
-    async def find_container(self) -> ContainerDetails:
-        """Return the container that the path names: by its id, its name, or the beginning of its id.
+    async def find_container(self, name: str = "") -> ContainerDetails:
+        """Return the container that `name`, or else the path, names: by its id, its name, or the beginning of its id.
 
         A task also finds its own by its host name.
         Raises `NotFound`, or `InvalidArgument` if several are meant.
         """
-        wanted = self.wanted[0].removeprefix("/")
+        wanted = (name or self.wanted[0]).removeprefix("/")
         id = wanted.rpartition(".")[2]  # names end with it
         if is_id(id):
             with suppress(NotFound):

@@ -25,6 +25,7 @@ from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
 from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, generated_name, on_node
 from covey.model.reference import parse
+from covey.model.sidecars import with_owner
 from covey.model.specs import ServiceSpec
 from covey.v1.images_pb2 import Image
 
@@ -33,7 +34,7 @@ from ..errors import NotServed
 from ..http_answers import json_answer
 from ..refusals import BUILD
 from .images import check_platform, image_list
-from .local_request import LocalRequest, LocalRoute
+from .local_request import LocalRequest, LocalRoute, id_of
 from .one_off_leases import hold_until_started, remove_anyway
 from .one_offs import resize_terminal, start_error
 from .volumes import find_volumes
@@ -77,12 +78,36 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
             volumes = {each.name: each.labels for each in await find_volumes(request)}
             check_container(tables, project, spec, volumes)
             check_current_copies(spec, status.answered_by, await cluster.list_volume_locations())
+        if spec.task.network_of:
+            spec = with_owner(
+                spec, await _owners_id(request, OneOffs(cluster), spec.task.network_of, project)
+            )
         wording = one_off_wording(body, wanted, image.defaults) if as_docker else ""
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))
         id, warnings = await _prepare(request, OneOffs(cluster), spec, wording, wanted.HostConfig.ConsoleSize)
     warnings = (*image.warnings, *warnings)
     return json_answer(201, {"Id": id, "Warnings": warnings if as_docker else (*warnings, _NOT_UPGRADED)})
+
+
+async def _owners_id(request: LocalRequest, runs: OneOffs, name: str, project: str) -> str:
+    """Find the container of this node that another is to join.
+
+    Compose creates a container anew before it starts the one that it joins. So that one is prepared for its start.
+    """
+    try:
+        id = id_of(await request.find_container(name))
+    except NotFound as error:  # clients would take 404 for the image
+        raise InvalidArgument(
+            f"{error}; to join one on another node, use `covey run --network container:{name}`"
+        ) from error
+    if (
+        project
+        and (service := request.follower.tables.service.get(id))
+        and (service.ended or service.stopped)
+    ):
+        await runs.wait_prepared(id, await runs.prepare_again(id))
+    return id
 
 
 async def _prepare(

@@ -15,6 +15,7 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from manager.allocator.ports import services_naming
 from manager.control.services.changes import check_ports, get_service, put_service
+from manager.control.services.sidecars import require_owner, with_joined_task
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
@@ -33,7 +34,7 @@ def create(
     """Store a one-off task, and return its task, which is only to be prepared. The spec has been validated."""
     if spec.one_off is None:
         raise InvalidArgument("one-off: the spec is that of a service; use `covey service create`")
-    service = put_service(draft, spec, rng, author, docker_wording=wording)
+    service = put_service(draft, with_joined_task(draft, spec), rng, author, docker_wording=wording)
     draft.put(replace(service, unstarted=True))
     if leased:
         set_leased(draft, service.id, leased=True)
@@ -58,6 +59,8 @@ def prepare(
             f"{service.name} has not ended; `covey service ps {service.name}` shows its state"
         )
     check_ports(draft, current.spec, None)
+    if current.spec.task.network_of:
+        require_owner(draft, current.spec)
     mark_handled(draft, tasks)
     revision = next_revision(service, current, current.spec, rng, force=True, author=author)
     draft.put(revision)
@@ -94,6 +97,8 @@ def start(draft: Draft, task_id: str) -> None:
     waits = task.desired_state is TaskState.READY and not task.status.state.terminal
     if waits and service.unstarted and not service.stopped:
         check_ports(draft, revision.spec, None)
+        if revision.spec.task.network_of:
+            require_owner(draft, revision.spec, TaskState.RUNNING)
         for other in services_naming(
             draft, {port.published_port for port in revision.spec.endpoint.ports} - {0}
         ):

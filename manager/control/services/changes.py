@@ -53,6 +53,8 @@ from manager.store.lookup import find_network
 from manager.store.route_logins import require_login
 from manager.store.view import BY_INGRESS, BY_SERVICE, View
 
+from .sidecars import check_pair
+
 
 def create_service(
     draft: Draft,
@@ -421,6 +423,7 @@ def claim_endpoint(
     """Refuse the new ports, routes and backups of a service that it cannot have because of others, or of older nodes."""
     require_upgraded_nodes(draft.all(Node), spec.endpoint, (before or ServiceSpec()).endpoint)
     require_able_nodes(draft, spec, before)
+    check_pair(draft, spec, before, together)
     if not follows_docker(spec):  # such a container may be created while another still has its port
         check_ports(draft, spec, before, together)
     claim_routes(draft, spec, before, together)

@@ -29,6 +29,7 @@ from manager.orchestrator.dependency_graph import find_cycle, find_named
 from manager.store.view import BY_FIREWALL, BY_NAME, BY_SERVICE, View
 
 from .access_notes import access_notes
+from .sidecars import sidecar_note
 
 
 def autoscale_note(spec: ServiceSpec) -> str:
@@ -183,6 +184,7 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
             (
                 autoscale_note(revision.spec),
                 canary_note(revision.spec),
+                sidecar_note(view, revision.spec),
                 placement_note(view, revision.spec),
                 *(f"log-opt {text}" for text in log_doubts(revision.spec.task.container.log)),
                 *route_notes(view, revision.spec),

@@ -16,6 +16,7 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Service
 from covey.model.secret_variables import follow_secret_label
 from covey.model.specs import FileReference, HttpRoute, ServiceSpec
+from covey.model.stacks import stack_of
 from covey.option import DeclaredField, Option, fields_of
 from covey.parse.labelled_options import (
     ALLOW_FROM,
@@ -47,6 +48,11 @@ def with_unknown_fields(view: View, sent: ServiceSpec, client_level: int) -> Ser
     services = view.find(Service, BY_NAME, sent.name)
     present = next((current_revision(view, each).spec for each in services), ServiceSpec())
     spec = _restored(sent, present, fields_of(ServiceSpec, _newer_than(known)), known)
+    if spec.task.network_of and [each.target for each in spec.task.networks] == [
+        f"{stack_of(spec.labels)}_default"
+    ]:
+        # It has ignored `network_mode: service:OWNER` in a stack file.
+        spec = replace(spec, task=replace(spec.task, networks=()), depends_on=present.depends_on)
     for option in (each for level, some in _NEW_LABELLED.items() if level > known for each in some):
         if option.label in sent.labels and sent.labels[option.label] != present.labels.get(option.label):
             spec = option.put(spec, option.labelled(sent.labels))

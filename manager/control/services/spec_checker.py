@@ -32,6 +32,7 @@ from .backup_notes import backup_warnings, has_new_backups
 from .last_image import last_image
 from .notes import dependency_warnings, volume_warnings
 from .older_clients import with_unknown_fields
+from .sidecars import sidecar_warnings
 
 RequireFeature = Callable[[int, str], None]
 """Refuse something (named by the text) that needs a feature level which the cluster does not have yet."""
@@ -102,7 +103,7 @@ class SpecChecker:
             spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
         if spec.depends_on != (() if before is None else before.depends_on):
             warnings += dependency_warnings(self._store, spec)
-        warnings += variable_warnings(self._store, spec, before)
+        warnings += variable_warnings(self._store, spec, before) + sidecar_warnings(self._store, spec, before)
         known_doubts = [] if before is None else validate.doubts_about(before)
         warnings += [": ".join(each) for each in validate.doubts_about(spec) if each not in known_doubts]
         own = before if spec.one_off is None else None  # a one-off task is only like that service

@@ -41,6 +41,7 @@ from manager.control.services.changes import (
     update_service,
 )
 from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings, volume_warnings
+from manager.control.services.sidecars import sidecar_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, View, file_key
@@ -160,6 +161,7 @@ class _StackWriter:
             if spec.name not in present:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
+            self._warnings += sidecar_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += access_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += takeover_warnings(spec, before)
             self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))

@@ -82,6 +82,7 @@ def _release_stopped(view: View, service: Service, tasks: Sequence[Task]) -> lis
     group = read_group(view, (service.id, service.revision_id))
     if group is None or group.volumes is None:
         return []
+    group.confinement = None  # its owner may be stopped as well, and would follow the data
     marked = list[Task]()
     for task in {task.slot: task for task in sorted(tasks, key=age_key)}.values():
         data = group.volumes.find(task)

@@ -14,6 +14,7 @@ from manager.scheduler.demand import Reservation
 from manager.scheduler.feasibility import build_node_set
 from manager.scheduler.filters import ConstraintFilter, PlatformFilter, ReadyFilter
 from manager.scheduler.placement import Placer, reject
+from manager.scheduler.sidecars import sidecar_services
 from manager.scheduler.task_group import DataNodes, TaskGroup, read_group
 from manager.store.view import BY_NODE, BY_SERVICE, View
 from manager.volumes.claims import claimed_slots, satisfied
@@ -47,6 +48,11 @@ class BoundSlot(NamedTuple):
         """The tasks that run or are meant to."""
         return list(filter(is_live, self.tasks))
 
+    @property
+    def needs_room(self) -> bool:
+        """Whether it reserves something on a node. The room for a sidecar is part of that for its owner."""
+        return bool(self.live) and not self.group.revision.spec.task.network_of
+
     def follows(self, location: VolumeLocation) -> bool:
         """Tell whether this copy is among those that the slot needs."""
         return any(copy.id == location.id for copies in self.copies for copy in copies)
@@ -55,7 +61,15 @@ class BoundSlot(NamedTuple):
 def bound_slots(view: View) -> list[BoundSlot]:
     """List all slots that have to follow volumes, also of stopped or scaled-down services, and of jobs between runs."""
     services = sorted((each for each in view.all(Service) if not each.pending_delete), key=lambda s: s.name)
-    return [slot for service in services for slot in _slots_of(view, service) if slot.copies]
+    slots = {service.id: list(_slots_of(view, service)) for service in services}
+    for owner in services:  # it follows the volumes of its sidecars, too
+        of_sidecars = [
+            c for each in sidecar_services(view, owner.name) for slot in slots[each.id] for c in slot.copies
+        ]
+        if of_sidecars and (group := read_group(view, (owner.id, owner.revision_id))) is not None:
+            first, *rest = slots[owner.id] or [BoundSlot(group, 1, view.find(Task, BY_SERVICE, owner.id), ())]
+            slots[owner.id] = [first._replace(copies=[*first.copies, *of_sidecars]), *rest]
+    return [slot for some in slots.values() for slot in some if slot.copies]
 
 
 def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
@@ -137,8 +151,10 @@ class Room:
 
     def _rejection(self, slot: BoundSlot, node: Node) -> str:
         """Say which filter rejects a node for one slot, and the remedy; empty if none does."""
-        for filter, infos in reject(slot.group, (self._nodes.nodes[node.id],)).items():
-            if not slot.live and not isinstance(filter, ConstraintFilter | PlatformFilter):
+        for filter, infos in reject(
+            replace(slot.group, confinement=None), (self._nodes.nodes[node.id],)
+        ).items():
+            if not slot.needs_room and not isinstance(filter, ConstraintFilter | PlatformFilter):
                 continue  # the slot runs no task now, and the node may have room by the time it does
             detail, remedy = filter.explain(infos)
             if isinstance(filter, ConstraintFilter) and slot.group.files_node is not None:
@@ -147,7 +163,9 @@ class Room:
                 wanted = slot.group.placement.constraints
                 flags = [f"--constraint-rm {quote(each)}" for each in wanted if not satisfied((each,), node)]
                 remove = f"remove the constraint first: covey service update {' '.join(flags)} {slot.key[0]}"
-                remedy = f"{remedy}, or {remove}" if remedy else remove
+                remedy = (
+                    remedy if not flags else f"{remedy}, or {remove}" if remedy else remove
+                )  # it may be a sidecar's
             hint = f"; hint: {remedy}" if remedy else ""
             return f"node {infos[0].name} cannot run {slot.name} ({filter.name}: {detail}){hint}"
         return ""
@@ -155,7 +173,7 @@ class Room:
     def reserve(self, slots: Iterable[BoundSlot], node: Node) -> None:
         """Count these slots as running on a node."""
         for slot in slots:
-            if slot.live:
+            if slot.needs_room:
                 info, demand = self._nodes.nodes[node.id], slot.group.demand
                 generic = info.pick_generic(demand.generic)
                 reservation = Reservation(node.id, slot.group.service.id, slot.number, True, demand, generic)
@@ -163,6 +181,8 @@ class Room:
 
     def choose(self, slots: Sequence[BoundSlot], nodes: Sequence[Node]) -> Node:
         """Choose among `nodes`, which all fit these slots, as the scheduler would for the first slot with a live task."""
-        first = next((slot for slot in slots if slot.live), slots[0])
-        group = replace(first.group, data_nodes=DataNodes(frozenset(node.id for node in nodes)))
+        first = next((slot for slot in slots if slot.needs_room), slots[0])
+        group = replace(
+            first.group, confinement=None, data_nodes=DataNodes(frozenset(node.id for node in nodes))
+        )
         return next((info.node for info in Placer(self._nodes).place(group, 1).nodes), nodes[0])

@@ -1,8 +1,6 @@
 """Devices and privileges, from the command and Docker's clients to a container, on nodes that allow them or do not."""
 
 import json
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import pytest
 from msgspec.structs import replace
@@ -12,19 +10,6 @@ from tests.support.clusters.dev_cluster import SHORT_DELAYS, DevCluster
 from tests.support.docker_api.docker_command import docker, shown
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
-
-
-@contextmanager
-def having(dev: DevCluster, node: str, **settings: list[str]) -> Iterator[None]:
-    """Give a node other settings for a while."""
-    before = (dev.paths.home(node) / "coveyd.toml").read_text()
-    new = {name.replace("_", "-"): json.dumps(value) for name, value in settings.items()}
-    kept = [line for line in before.splitlines() if line.partition(" ")[0] not in new]
-    dev.restart_with(node, "\n".join([*kept, *(f"{name} = {value}" for name, value in new.items()), ""]))
-    try:
-        yield
-    finally:
-        dev.restart_with(node, before)
 
 
 @pytest.mark.usefixtures("quick_commands")
@@ -56,7 +41,7 @@ def test_a_service_runs_where_and_while_it_is_allowed(dev: DevCluster) -> None:
     job = ("--mode", "replicated-job", "--privileged", dev.tools, "mount", "-t", "tmpfs", "none", "/tmp")
     dev.covey("service", "create", "-d", "--name", "mounts", *job)
     dev.until("its reason", lambda: "does not allow --privileged" in dev.covey("service", "why", "mounts"))
-    with having(dev, "w2", allow=["privileged", "host-pid", "/dev/fuse", "/dev/nosuch"]):
+    with dev.having("w2", allow=["privileged", "host-pid", "/dev/fuse", "/dev/nosuch"]):
         dev.until(
             "the job to complete",
             lambda: [(task.node, task.state) for task in dev.tasks("mounts")] == [("w2", TaskState.COMPLETE)],
@@ -89,8 +74,8 @@ def test_a_reserved_gpu_is_passed_in_until_its_file_is_stale(dev: DevCluster) ->
     }
     file.write_text(json.dumps({"cdiVersion": "0.6.0", "kind": "example.com/gpu", "devices": [device]}))
     api = dev.paths.docker_socket("m1")
-    with having(
-        dev, "m1", generic_resource=["gpu=example.com/gpu=0"], allow=["privileged", "host-ipc", "devices"]
+    with dev.having(
+        "m1", generic_resource=["gpu=example.com/gpu=0"], allow=["privileged", "host-ipc", "devices"]
     ):
         dev.until_gateways_answer()
         dev.until("the node's GPU", lambda: "example.com/gpu=0" in dev.covey("node", "inspect", "m1"))

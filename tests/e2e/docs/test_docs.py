@@ -30,6 +30,7 @@ SLOW = (
     "mount-volumes.md",
     "report-a-problem.md",
     "run-commands-in-containers.md",
+    "run-a-sidecar.md",
     "run-jobs.md",
     "run-one-off-tasks.md",
     "start-services-in-order.md",

@@ -97,6 +97,14 @@ def scale(operator: "Operator", draft: Draft) -> Typed | None:
     return Typed("scale", service.name, number=number)
 
 
+def bring_back_owner(operator: "Operator", draft: Draft) -> Typed | None:
+    """Deploy again if a sidecar waits for an owner that was removed, or scaled to 0."""
+    told = operator.world.told
+    owners = filter(None, (each.asked.task.network_of for each in told.values()))
+    is_missed = any(name not in told or told[name].replicas == 0 for name in owners)
+    return deploy_again(operator, draft) if is_missed else None
+
+
 def promote(operator: "Operator", draft: Draft) -> Typed | None:
     if (service := operator.choose(draft, lambda service, _: service.trial is not None)) is None:
         return None

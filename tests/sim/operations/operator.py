@@ -12,7 +12,7 @@ from manager.store import entry as entries
 from manager.store.draft import Draft
 from manager.store.transaction import Commit, Transaction
 from tests.sim.operations import access, backup_commands, commands, data_commands
-from tests.sim.operations.stack import draw_stack
+from tests.sim.operations.stack import draw_pair, draw_stack
 from tests.sim.operations.told import Typed, find_service, inspect
 
 if TYPE_CHECKING:
@@ -62,6 +62,7 @@ BACKUP_COMMANDS: dict[Command, int] = {
 _MENDS: tuple[Command, ...] = (
     commands.activate,
     commands.start,
+    commands.bring_back_owner,
     commands.mend,
     commands.promote,
     commands.go_on,
@@ -72,6 +73,7 @@ _MENDS: tuple[Command, ...] = (
 )
 _PAUSES_MS = (60, 400, 1_500, 1_500, 3_000, 3_000, 7_000)
 _RETRY_MS = 150
+PAIR_EVERY = 7  # so many seeds, the stack is a sidecar with its owner
 
 
 class Operator:
@@ -80,7 +82,7 @@ class Operator:
     def __init__(self, world: "OperatorWorld") -> None:
         self.world = world
         self.rng = Random(f"{world.seed} operator")
-        self.file = draw_stack(self.rng)
+        self.file = draw_pair(self.rng) if world.seed % PAIR_EVERY == 0 else draw_stack(self.rng)
         offered = COMMANDS | (BACKUP_COMMANDS if any(spec.backup for spec in self.file.values()) else {})
         self._commands = {each: weight for each, weight in offered.items() if self.rng.random() < 0.7}
         self._commands.setdefault(commands.deploy, 2)

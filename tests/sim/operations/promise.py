@@ -31,6 +31,9 @@ class Promise:
     def on_start(self, container: RunningContainer) -> None:
         """A container starts."""
 
+    def on_stop_signal(self, task_id: str) -> None:
+        """A container gets its stop signal."""
+
     def on_backup(self, name: str, snapshot: "Snapshot") -> None:
         """A node begins to write a backup to a series."""
 

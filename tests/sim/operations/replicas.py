@@ -133,6 +133,8 @@ class EnoughTasksServe(Promise):
         tables, now_ms = self.world.tables, self.world.clock.now_ms
         if not _is_replicated(told) or volume_of(told.asked) or now_ms - self._changed_ms < _AT_REST_MS:
             return
+        if any(each.task.network_of for each in self.world.operator.file.values()):
+            return  # each of a pair also stops for the other
         tasks = [task for task in wanted_tasks(tables, told) if not task.canary]
         busy = self.world.service(told).update_status.state.unfinished and not told.is_on_trial
         busy = busy or (told.is_on_trial and self.world.service(told).trial.renews)

@@ -111,6 +111,17 @@ def draw_stack(rng: Random) -> dict[str, ServiceSpec]:
     return {f"{STACK}_{role}": _service(rng, role, roles) for role in roles}
 
 
+def draw_pair(rng: Random) -> dict[str, ServiceSpec]:
+    """Draw a sidecar and its owner. Either may be the one with data, or neither."""
+    roles = rng.choice((("vpn", "db"), ("vpn", "db"), ("db", "tap"), ("vpn", "tap")))
+    owner, sidecar = (_service(rng, role, roles) for role in roles)
+    task = replace(with_container(sidecar, hostname="").task, networks=(), network_of=owner.name)
+    return {
+        owner.name: owner,
+        sidecar.name: replace(sidecar, task=task, depends_on=(Dependency(owner.name),)),
+    }
+
+
 def _service(rng: Random, role: str, roles: tuple[str, ...]) -> ServiceSpec:
     name, kind = f"{STACK}_{role}", _MODES.get(role, ServiceModeKind.REPLICATED)
     secrets = (
@@ -175,7 +186,9 @@ def update_options(rng: Random, spec: ServiceSpec) -> ServiceSpec:
         parallelism=rng.choice((0, 1, 1, 2)),
         failure_action=rng.choice((FailureAction.PAUSE, FailureAction.ROLLBACK)),
         monitor_ns=1_500 * _MS,
-        order=UpdateOrder.STOP_FIRST if volume_of(spec) else rng.choice(tuple(UpdateOrder)),
+        order=UpdateOrder.STOP_FIRST
+        if volume_of(spec) or _role(spec) in ("vpn", "tap")
+        else rng.choice(tuple(UpdateOrder)),
         start_deadline_ns=20 * _S,
     )
     return replace(spec, update=config, rollback=replace(config, failure_action=FailureAction.PAUSE))

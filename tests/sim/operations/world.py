@@ -38,7 +38,7 @@ from tests.sim.containers import ContainerChecker, RunningContainer
 from tests.sim.host import behavior_of
 from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
-from tests.sim.operations import access, backups, commands, data, jobs, replicas, versions
+from tests.sim.operations import access, backups, commands, data, jobs, replicas, sidecars, versions
 from tests.sim.operations.destination import ADDRESS, Destination, Snapshot
 from tests.sim.operations.operator import Operator
 from tests.sim.operations.promise import Promise
@@ -67,6 +67,7 @@ PROMISES: tuple[type[Promise], ...] = (
     backups.ASeriesHasOneHistory,
     backups.DrillsTouchNoBackups,
     backups.RowsGetSaved,
+    sidecars.SidecarsRunWithTheirOwners,
     jobs.SchedulesGoOn,
     jobs.RollbackPassesRuns,
 )
@@ -83,11 +84,13 @@ class _Containers(ContainerChecker):
 
     def __init__(self, world: "OperatorWorld") -> None:
         super().__init__(world)
+        self.started: set[str] = set()
         self.secret_versions: dict[str, int] = {}  # by task
         self.last_ms: dict[str, float] = defaultdict(float)  # by service: its last start or exit
 
     def on_start(self, node: str, id: str, secrets: Sequence[bytes]) -> None:
         self.trace("is started", node, id, "")
+        self.started.add(id)
         task = self.history.tasks[id]
         container = self.running[id] = RunningContainer(task, node, self.history.revisions[task.revision_id])
         self.last_ms[task.service_id] = self.world.clock.now_ms
@@ -102,6 +105,8 @@ class _Containers(ContainerChecker):
 
     def on_stop_signal(self, node: str, id: str) -> None:
         self.trace("gets its stop signal", node, id, "")
+        for promise in self.world.promises:
+            promise.on_stop_signal(id)
 
     def on_withdrawn(self, task_ids: tuple[str, ...], tables: Tables) -> None:
         pass
@@ -438,6 +443,15 @@ class OperatorWorld(World):
 
     def is_stuck(self, told: Told) -> bool:
         """Whether a service cannot go on, for a reason that the operator is shown and has to mend."""
+        name = told.asked.task.network_of or told.name
+        pair = [each for each in self.told.values() if name in (each.name, each.asked.task.network_of)]
+        if name != told.name and (
+            (owner := self.told.get(name)) is None or owner.stopped or owner.replicas == 0
+        ):
+            return True
+        return any(map(self._is_stuck_itself, pair))
+
+    def _is_stuck_itself(self, told: Told) -> bool:
         tasks = wanted_tasks(self.tables, told)
         specs = [told.asked, *(self.history.revisions[task.revision_id].spec for task in tasks)]
         has_bad_version = any(map(is_bad, specs if told.is_on_trial else specs[:1]))

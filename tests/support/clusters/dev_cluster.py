@@ -7,8 +7,8 @@ import re
 import signal
 import subprocess
 from collections import Counter
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -148,6 +148,18 @@ class DevCluster:
         self.kill(node, "node", signal.SIGHUP)
         self.until_none(f"processes of {node} with the old settings", lambda: before & processes())
         self.until_agents_answer()
+
+    @contextmanager
+    def having(self, node: str, **settings: list[str]) -> Iterator[None]:
+        """Give a node other settings for a while."""
+        before = (self.paths.home(node) / "coveyd.toml").read_text()
+        new = {name.replace("_", "-"): json.dumps(value) for name, value in settings.items()}
+        kept = [line for line in before.splitlines() if line.partition(" ")[0] not in new]
+        self.restart_with(node, "\n".join([*kept, *(f"{name} = {value}" for name, value in new.items()), ""]))
+        try:
+            yield
+        finally:
+            self.restart_with(node, before)
 
     def refused(self, *arguments: str, node: str = "") -> str:
         """The error message of a command that must fail."""

@@ -310,6 +310,12 @@ class PlannerCluster:
             return None
         if desired_on_node(task) >= TaskState.SHUTDOWN:
             return TaskState.SHUTDOWN
+        if task.owner_id:
+            owner = self.tables.get(Task, task.owner_id)
+            if owner is None or owner.status.state.terminal or not desired_on_node(owner).wants_up:
+                return TaskState.SHUTDOWN
+            if state is TaskState.PREPARING and owner.status.state < TaskState.RUNNING:
+                return None
         if (end := self.fails(task)) is not None:
             return end
         if state < TaskState.RUNNING and state < task.desired_state:

@@ -360,6 +360,8 @@ def spec_with(spec: ServiceSpec, words: list[str]) -> ServiceSpec:
                 task = replace(
                     task, networks=tuple(NetworkAttachmentSpec(f"net-{n}") for n in value.split(","))
                 )
+            case "network-of":
+                task = replace(task, network_of=value)
             case "cpus":
                 reservations = Resources(nano_cpus=int(float(value) * 1e9))
                 task = replace(task, resources=replace(task.resources, reservations=reservations))

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from covey.cli import app
 from covey.cli.docker_compat import OneOffCommand, misplaced_option
 from covey.cli.find_registry_login import registry_login_option
+from covey.cli.find_task import find_task
 from covey.cli.options import ParsedType, example, given_options
 from covey.cli.run_task import run_one_off
 from covey.cli.service_options import (
@@ -32,6 +33,7 @@ from covey.model.access import access_of, without_loosening
 from covey.model.names import default_name
 from covey.model.node_access import flags_text, needs_of
 from covey.model.one_offs import NOT_RUN, generated_name, like
+from covey.model.sidecars import CONTAINER, with_named_owner, with_owner
 from covey.model.specs import ServiceSpec
 from covey.parse import container, mounts
 from covey.parse.labelled_options import ALLOW_FROM
@@ -68,6 +70,7 @@ volume_option = click.option(
         "covey run --rm -it alpine:3 sh",
         "covey run --rm --like shop_web ./manage.py migrate",
         "covey run --rm -i --network shop_default postgres:17 psql -h db -U shop < fix.sql",
+        "covey run --rm -it --network container:web.1 --pid container:web.1 alpine:3 sh",
         "covey run -d --name demo -p 8080:80 nginx:1.27",
     ),
 )
@@ -112,7 +115,8 @@ def run(host: Host, /, **options: Any) -> int:
     """
     try:
         model = app.run(lambda: _service(host, options["like"])) if options["like"] is not None else None
-        spec = app.as_usage_error(lambda: spec_of(options, model))
+        asked = app.as_usage_error(lambda: spec_of(options, model))
+        spec = app.run(lambda: _with_owners_id(host, asked)) if asked.task.network_of else asked
     except CoveyError as error:
         app.print_error(error)
         return NOT_RUN
@@ -138,6 +142,11 @@ async def _service(host: Host, name: str) -> ServiceDetail:
         return await cluster.get_service(name)
 
 
+async def _with_owners_id(host: Host, spec: ServiceSpec) -> ServiceSpec:
+    async with connect(host) as cluster:
+        return with_owner(spec, (await find_task(cluster, spec.task.network_of)).id)
+
+
 def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec:
     """Return the spec of the container, as if it were for a service."""
     chosen = flattened(given_options(options))
@@ -145,6 +154,9 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
     if (flag := misplaced_option(run, chosen.get("args", ()))) is not None:
         app.print_warnings([f"{flag} is passed to the container; put options of covey before the image"])
     base = like(model.stable.spec) if model else ServiceSpec()
+    if any(each.target.startswith(CONTAINER) for each in options["network"]):
+        container_part = replace(base.task.container, dns=None, hosts=())
+        base = replace(base, task=replace(base.task, container=container_part, networks=()))
     if model and chosen.get("publish"):  # it runs the same program, with the same secrets
         in_force = without_loosening(access_of(model.stable.spec), access_of(model.revision.spec))
         base = ALLOW_FROM.put(base, in_force.allow_from)
@@ -170,7 +182,7 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
     if (aliases := options["network_alias"]) and not spec.task.networks:
         raise InvalidArgument(f"--network-alias {aliases[0]}: it is on no network; add --network")
     networks = tuple(replace(each, aliases=(*each.aliases, *aliases)) for each in spec.task.networks)
-    return replace(spec, task=replace(spec.task, networks=networks))
+    return with_named_owner(replace(spec, task=replace(spec.task, networks=networks)))
 
 
 def _access_taken(spec: ServiceSpec, asked: ServiceSpec) -> str:

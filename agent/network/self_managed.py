@@ -1,0 +1,29 @@
+"""Namespaces in which a container may change the network itself, as VPN clients do. Pure.
+
+Such a namespace is built once. From the container's start on, it counts as it was built, whatever is read back. So no
+plan removes what the container has made, or puts back what it has removed, and no audit reports either. Plans still
+carry out what people ask for later, such as `network connect`, and still keep our own firewall tables.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from .state import Namespaces, Netns
+
+
+def as_built(have: Namespaces, want: Namespaces, built: Mapping[str, Netns]) -> Namespaces:
+    """Return what was read back, without the changes that containers have made to the `built` namespaces."""
+    seen = dict(have)
+    for name in built.keys() & have.keys():
+        seen[name] = replace(built[name], nft_states=have[name].nft_states, nft_tables={})
+        for outside, port in filter(None, (link.peer for link in built[name].links.values())):
+            is_gone = outside in have and port not in have[outside].links
+            # The other end of a pair disappears with the one that a container has deleted.
+            if is_gone and outside in want and port in want[outside].links:
+                seen[outside] = replace(
+                    seen[outside],
+                    links={**seen[outside].links, port: want[outside].links[port]},
+                    bridge_fdb=seen[outside].bridge_fdb
+                    | {e for e in want[outside].bridge_fdb if e[0] == port},
+                )
+    return seen

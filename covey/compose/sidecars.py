@@ -1,0 +1,62 @@
+"""`network_mode: service:OWNER`.
+
+Release 0.4.0 took the key without effect. So it stays without effect where a service cannot be a sidecar, with a warning.
+But if the owner may be a VPN, that is an error: the service would send directly what is meant for the tunnel.
+"""
+
+from collections.abc import Collection, Mapping
+
+from msgspec.structs import replace
+
+from covey.model.sidecars import manages_network, owner_fault, sidecar_fault
+from covey.model.specs import ServiceSpec
+
+from .problems import Problems
+from .stack import Stack
+
+
+def with_possible_sidecars(
+    stack: Stack, specs: Mapping[str, ServiceSpec], absent_vpns: Collection[str], problems: Problems
+) -> Stack:
+    """Return the stack without the `network_mode` of services that cannot join their owners.
+
+    `specs` are its services as the files have them. `absent_vpns` are left out, and could manage a network.
+    """
+    services = dict(stack.services)
+    for key, service in stack.services.items():
+        if not service.owner or not (fault := _fault(stack, specs, key)):
+            continue
+        path = ("services", key, "network_mode")
+        owners = _owners(stack, key)
+        vpns = [
+            e for e in owners if e in absent_vpns or (e in specs and manages_network(specs[e].task.container))
+        ]
+        if vpns:
+            outcome = f"{key} would run outside the tunnel that {vpns[0]} may make, as it cannot join {service.owner}"
+            problems.error(problems.place_of(path), path, f"{outcome}: {fault}")
+        else:
+            outcome = (
+                f"this has no effect, so {key} has a network of its own, and localhost is not {service.owner}"
+            )
+            problems.warn(problems.place_of(path), path, f"{outcome}: {fault}")
+        services[key] = replace(service, network_mode="")
+    return replace(stack, services=services)
+
+
+def _fault(stack: Stack, specs: Mapping[str, ServiceSpec], key: str) -> str:
+    owner = stack.services[key].owner
+    if owner not in specs:
+        return f"there is no service {owner!r}, or its profile is not chosen; correct the name, or choose the profile"
+    if fault := sidecar_fault(specs[key], key, owner) or owner_fault(specs[owner], owner):
+        return fault
+    if key in stack.with_dependencies([owner]):
+        return f"{owner} depends on {key}, and has to start first; remove that from depends_on"
+    return ""
+
+
+def _owners(stack: Stack, key: str) -> list[str]:
+    """List the owner of a service, the owner of that, and so on."""
+    found = list[str]()
+    while key in stack.services and (key := stack.services[key].owner) and key not in found:
+        found.append(key)
+    return found

@@ -1,0 +1,113 @@
+"""Sidecars: tasks that run in the network of another task, their *owner*. A sidecar names its owner, never the reverse.
+
+A service names another service (`TaskSpec.network_of`), and both have one replica. A one-off task may join any task; the
+managers note its slot (`OneOff.joined`). `Task.owner_id` is the task that a sidecar's task has been given.
+"""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from covey.errors import InvalidArgument
+
+from .specs import ContainerSpec, DnsConfig, ServiceSpec
+from .states import ServiceModeKind, UpdateOrder
+
+CONTAINER: Final = "container:"
+"""What stands before the owner in `--network` and `--pid`."""
+
+OWNERS_PROCESSES: Final = "container"
+"""The `pid_mode` of a one-off task that also shares the processes of its owner."""
+
+
+def with_named_owner(spec: ServiceSpec) -> ServiceSpec:
+    """Return the spec of a one-off task with `container:X` as its `network_of`, and no longer as a network."""
+    task, pid_mode = spec.task, spec.task.container.pid_mode
+    named = [each for each in task.networks if each.target.startswith(CONTAINER)]
+    if pid_mode.startswith(CONTAINER):
+        if not named or named[0].target != pid_mode:
+            raise InvalidArgument(f"--pid {pid_mode} works only together with --network {pid_mode}; add that")
+        task = replace(task, container=replace(task.container, pid_mode=OWNERS_PROCESSES))
+    if not named:
+        return spec
+    if not (owner := named[0].target.removeprefix(CONTAINER)):
+        raise InvalidArgument(f"--network {CONTAINER} names no container; write {CONTAINER}NAME")
+    if len(task.networks) > 1 or named[0].aliases:
+        raise InvalidArgument(
+            f"--network {named[0].target} cannot be combined with other networks or aliases; give those to {owner}"
+        )
+    return with_owner(replace(spec, task=replace(task, networks=())), owner)
+
+
+def with_owner(spec: ServiceSpec, owner: str) -> ServiceSpec:
+    """Return a spec with another `network_of`."""
+    return replace(spec, task=replace(spec.task, network_of=owner))
+
+
+def manages_network(container: ContainerSpec) -> bool:
+    """Tell whether a container can change the addresses, routes and firewall of its network namespace."""
+    added, dropped = (
+        {name.strip().upper().removeprefix("CAP_") for name in names}
+        for names in (container.capability_add, container.capability_drop)
+    )
+    return container.privileged or bool(added & {"NET_ADMIN", "ALL"} and "NET_ADMIN" not in dropped)
+
+
+def own_networking(spec: ServiceSpec) -> str:
+    """Name a setting that only the owner of a network can have; empty if a spec has none."""
+    container, endpoint = spec.task.container, spec.endpoint
+    settings = {
+        "networks": spec.task.networks,
+        "published ports": endpoint.ports,
+        "routes": endpoint.routes,
+        "an allow list": endpoint.allow_from,
+        "a login for routes": endpoint.route_login,
+        "DNS settings": container.dns not in (None, DnsConfig()),
+        "a host name": container.hostname,
+        "extra hosts": container.hosts,
+    }
+    return next((name for name, value in settings.items() if value), "")
+
+
+def why_not_single(spec: ServiceSpec) -> str:
+    """Say why a service is not one task that keeps running, as what follows its name; empty if it is."""
+    reasons = {
+        "is a one-off task": spec.one_off is not None,
+        "is a job": spec.mode.kind.job,
+        "is a global service": spec.mode.kind is ServiceModeKind.GLOBAL,
+        "scales itself": spec.autoscale is not None,
+        f"has {spec.mode.replicas} replicas": spec.mode.replicas > 1,
+        "has canaries": spec.canary is not None,
+        "has the order start-first": UpdateOrder.START_FIRST in (spec.update.order, spec.rollback.order),
+    }
+    return next((text for text, holds in reasons.items() if holds), "")
+
+
+def sidecar_fault(spec: ServiceSpec, name: str, owner: str) -> str:
+    """Say why a spec cannot be that of a sidecar, and the remedy; empty if it can. The names are for the text."""
+    if setting := own_networking(spec):
+        return f"{name} has {setting}, which only the owner of a network can have; move that to {owner}"
+    why = "" if spec.one_off is not None else why_not_single(spec)
+    return why and f"{name} {why}; a sidecar needs one replica, with stop-first and without canaries"
+
+
+def owner_fault(spec: ServiceSpec, name: str) -> str:
+    """Say why a service cannot have sidecars, and the remedy; empty if it can."""
+    if spec.task.network_of:
+        return f"{name} is a sidecar itself; let all sidecars name the service that has the network"
+    why = why_not_single(spec)
+    return (
+        why
+        and f"{name} {why}; the owner of a sidecar needs one replica, with stop-first and without canaries"
+    )
+
+
+def dns_warnings(owner: ServiceSpec) -> list[str]:
+    """Warn if an owner may be a VPN, and its sidecars' lookups would not go through that."""
+    container = owner.task.container
+    if not manages_network(container) or (container.dns and container.dns.nameservers):
+        return []
+    return [
+        f"{owner.name} has no DNS servers of its own, so the node looks up names for its sidecars, outside any tunnel; "
+        f"if {owner.name} is a VPN, give it a server behind the tunnel, with `dns:` or --dns-add"
+    ]

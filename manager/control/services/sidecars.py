@@ -1,0 +1,99 @@
+"""Checks that sidecars and their owners fit together, and says what people should know of them. Pure."""
+
+from collections.abc import Container
+
+from msgspec.structs import replace
+
+from covey.derived.stable_revision import current_revision
+from covey.errors import FailedPrecondition, NotFound
+from covey.model.names import container_id, listed, place_name
+from covey.model.objects import Revision, Task
+from covey.model.sidecars import dns_warnings, owner_fault, with_owner
+from covey.model.specs import JoinedTask, ServiceSpec
+from covey.model.states import TaskState
+from manager.scheduler.sidecars import owner_service, owner_tasks, sidecar_services
+from manager.store.draft import Draft
+from manager.store.lookup import find_service
+from manager.store.view import View
+
+
+def check_pair(draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str]) -> None:
+    """Refuse a service that does not fit its owner or its sidecars. Those that change `together` are left out."""
+    sidecars = [each.name for each in sidecar_services(draft, spec.name) if each.name not in together]
+    if sidecars and (fault := owner_fault(spec, "it then")):
+        raise FailedPrecondition(f"{spec.name} has the network of {listed(sidecars)}, and {fault}")
+    name = spec.task.network_of
+    if (
+        not name
+        or name in together
+        or spec.one_off is not None
+        or (before and before.task.network_of == name)
+    ):
+        return
+    if (owner := owner_service(draft, spec)) is None:
+        raise NotFound(f"network-of: there is no service {name!r}; create it first, or correct the name")
+    if fault := owner_fault(current_revision(draft, owner).spec, name):
+        raise FailedPrecondition(f"network-of: {fault}")
+    draft.require(owner)  # so that it cannot change at the same time
+
+
+def with_joined_task(view: View, spec: ServiceSpec) -> ServiceSpec:
+    """Return the spec of a new one-off task with the task that its `network_of` names: by its id, or by its service."""
+    one_off, name = spec.one_off, spec.task.network_of
+    if one_off is None or not name:
+        return spec
+    if (task := view.get(Task, name)) is None:
+        task = require_owner(
+            view, replace(spec, one_off=replace(one_off, joined=JoinedTask(find_service(view, name).id)))
+        )
+    revision = view.get(Revision, task.revision_id)
+    assert revision is not None, "a revision is kept as long as something refers to it"
+    joined = JoinedTask(task.service_id, place_name(revision.spec.mode.kind, task), task.id)
+    spec = with_owner(
+        replace(spec, one_off=replace(one_off, joined=joined)), container_id(revision.spec, task)
+    )
+    if require_owner(view, spec).id != task.id:
+        raise FailedPrecondition(
+            f"cannot join the network of task {task.id}, which stops or has ended; `covey service ps "
+            f"{revision.spec.name}` lists those that run"
+        )
+    return spec
+
+
+def require_owner(view: View, spec: ServiceSpec, desired: TaskState = TaskState.READY) -> Task:
+    """Return the task that a one-off task would join now. It must have a node, and at least this `desired` state."""
+    if (owner := owner_service(view, spec)) is None:
+        raise FailedPrecondition(
+            f"cannot join the network of container {spec.task.network_of}, which has been removed; remove {spec.name}, "
+            "and run it again"
+        )
+    for task in owner_tasks(view, spec)[:1]:
+        if task.status.state >= TaskState.ASSIGNED and task.desired_state >= desired:
+            return task
+    raise FailedPrecondition(
+        f"cannot join the network of {owner.name}, which is not running; start that first"
+    )
+
+
+def sidecar_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn of traffic that does not take an owner's tunnel, if that has one."""
+    if spec.one_off is not None:
+        return []
+    if before is not None and before.task.network_of and not spec.task.network_of:
+        return [
+            f"{spec.name} leaves the network of {before.task.network_of}, and with it any tunnel and firewall there"
+        ]
+    if (owner := owner_service(view, spec)) is not None:
+        return dns_warnings(current_revision(view, owner).spec)
+    return dns_warnings(spec) if sidecar_services(view, spec.name) else []
+
+
+def sidecar_note(view: View, spec: ServiceSpec) -> str:
+    """Say with which other services the task of a service is placed; empty if with none."""
+    if spec.task.network_of:
+        owner = owner_service(view, spec)
+        return f"it runs in the network of {owner.name if owner else spec.task.network_of}, and only while that runs"
+    names = listed([each.name for each in sidecar_services(view, spec.name)])
+    return (
+        names and f"its node must also suit the constraints, reservations and data of its sidecars: {names}"
+    )

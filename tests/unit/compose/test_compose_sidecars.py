@@ -1,0 +1,47 @@
+"""`network_mode: service:OWNER` in stack files."""
+
+import pytest
+
+from covey.compose.convert import convert
+from covey.errors import InvalidArgument
+from tests.support.stacks.stack_files import load, reader
+
+CANNOT = [
+    ("deploy: {replicas: 2}", "", "vpn has 2 replicas"),
+    ("deploy: {mode: global}", "", "vpn is a global service"),
+    ("depends_on: [app]", "", "vpn depends on app"),
+    ("profiles: [rare]", "", "its profile is not chosen"),
+    ("network_mode: 'service:app'", "", "vpn is a sidecar itself"),
+    ("", "deploy: {update_config: {order: start-first}}", "app has the order start-first"),
+    ("", "ports: ['80:80']", "app has published ports"),
+    ("", "networks: [default]", "app has networks"),
+    ("", "dns: 192.0.2.1", "app has DNS settings"),
+]
+
+
+def converted(vpn: str = "", app: str = ""):
+    loaded = load(
+        f"services:\n  vpn: {{image: a, {vpn}}}\n  app: {{image: b, network_mode: 'service:vpn', {app}}}"
+    )
+    return convert(loaded, "s", reader({})).services[0], " ".join(map(str, loaded.problems.warnings))
+
+
+def test_a_sidecar_has_no_network_and_depends_on_its_owner() -> None:
+    app, warnings = converted()
+    assert (app.task.network_of, app.task.networks, app.grants, warnings) == ("s_vpn", (), (), "")
+    assert [each.service for each in app.depends_on] == ["s_vpn"]
+
+
+@pytest.mark.parametrize(("vpn", "own", "why"), CANNOT)
+def test_one_that_cannot_join_has_its_own_network_with_a_warning(vpn: str, own: str, why: str) -> None:
+    app, warnings = converted(vpn, own)
+    assert (app.task.network_of, app.task.networks[0].target, app.depends_on) == ("", "s_default", ())
+    assert "app has a network of its own" in warnings
+    assert why in warnings
+
+
+@pytest.mark.parametrize("power", ["cap_add: [NET_ADMIN]", "cap_add: [all]", "privileged: true"])
+@pytest.mark.parametrize(("vpn", "own", "why"), CANNOT)
+def test_one_that_cannot_join_a_vpn_is_refused(power: str, vpn: str, own: str, why: str) -> None:
+    with pytest.raises(InvalidArgument, match=f"would run outside the tunnel.*{why}"):
+        converted(f"{power}, {vpn}", own)
