@@ -50,8 +50,7 @@ from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.status.cluster_facts import describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
-from manager.api.status.status_client import StatusClient
-from manager.api.status.status_server import StatusServer
+from manager.api.status.status_server import StatusServer, status_client
 from manager.ca import AuthorityServer, join_token, rotate_token
 from manager.ca.own_certificate import OwnCertificate
 from manager.control.control_server import ControlServer
@@ -139,11 +138,11 @@ class _Manager:
         self._leader = LeaderConnection(
             store, lambda: self._dispatcher is not None, identity, backend.staleness_ms
         )
-        self._others = StatusClient(identity)
+        self._ask_status = status_client(identity, self._leader.kept_to)
         self._planning = PlanningStats()
         self._planner: Planner | None = None  # while this manager leads, once it has read the store
         self._audit = ClusterAuditServer(store, lambda: self._dispatcher, self._allocator, self._rng)
-        self._features = FeatureLevels(store, config.node_id, self._describe_managers, self._others.ask)
+        self._features = FeatureLevels(store, config.node_id, self._describe_managers, self._ask_status)
         self._files = FileServer(store, self._rng, self._features.require, config.node_id)
         specs = SpecChecker(store, self._resolve_image, self._features.require)
         self._one_offs = OneOffServer(store, self._rng, specs, config.node_id, self._features.require)
@@ -169,7 +168,7 @@ class _Manager:
         )
         self._status = self._status_server()
         self._notifications = Notifications(
-            store, config.node_id, self._status.problems, self._describe_managers, self._others.ask
+            store, config.node_id, self._status.problems, self._describe_managers, self._ask_status
         )
 
     def _status_server(self) -> StatusServer:
@@ -177,7 +176,7 @@ class _Manager:
             self._store,
             self._config.node_id,
             self._backend.group,
-            self._others.ask,
+            self._ask_status,
             self._backend.staleness_ms,
             lambda: self._backend.join_error,
             self._backend.live_managers,
@@ -365,6 +364,7 @@ class _Manager:
                 running = [
                     parts.create_task(self._store.stopped(), name="store"),
                     parts.create_task(self._backend.track_staleness(), name="staleness"),
+                    parts.create_task(self._leader.stay_connected(), name="connection to the leader"),
                     parts.create_task(self._feed.run(), name="change feed"),
                     parts.create_task(certificate.run(), name="own certificate"),
                     parts.create_task(self._key_reporter.run(), name="autolock"),
@@ -379,7 +379,6 @@ class _Manager:
         finally:
             await _stop(servers)
             await self._leader.close()
-            await self._others.close()
             await self._tag_digests.close()
 
 

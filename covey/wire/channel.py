@@ -58,6 +58,10 @@ class Channel:
         """Whether there is a connection now, on which the server takes new calls."""
         return grpc.ChannelConnectivity.READY in (self._channel.get_state(), self._uploads.get_state())
 
+    def connect(self) -> None:
+        """Begin to connect, so that the first call need not wait for it."""
+        self._channel.get_state(try_to_connect=True)
+
     async def call(
         self, method: Unary[RequestT, ResponseT], request: RequestT, timeout_s: float = limits.rpc_timeout_s
     ) -> ResponseT:

@@ -10,6 +10,7 @@ from typing import NamedTuple, Protocol
 
 import numpy as np
 
+from covey import limits
 from covey.feature_level import needed_by_agents, newest
 from covey.model import node_access
 from covey.model.conditions import DEVICE_UNUSABLE, excluding
@@ -469,7 +470,10 @@ class EncryptionFilter:
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
         """Name the network and a node, and say where to read why."""
         detail = f"network {self._network} is encrypted, and {nodes[0].name} cannot encrypt"
-        remedy = f"load wireguard or install wireguard-go there (covey node inspect {nodes[0].name} says what is wrong)"
+        remedy = (
+            f"it needs WireGuard and an MTU of {limits.tunnel_underlay_mtu_min} "
+            f"(covey node inspect {nodes[0].name} says what is wrong)"
+        )
         return Reason(detail, remedy)
 
 

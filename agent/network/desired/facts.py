@@ -267,6 +267,7 @@ def check_mtu(sandbox: Sandbox, host: NetworkHostInfo) -> None:
         if asked < limits.ipv6_mtu_bytes_min and host.ipv6 and _of_ipv6(network):
             raise FailedPrecondition(
                 f"network {network_name(network)} has IPv6, which needs an MTU of "
-                f"{limits.ipv6_mtu_bytes_min}, and would have one of {asked}; create it with a larger mtu, "
-                f"or raise the MTU of this host's interface with {host.vtep}, which is {host.mtu}"
+                f"{limits.ipv6_mtu_bytes_min}, and would have one of {asked}; create it without IPv6, "
+                f"or raise the MTU of this host's interface with {host.vtep}, which is {host.mtu}, to "
+                f"{limits.ipv6_mtu_bytes_min + encapsulation_overhead(network)}"
             )

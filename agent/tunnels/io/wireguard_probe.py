@@ -57,7 +57,8 @@ def find_wireguard(
         least = limits.tunnel_underlay_mtu_min
         return (
             None,
-            f"the interface to other nodes takes {mtu} bytes at most, and tunnels need {least}; raise its MTU",
+            f"the interface to other nodes takes {mtu} bytes at most, and encrypted networks need {least}; "
+            "raise its MTU if you use them",
         )
     for port in range(limits.tunnel_port, limits.tunnel_port + names.GENERATIONS_MAX):
         if program := _taken(port):

@@ -22,6 +22,7 @@ from .wait_deadline import WaitDeadline
 
 FORWARD_SILENCE_MS = 300  # nothing is sent to a leader that has been silent for longer: it may be dead
 FORWARD_ANSWER_MS = 500  # how long to wait for a leader's response once another manager leads
+RECONNECT_S = 60.0  # grpc leaves a connection closed once it was lost, or unused for long
 FORWARD_PAUSE_MS = 50  # before a request is sent again to a leader that did not accept it
 
 R = TypeVar("R")
@@ -55,6 +56,28 @@ class LeaderConnection:
         self._latest: Channel | None = None
         self._certificate_pem = b""  # of that channel
         self._calls = Counter[Channel]()  # in progress, for each open channel
+
+    async def stay_connected(self) -> None:
+        """Connect to each leader before anybody asks, until cancelled. That saves the first call three round trips."""
+        while True:
+            status = self._store.leader_status
+            if status.address and not status.leads:
+                channel = self._channel_to(status.address)
+                self._calls.setdefault(channel, 0)
+                channel.connect()
+                await self._close_unused()
+            await within(RECONNECT_S, self._store.leader_status_after(status))
+
+    def kept_to(self, address: str) -> Channel | None:
+        """Return the connection to a manager if that leads, and it is open. The next leader ends it."""
+        channel = self._latest
+        if channel is None or not address == channel.address == self._store.leader_status.address:
+            return None
+        return (
+            channel
+            if channel.is_connected and self._certificate_pem == self._identity().certificate_pem
+            else None
+        )
 
     @asynccontextmanager
     async def channel(self, caller: Caller, deadline: WaitDeadline) -> AsyncGenerator[Channel | None, None]:

@@ -8,7 +8,7 @@ All waits are short.
   knows of its peers.
 * `current_problems`: has `covey.problems` judge these facts and the store, and reads only the services that changed.
 * `advice`: the notes, which are no problems.
-* `status_server`: serves `GetClusterStatus`; `status_client` calls it at other managers.
+* `status_server`: serves `GetClusterStatus`.
 * `feature_levels` raises the cluster's level once all managers have it; `log_room` keeps room for the log on full disks.
 """
 

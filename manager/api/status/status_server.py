@@ -5,6 +5,7 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import nullcontext
 
 from msgspec.structs import replace
 
@@ -20,9 +21,11 @@ from covey.problems.manager_facts import ClusterFacts, ManagerInfo
 from covey.problems.nodes import lost_log
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
+from covey.wire.channel import Channel, connect_control
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from covey.wire.tls import LoadIdentity
 from manager.group.roles.raft_group import RaftGroup, group_state
 from manager.notifications.io.delivery import lacks_apprise
 from manager.store.lookup import find_cluster
@@ -32,6 +35,7 @@ from .advice import notes_on, notes_on_autolock, notes_on_ingress, notes_on_move
 from .cluster_facts import describe_managers, with_answers
 from .current_problems import CurrentProblems, StoreView
 
+STATUS_ASK_TIMEOUT_S = 2.0  # for another manager's answer; with a new connection it takes four round trips
 HEARD_LATER_MS = 2_500  # above the wait for all answers, by which that of another manager may be outdated
 
 AskStatus = Callable[[str, bool], Awaitable[pb.GetClusterStatusResponse]]
@@ -161,6 +165,17 @@ class StatusServer:
         if other_ms < 0 or 0 <= own_ms < other_ms + HEARD_LATER_MS:
             return ""
         return next((each.node_id for each in other.managers if each.leader), "")
+
+
+def status_client(identity: LoadIdentity, kept_to: Callable[[str], Channel | None]) -> AskStatus:
+    """Return a function that asks another manager for its status. `kept_to` finds an open connection to an address."""
+
+    async def ask(address: str, local: bool) -> pb.GetClusterStatusResponse:
+        request, kept = pb.GetClusterStatusRequest(local=local), kept_to(address)
+        async with nullcontext(kept) if kept else connect_control(address, identity()) as channel:
+            return await channel.call(ControlService.get_cluster_status, request, STATUS_ASK_TIMEOUT_S)
+
+    return ask
 
 
 def _is_of_leader(told: pb.GetClusterStatusResponse | None) -> bool:

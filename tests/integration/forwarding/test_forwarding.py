@@ -17,6 +17,7 @@ from covey.errors import (
     Unauthenticated,
     Unavailable,
 )
+from covey.io.waiting import Poll, cancel_and_wait
 from covey.model.objects import Cluster, Node
 from covey.model.states import NodeRole
 from covey.v1 import ca_pb2, control_pb2, logs_pb2
@@ -470,3 +471,18 @@ def test_the_rate_limit_applies_before_forwarding() -> None:
         assert not leader.served
 
     between(scenario)
+
+
+def test_a_follower_is_connected_to_each_leader_before_the_first_call() -> None:
+    async def scenario(here: Managers) -> None:
+        first, second, follower = here.managers
+        staying = asyncio.create_task(follower.leader.stay_connected())
+        for leader, other in ((first, second), (second, first)):
+            here.lead(leader)
+            poll = Poll(0.01, 20)
+            while follower.leader.kept_to(leader.address) is None:
+                assert await poll.again()
+            assert follower.leader.kept_to(other.address) is None
+        await cancel_and_wait(staying, reraise=True)
+
+    between(scenario, 3)

@@ -170,7 +170,7 @@ def children() -> Iterator[str]:
 def test_a_too_small_mtu_is_refused_with_the_sizes(tmp_path: Path, tunnels: TunnelBed) -> None:
     make, why = find_wireguard(tmp_path, "probing", 1359)
     assert make is None
-    assert "1359 bytes at most, and tunnels need 1360" in why
+    assert "1359 bytes at most, and encrypted networks need 1360" in why
     first, _ = tunnels.members
     run_in(first.path, "ip", "link", "set", "eth0", "mtu", "1359")
     wait_until("a remark about the MTU", lambda: "takes 1359 bytes at most" in first.ask("remarks"))

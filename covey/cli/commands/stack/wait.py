@@ -18,6 +18,7 @@ from covey.client.host import Host
 from covey.client.views import ServiceDetail, StackAction, StackStep
 from covey.errors import CoveyError
 from covey.model.lingering import rollout_lingering_ns
+from covey.wire.metadata import stale_reads
 
 
 def wait_for_stack(host: Host, name: str, steps: Sequence[StackStep], *, quiet: bool) -> bool:
@@ -55,7 +56,9 @@ async def stack_outcome(
             *(_error_of(cluster, step, display, stuck, timeouts_s) for step in waited)
         )
     missing = {step.name: why for step, why in zip(waited, errors, strict=True) if why}
-    return [item for item in await cluster.services() if item.service.id in ids], missing
+    # This manager has just reported the outcome, so it need not ask the others whether it is up to date.
+    reporter = cluster if missing else ClusterClient(cluster.channel.with_metadata(stale_reads()))
+    return [item for item in await reporter.services() if item.service.id in ids], missing
 
 
 def timeouts_of(services: Sequence[ServiceDetail]) -> dict[str, float]:
