@@ -30,6 +30,7 @@ from covey.model.objects import (
     ClientCertificate,
     Cluster,
     ClusterImage,
+    Endpoint,
     FileContent,
     Node,
     NotificationReceiver,
@@ -113,6 +114,7 @@ RESTORE_INTO = Feature(5, "a restore into another service")
 SET_ASIDE = Feature(5, "files that are set aside")
 EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files have vanished")
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
+FIXED_ADDRESSES = _feature(Endpoint, "standby", "fixed addresses and gateway priorities")
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
 STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")
 

@@ -38,6 +38,7 @@ dev=(
     docker-registry=docker-registry              # registry of dev clusters
     busybox-static=busybox iputils-ping=ping curl=curl  # contents of the sample images
     vde-wirefilter=wirefilter vdeplug=vde_plug   # `covey dev slow`, if the kernel has no netem
+    dnsmasq-base=dnsmasq                         # a server at a fixed address in tests
     bind9-dnsutils=dig                           # asks the DNS server in tests
     redis-tools=redis-check-rdb                  # the sample database
     buildah=buildah                              # builds images for `covey build` and `docker build`

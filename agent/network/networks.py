@@ -31,10 +31,15 @@ class NetworkFault(CoveyError):
 
 @dataclass(frozen=True, slots=True)
 class Attachment:
-    """A network that a task is on, and the task's endpoint there."""
+    """A network that a task is on, and the task's endpoint there.
+
+    While the endpoint is on standby, the interface has no address, and on a LAN it is down.
+    `gw_priority` is relative to `bridge`.
+    """
 
     network: Network
     endpoint: Endpoint
+    gw_priority: int = 0
 
 
 @dataclass(frozen=True, slots=True)

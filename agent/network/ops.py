@@ -83,6 +83,11 @@ class SetLink:
 
 
 @dataclass(frozen=True, slots=True)
+class RaiseLink(SetLink):
+    """Bring a link on a LAN up. This comes after its addresses, since the kernel announces only those that it has."""
+
+
+@dataclass(frozen=True, slots=True)
 class SetBridgePort:
     """Set the options of a bridge's port."""
 
@@ -264,6 +269,7 @@ PHASES: tuple[tuple[type[NetworkOperation], ...], ...] = (
     (SetLinkSysctl,),  # one that was too small for IPv6 has settings of it only once it has grown
     (RemoveAddress,),
     (AddAddress,),
+    (RaiseLink,),
     (RemoveRoute,),
     (AddRoute,),
     (RemoveRoutingRule,),

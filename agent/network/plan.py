@@ -48,9 +48,12 @@ def plan(have: Namespaces, want: Namespaces, unbound: Collection[str] = ()) -> l
 
 
 def _remove_netns(name: str, have: Netns | None) -> Iterator[NetworkOperation]:
-    """Remove a namespace, its VXLAN device first: the kernel deletes namespaces later, and the VNI must be free now."""
+    """Remove a namespace, its VXLAN device first: the kernel deletes namespaces later, and the VNI must be free now.
+
+    So must an address on a LAN.
+    """
     for link in have.links.values() if have else ():
-        if link.kind is LinkKind.VXLAN:
+        if link.kind is LinkKind.VXLAN or link.macvlan is not None:
             yield ops.RemoveLink(name, link.name)
     yield ops.RemoveNetns(name)
 
@@ -186,6 +189,11 @@ def _create_link(name: str, wanted: Link, node: Namespaces) -> Iterator[NetworkO
     if wanted.peer is not None and not wanted.master:
         yield ops.SetLink(name, wanted)
         return
+    if wanted.macvlan is not None:
+        down = replace(wanted, up=False)
+        yield ops.CreateLink(name, down, None)
+        yield from _change_link(name, down, wanted)
+        return
     yield ops.CreateLink(name, wanted, node[wanted.peer[0]].links[wanted.peer[1]] if wanted.peer else None)
     if wanted.port is not None:
         yield ops.SetBridgePort(name, wanted.name, wanted.port)
@@ -199,7 +207,8 @@ def _change_link(name: str, now: Link, wanted: Link) -> Iterator[NetworkOperatio
         or (wanted.mac and now.mac != wanted.mac)
     ):
         # the kernel forgets the neighbours on a link that is given a MAC address, even if it has that one
-        yield ops.SetLink(name, wanted if now.mac != wanted.mac else replace(wanted, mac=""))
+        step = ops.RaiseLink if wanted.macvlan is not None and wanted.up and not now.up else ops.SetLink
+        yield step(name, wanted if now.mac != wanted.mac else replace(wanted, mac=""))
     port = now.port if now.master == wanted.master else None
     if wanted.port is not None and port != wanted.port:
         yield ops.SetBridgePort(name, wanted.name, wanted.port)

@@ -26,6 +26,7 @@ Also here:
 * `volume_exclusion.py`: when a task has to wait for another one that has its volume.
 * `one_offs.py`: the tasks of a one-off share their files, and follow changes of their networks and limits.
 * `sidecars.py`: tasks in the network of another start after it, and end before it.
+* `fixed_addresses.py`: when a task may use its fixed addresses.
 * `kept_volumes.py`: which volumes no prune removes.
 * `concurrency_limits.py`: how many actions may run at once, and which goes first.
 * `table_queue.py`: applies network tables to the kernel and the DNS server, one at a time for each network.

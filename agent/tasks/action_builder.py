@@ -32,6 +32,7 @@ from .events import (
     StartContainer,
     UpdateContainer,
 )
+from .fixed_addresses import held_addresses
 from .lifecycle import ActionKind, Goal
 from .sidecars import network_holder
 from .task_files import container_files, secret_variables, wanted_files
@@ -168,6 +169,7 @@ class ActionBuilder:
     def next_sandbox(self, record: TaskRecord, *, complete: bool = True) -> Sandbox:
         """As `sandbox`, for networks that are about to be built. A one-off task keeps the names of its interfaces."""
         sandbox = self.sandbox(record, complete=complete)
+        record.addresses = held_addresses(each.endpoint for each in sandbox.attachments)
         if record.one_off is not None:
             record.one_off = replace(record.one_off, places=sandbox.places_after(record.one_off.places))
             sandbox = record.sandbox = dataclasses.replace(sandbox, places=record.one_off.places)

@@ -94,12 +94,15 @@ class AssignmentCache:
         """
         endpoints = dict(self.endpoints_by_task.get(task.id, {}))
         attachments = []
+        of_bridge = sum(
+            each.gw_priority for each in revision.spec.task.networks if each.target == predefined.BRIDGE
+        )
         for wanted in revision.spec.task.networks:
             if wanted.target in predefined.NAMES:
                 continue
             endpoint, network = endpoints.pop(wanted.target, None), self.networks.get(wanted.target)
             if endpoint is not None and network is not None:
-                attachments.append(Attachment(network, endpoint))
+                attachments.append(Attachment(network, endpoint, wanted.gw_priority - of_bridge))
             elif complete:
                 raise Unavailable(
                     f"the managers have not given the task an address on network {wanted.target} yet"

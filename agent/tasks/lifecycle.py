@@ -60,6 +60,20 @@ class DrainPhase(Enum):
     DRAINED = auto()  # nobody uses it, or its time is over
 
 
+class AddressPhase(Enum):
+    """Whether a task has its fixed addresses."""
+
+    SETTLED = auto()  # it has none, or its network is as it should be
+    AWAITED = auto()  # the managers have not given them to it yet
+    IN_USE = auto()  # they have, but the network of another task here still has one
+    CHANGED = auto()  # they have given or taken them since its network was built
+
+    @property
+    def waits(self) -> bool:
+        """Whether the task cannot start until something else happens."""
+        return self in (AddressPhase.AWAITED, AddressPhase.IN_USE)
+
+
 class ActionKind(StrEnum):
     """An action on the host for one task. The values are for people: `could not pull image`."""
 
@@ -112,6 +126,7 @@ class Situation(Struct, frozen=True, gc=False, kw_only=True):
     awaits_owner: bool = False  # it is a sidecar, and its owner is not up
     has_sidecars: bool = False  # containers of other tasks are in its network
     outdated: bool = False  # the networks or limits of its one-off task may have changed
+    address: AddressPhase = AddressPhase.SETTLED
     failed: bool = False  # an action has failed for good
     drain: DrainPhase = DrainPhase.DRAINED  # matters only for a container that is to stop
     health: HealthState = HealthState.NONE  # NONE: it has no health check
@@ -136,6 +151,7 @@ class LifecycleRule(Struct, frozen=True):
     awaits_owner: bool | None = None
     has_sidecars: bool | None = None
     outdated: bool | None = None
+    address: AddressPhase | None = None
     failed: bool | None = None
     drain: DrainPhase | None = None
     health: frozenset[HealthState] | None = None
@@ -158,6 +174,7 @@ class LifecycleRule(Struct, frozen=True):
             and (self.awaits_owner is None or now.awaits_owner is self.awaits_owner)
             and (self.has_sidecars is None or now.has_sidecars is self.has_sidecars)
             and (self.outdated is None or now.outdated is self.outdated)
+            and (self.address is None or now.address is self.address)
             and (self.failed is None or now.failed is self.failed)
             and (self.drain is None or now.drain is self.drain)
             and (self.health is None or now.health in self.health)
@@ -203,6 +220,7 @@ Rule = LifecycleRule
 TABLE: tuple[LifecycleRule, ...] = (
     # The task is to stop. Its clients go first, then it gets the stop signal, and SIGKILL after its grace period.
     Rule(TO_STOP, NOT_ENDED, UP, ActionKind.KILL, stop=OVERDUE),
+    Rule(TO_STOP, STARTED, UP, ActionKind.ATTACH, address=AddressPhase.CHANGED, failed=False),
     Rule(TO_STOP, NOT_ENDED, UP, Wait(), stop=STOPPING),
     Rule(TO_STOP, RUNNING, UP, ActionKind.CLOSE_PORTS, drain=DrainPhase.PORTS_OPEN),
     Rule(TO_STOP, RUNNING, UP, Wait(), drain=DrainPhase.AWAITING_WITHDRAWAL),
@@ -229,13 +247,16 @@ TABLE: tuple[LifecycleRule, ...] = (
     Rule(TO_RUN, ACCEPTED, None, EnterState(S.PREPARING)),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.PULL, image_present=False),
     Rule(TO_RUN, PREPARING | READY, ABSENT, Wait(), awaits_owner=True),
+    Rule(TO_RUN, PREPARING | READY, ABSENT | CREATED, Wait(), address=AddressPhase.IN_USE),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.ATTACH, network_ready=False),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.FETCH, files_missing=True),
     Rule(TO_RUN, PREPARING | READY, ABSENT, Wait(), files_in_use=True),
     Rule(TO_RUN, PREPARING | READY, ABSENT, ActionKind.CREATE),
     Rule(TO_RUN, PREPARING | READY, EXITED, ActionKind.REMOVE),  # a crash or reboot ended it before its start
     Rule(TO_RUN, PREPARING, CREATED | UP, EnterState(S.READY)),
+    Rule(TO_START, READY, CREATED, ActionKind.ATTACH, address=AddressPhase.CHANGED),
     Rule(TO_RUN, READY | STARTED, CREATED | UP, ActionKind.UPDATE, outdated=True),
+    Rule(TO_RUN, READY, CREATED, Wait(), address=AddressPhase.AWAITED),
     # The task is started. STARTING is saved before the start, so that no task is started twice.
     Rule(TO_RUN, READY, CREATED, Wait(), awaits_owner=True),
     Rule(TO_START, READY, CREATED, EnterState(S.STARTING), tables_in_force=True, volumes_free=True),

@@ -54,6 +54,7 @@ from .events import (
     WallClock,
     WatchContainer,
 )
+from .fixed_addresses import address_phase
 from .lifecycle import (
     ActionKind,
     ContainerPhase,
@@ -322,7 +323,8 @@ class NodeTasks:
         """Take the task's next steps, until an action is under way or there is nothing to do for now."""
         while record.action is None and self.now_ms >= record.retry_at_ms:
             record.files_in_use = files_are_in_use(record, self.records.values())
-            if record.files_in_use:
+            record.address = address_phase(record, self.assignments, self.records.values())
+            if record.files_in_use or (record.goal is Goal.RUN and record.address.waits):
                 self._awaiting_files.add(record.task.id)
             self._sidecars.refresh(record, self.records)
             situation = record.situation(self.now_ms, self.ready_networks, volumes_free=volumes_free)

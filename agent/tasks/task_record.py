@@ -10,6 +10,7 @@ from agent.images.images import LocalImage
 from agent.network.networks import Sandbox
 from agent.runtime.runtime import HOST_NETNS, Exit
 from covey import limits
+from covey.model.fixed_addresses import AddressKey
 from covey.model.objects import Revision, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason
 from covey.model.states import HealthState, TaskState
@@ -25,7 +26,7 @@ from .events import (
     SavedTaskState,
     VolumeUse,
 )
-from .lifecycle import ActionKind, ContainerPhase, Goal, Situation, StopPhase
+from .lifecycle import ActionKind, AddressPhase, ContainerPhase, Goal, Situation, StopPhase
 from .task_files import FetchedFile
 
 TASK_TABLE_WAIT_MS = 2_000  # how long the start of a container waits for the first tables of its networks
@@ -98,6 +99,8 @@ class TaskRecord:
         str, ...
     ] = ()  # its addresses on the gateway bridge, until the container is created
     allow_from: tuple[str, ...] = ()  # of its ports in host mode, as the networks were last told
+    addresses: frozenset[AddressKey] = frozenset()  # those that it may use, as the networks were last told
+    address: AddressPhase = AddressPhase.SETTLED
     awaited_networks: frozenset[str] = frozenset()  # their tables should be in force before the start
     start_deadline_ms: int = 0  # start it then, whether these tables are in force or not
 
@@ -149,6 +152,7 @@ class TaskRecord:
             awaits_owner=self.awaits_owner,
             has_sidecars=self.has_sidecars,
             outdated=self.outdated,
+            address=self.address,
             failed=self.failure is not None,
             drain=self.drain.phase(now_ms),
             health=self.health,

@@ -124,10 +124,11 @@ _OF_RUN = {
     "-v": DockerFlag(
         "use --mount type=volume,source=data,target=/data, or type=bind for a directory of the nodes"
     ),
+    "--ip": DockerFlag("write it with its network: --network name=NET,ip=ADDRESS"),
+    "--ip6": DockerFlag("write it with its network: --network name=NET,ip6=ADDRESS"),
 }
 """Flags of `docker run` that people try with services."""
 
-_BY_NAME = DockerFlag("the managers assign addresses; reach it by its --name or --network-alias")
 _ISOLATED = DockerFlag("only --network, --pid and --ipc can be those of the node; leave it out")
 _LIMITS = DockerFlag("there is no such limit; use --cpus, --memory or --pids-limit")
 
@@ -135,7 +136,7 @@ FLAGS = {
     "run": {
         **{flag: _OF_RUN[flag] for flag in ("--expose", "--link", "--gpus")},
         **{flag: _OF_RUN[flag] for flag in ("--blkio-weight-device", "--device-cgroup-rule")},
-        **dict.fromkeys(("--ip", "--ip6", "--mac-address"), _BY_NAME),
+        "--mac-address": DockerFlag("it follows from the IP address; for one that stays, use --ip"),
         **dict.fromkeys(("--uts", "--userns", "--cgroupns", "--cgroup-parent"), _ISOLATED),
         **dict.fromkeys(("-c", "--cpu-shares", "--cpuset-cpus", "--cpu-quota", "--memory-swap"), _LIMITS),
         **dict.fromkeys(

@@ -344,7 +344,7 @@ REPEATED_OPTIONS = (
         "--network",
         ParsedType("network", addresses.attachment),
         str,
-        "Connect to a network: NET, or name=NET,alias=ALIAS.",
+        "Connect to a network: NET, or name=NET,alias=ALIAS,ip=ADDRESS,ip6=ADDRESS,gw-priority=N.",
         "NETWORK",
         "Disconnect from a network.",
     ),

@@ -33,7 +33,7 @@ from covey.wire.services import ControlService
 from .host import Host
 from .log_stream import log_responses
 from .manager_connection import open_manager
-from .older_managers import require_known_options
+from .older_managers import require_known_options, without_unknown_keys
 from .pages import joined
 from .retry import NOT_DONE, change_once, retry_unavailable  # noqa: F401  programs import NOT_DONE from here
 from .views import (
@@ -467,6 +467,7 @@ class ClusterClient:
         plan: bool = False,
     ) -> StackDeployment:
         """Create and update all that belongs to a stack. `prune` removes its other services; `plan` changes nothing."""
+        specs, warnings = await without_unknown_keys(self.channel, specs)
         request = pb.DeployStackRequest(
             feature_level=FEATURE_LEVEL,
             name=name,
@@ -480,6 +481,7 @@ class ClusterClient:
             plan=plan,
         )
         answer = await self._change(ControlService.deploy_stack, request)
+        answer.warnings.extend(warnings)
         return from_message(answer, StackDeployment)
 
     async def tasks(self, service_id: str = "", node_id: str = "") -> list[Task]:

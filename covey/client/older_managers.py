@@ -7,10 +7,14 @@ from contextlib import aclosing
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import Message
+from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
+from covey.feature_level import FIXED_ADDRESSES
+from covey.model.fixed_addresses import not_upgraded_text, with_plain_networks
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
+from covey.model.stacks import StackSpecs
 from covey.v1 import control_pb2 as pb
 from covey.wire.codec import from_message
 from covey.wire.request_features import needed_by_request
@@ -29,11 +33,24 @@ async def require_known_options(channel: "Channel", request: Message) -> None:
     needed = needed_by_request(request)
     if needed.level < _FIRST_CHECKED_LEVEL:
         return
-    answer = await retry_unavailable(lambda: channel.call(ControlService.get_cluster, pb.GetClusterRequest()))
-    if answer.cluster.feature_level >= needed.level:
+    if await _cluster_level(channel) >= needed.level:
         return
     async with aclosing(channel.stream(ControlService.list_nodes, pb.ListNodesRequest())) as pages:
         nodes = [from_message(each, Node) async for page in pages for each in page.nodes]
     older = sorted(node_name(each) for each in nodes if each.description.feature_level < needed.level)
     remedy = f"upgrade {listed(older, 20)} first" if older else "try again in a few seconds"
     raise FailedPrecondition(f"{needed.name} can be used once all managers run this release; {remedy}")
+
+
+async def without_unknown_keys(channel: "Channel", specs: StackSpecs) -> tuple[StackSpecs, list[str]]:
+    """Leave out what release 0.4.0 ignored in stack files, while it has managers. Returns the rest, and warnings."""
+    names = [each.name for each in specs.services if with_plain_networks(each) != each]
+    if not names or await _cluster_level(channel) >= FIXED_ADDRESSES.level:
+        return specs, []
+    plain = replace(specs, services=tuple(map(with_plain_networks, specs.services)))
+    return plain, [not_upgraded_text(name, "all nodes") for name in names]
+
+
+async def _cluster_level(channel: "Channel") -> int:
+    answer = await retry_unavailable(lambda: channel.call(ControlService.get_cluster, pb.GetClusterRequest()))
+    return answer.cluster.feature_level

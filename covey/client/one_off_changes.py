@@ -1,6 +1,6 @@
 """Changes one-off tasks without restarting them, and waits until their nodes have followed."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -50,10 +50,10 @@ class OneOffChanges:
 
         await self.change(edit)
 
-    async def connect(self, network: str, aliases: Sequence[str] = ()) -> None:
-        """Connect it to one more network."""
-        found = (await self._cluster.get_network(network)).network
-        attachment = NetworkAttachmentSpec(found.id, tuple(aliases))
+    async def connect(self, wanted: NetworkAttachmentSpec) -> None:
+        """Connect it to one more network, which is given by its name or id."""
+        found = (await self._cluster.get_network(wanted.target)).network
+        attachment = replace(wanted, target=found.id)
         runs = (await self._runs.get(self._id)).state.is_active
         await self.change(
             lambda revision: (connected(revision.spec, attachment, found.spec.name, runs=runs), "")

@@ -35,6 +35,7 @@ from covey.model.one_offs import (
     one_off_state,
     why_ended,
 )
+from covey.model.reasons import TaskReason
 from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState, TaskState
 from covey.v1 import control_pb2 as pb
@@ -427,6 +428,8 @@ def _obstacle(moment: Progress, task: Task) -> _Obstacle | None:
         if node_with_files(moment.tasks):
             why += ". It runs only on the node with its files: stop what is in its way there, or move its volumes back"
         return _Obstacle(NotStarted(f"{service.name} cannot be placed: {why}"), limits.one_off_placement_s)
+    if task.status.reason == TaskReason.NO_ADDRESS:
+        return _Obstacle(NotStarted(f"{service.name} {task.status.err}"), limits.one_off_reconnect_s)
     return None
 
 

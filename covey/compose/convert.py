@@ -34,6 +34,7 @@ from covey.parse.labelled_options import ROUTE_LOGIN
 from .check import check_services, check_spec_names
 from .container_specs import container_spec, full_name, number_or
 from .files import ReadFile
+from .fixed_addresses import without_shared_addresses
 from .grants import needed_grants, with_grants
 from .literal_variables import with_literal_variables
 from .load import LoadedStack
@@ -155,6 +156,10 @@ def _external_volumes(stack: Stack, name: str) -> tuple[str, ...]:
 
 def _as_meant(services: dict[str, model.ServiceSpec], loaded: LoadedStack) -> dict[str, model.ServiceSpec]:
     services = {key: _with_secret_label(spec, key, loaded.problems) for key, spec in services.items()}
+    services = {
+        key: without_shared_addresses(spec, loaded.stack.services[key], key, loaded.problems)
+        for key, spec in services.items()
+    }
     if not loaded.is_project:
         return services
     return {key: with_literal_variables(spec, key, loaded.problems) for key, spec in services.items()}
@@ -301,7 +306,9 @@ def _attachments(
         target = full_name(stack.networks.get(network, ComposeNetwork()).name, network, name)
         names = (key, *(each for each in more if each not in own.aliases))
         aliases = own.aliases if target in predefined.NAMES else (*own.aliases, *names)
-        found.append(model.NetworkAttachmentSpec(target, aliases))
+        found.append(
+            model.NetworkAttachmentSpec(target, aliases, own.ipv4_address, own.ipv6_address, own.gw_priority)
+        )
     return tuple(sorted(found, key=lambda attachment: attachment.target))
 
 

@@ -25,6 +25,7 @@ from covey.parse.labelled_options import (
     TIME_LIMIT,
 )
 
+from .fixed_addresses import ADDRESS_KEYS
 from .items import (
     Reader,
     StackItem,
@@ -182,15 +183,12 @@ def _depends_on(item: StackItem) -> dict[str, ComposeDependency]:
 
 _NETWORK = part(
     ComposeServiceNetwork,
-    {"aliases": texts},
+    {"aliases": texts, **ADDRESS_KEYS},
     {
-        "ipv4_address": "the cluster chooses the addresses of tasks",
-        "ipv6_address": "the cluster chooses the addresses of tasks",
         "link_local_ips": "leave it out",
         "mac_address": "leave it out",
         "interface_name": "leave it out",
         "priority": "leave it out",
-        "gw_priority": "leave it out",
         "driver_opts": "write them into the networks of the stack",
     },
 )

@@ -116,6 +116,9 @@ class ComposeServiceNetwork(ComposePart, frozen=True):
     """A network of the stack as a service uses it."""
 
     aliases: tuple[str, ...] = ()
+    ipv4_address: str = ""
+    ipv6_address: str = ""
+    gw_priority: int = 0
 
 
 class ComposeDependency(ComposePart, frozen=True):

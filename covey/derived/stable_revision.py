@@ -41,7 +41,9 @@ def stable_revision(view: StoredObjects, service: Service) -> Revision:
     old = _stored(view, service, trial.stable_revision_id)
     settings = _stored(view, service, settings_revision_id(service)).spec
     attachments = {each.target: each for each in settings.task.networks}
-    networks = tuple(attachments.get(each.target, each) for each in old.spec.task.networks)
+    networks = tuple(
+        replace(each, aliases=attachments.get(each.target, each).aliases) for each in old.spec.task.networks
+    )
     task = replace(
         old.spec.task, networks=networks, placement=settings.task.placement, restart=settings.task.restart
     )

@@ -9,10 +9,11 @@ from msgspec.structs import replace
 from covey.client.node_containers import ContainerStage, MountInContainer, NodeContainer
 from covey.model import predefined
 from covey.model.addressing import is_ipv6
+from covey.model.fixed_addresses import fixed_address
 from covey.model.names import SHORT_ID_CHARS, container_id
 from covey.model.objects import Endpoint, Network
 from covey.model.one_offs import follows_docker
-from covey.model.specs import PortConfig
+from covey.model.specs import NetworkAttachmentSpec, PortConfig
 from covey.model.states import PublishMode
 
 from .common import DockerPart, always
@@ -37,6 +38,7 @@ class DockerContainerEndpoint(DockerPart, frozen=True):
     Aliases: tuple[str, ...] | None = always(None)
     MacAddress: str = always("")
     DriverOpts: None = always(None)
+    GwPriority: int = 0
     NetworkID: str = always("")
     EndpointID: str = always("")
     Gateway: str = always("")
@@ -101,19 +103,22 @@ def endpoints(container: NodeContainer) -> dict[str, DockerContainerEndpoint]:
         is_disconnected = kind == predefined.NONE and sent != kind
         return {} if is_disconnected else {kind: DockerContainerEndpoint(NetworkID=kind)}
     networks = {each.id: each for each in container.networks}
-    aliases = {each.target: each.aliases for each in spec.task.networks}
+    wanted = {each.target: each for each in spec.task.networks}
     present = {each.network_id: each for each in container.endpoints}
-    ids = list(present)
+    ids, plain = list(present), NetworkAttachmentSpec()
     if spec.one_off is not None:  # it keeps its networks while it has no endpoints
         ingress = [id for id in present if id in networks and networks[id].spec.ingress]
-        ids = [*aliases, *(() if follows_docker(spec) else ingress)]
+        ids = [*wanted, *(() if follows_docker(spec) else ingress)]
         present = present if container.phase is ContainerStage.RUNNING else {}
     found = {
-        networks[id].spec.name: _endpoint(present.get(id), networks[id], aliases.get(id, ()), container)
+        networks[id].spec.name: _endpoint(present.get(id), networks[id], wanted.get(id, plain), container)
         for id in ids
         if id in networks and id != predefined.BRIDGE
     }
-    return {predefined.BRIDGE: _on_bridge(container), **found} if _is_on_bridge(container) else found
+    if not _is_on_bridge(container):
+        return found
+    priority = wanted.get(predefined.BRIDGE, plain).gw_priority
+    return {predefined.BRIDGE: replace(_on_bridge(container), GwPriority=priority), **found}
 
 
 def _is_on_bridge(container: NodeContainer) -> bool:
@@ -150,15 +155,17 @@ def _on_bridge(container: NodeContainer) -> DockerContainerEndpoint:
 
 
 def _endpoint(
-    endpoint: Endpoint | None, network: Network, aliases: tuple[str, ...], container: NodeContainer
+    endpoint: Endpoint | None, network: Network, wanted: NetworkAttachmentSpec, container: NodeContainer
 ) -> DockerContainerEndpoint:
     spec, shown = container.revision.spec, _addressed(endpoint, network)
     short_id = container_id(spec, container.task)[:SHORT_ID_CHARS]
-    names = (*aliases, short_id, container.hostname or short_id)
+    names = (*wanted.aliases, short_id, container.hostname or short_id)
+    fixed = DockerEndpointIpam(wanted.ipv4_address, wanted.ipv6_address) if fixed_address(wanted) else None
     return replace(
         shown,
-        IPAMConfig=None
-        if follows_docker(spec)
+        GwPriority=wanted.gw_priority,
+        IPAMConfig=fixed
+        if fixed or follows_docker(spec)
         else DockerEndpointIpam(shown.IPAddress, shown.GlobalIPv6Address),
         Aliases=tuple(dict.fromkeys(names)),
         DNSNames=tuple(dict.fromkeys(names if spec.one_off is None else (spec.name, *names))),
@@ -166,7 +173,7 @@ def _endpoint(
 
 
 def _addressed(endpoint: Endpoint | None, network: Network) -> DockerContainerEndpoint:
-    if endpoint is None:
+    if endpoint is None or endpoint.standby:
         return DockerContainerEndpoint(NetworkID=network.id)
     addresses = {
         is_ipv6(each): with_prefix(each, network).partition("/") for each in reversed(endpoint.addresses)

@@ -145,13 +145,21 @@ def _of_entries(
         yield "", _test_text(entries)
     elif isinstance(entries[0], NetworkAttachmentSpec):
         for attachment in entries:
-            aliases = ", ".join(attachment.aliases)
-            yield networks.get(attachment.target, attachment.target), f"as {aliases}" if aliases else "joined"
+            yield networks.get(attachment.target, attachment.target), _attachment_text(attachment)
     elif type(entries[0]) in _ENTRIES:
         for entry in entries:
             yield _ENTRIES[type(entry)](entry)
     else:
         yield "", ", ".join(map(str, entries))
+
+
+def _attachment_text(attachment: NetworkAttachmentSpec) -> str:
+    parts = {
+        "as": ", ".join(attachment.aliases),
+        "at": " and ".join(filter(None, (attachment.ipv4_address, attachment.ipv6_address))),
+        "with gw-priority": attachment.gw_priority,
+    }
+    return " ".join(f"{word} {value}" for word, value in parts.items() if value) or "joined"
 
 
 def _test_text(test: tuple[str, ...]) -> str:

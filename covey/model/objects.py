@@ -651,6 +651,8 @@ class Endpoint(Part, frozen=True):
     number: int = 0
     addresses: tuple[str, ...] = ()
     state: EndpointState = EndpointState.JOINING
+    standby: Annotated[bool, Option(since=5)] = False
+    """Its task must not use these fixed addresses now, and another endpoint may have them."""
 
 
 class FileVersion(Part, frozen=True):

@@ -20,6 +20,7 @@ from covey.errors import AlreadyExists, FailedPrecondition
 from covey.ids import new_id
 
 from . import predefined
+from .fixed_addresses import without_address
 from .names import node_name
 from .objects import Node, Service, Task
 from .reasons import TaskReason
@@ -122,7 +123,7 @@ def connected(
     present = () if spec.task.networks == _NO_NETWORK else spec.task.networks or _ONLY_BRIDGE
     if runs and any(each.target == network.target for each in present):
         raise AlreadyExists(
-            f"endpoint with name {spec.name} already exists in network {name}; for other aliases, disconnect it first"
+            f"endpoint with name {spec.name} already exists in network {name}; for other settings, disconnect it first"
         )
     by_id = {each.target: each for each in (*present, network)}
     return replace(spec, task=replace(spec.task, networks=tuple(by_id.values())))
@@ -157,8 +158,8 @@ def on_node(spec: ServiceSpec, node_id: str) -> ServiceSpec:
 def like(spec: ServiceSpec, *, mounts: bool = False) -> ServiceSpec:
     """Return a nameless spec whose container is like those of a service, on its networks and in its stack.
 
-    It has nothing by which requests find the service: no aliases, ports, or labels, which proxies read, and no
-    host name, which DNS answers. Nor does it reserve what the service's own tasks occupy.
+    It has nothing by which requests find the service: no aliases, fixed addresses, ports, or labels, which proxies read,
+    and no host name, which DNS answers. Nor does it reserve what the service's own tasks occupy.
     """
     task, stack = spec.task, stack_of(spec.labels)
     container = replace(
@@ -171,7 +172,7 @@ def like(spec: ServiceSpec, *, mounts: bool = False) -> ServiceSpec:
             container=container if mounts else replace(container, mounts=()),
             resources=ResourceRequirements(limits=task.resources.limits),
             placement=Placement(constraints=task.placement.constraints, platforms=task.placement.platforms),
-            networks=tuple(replace(each, aliases=()) for each in task.networks),
+            networks=tuple(replace(without_address(each), aliases=()) for each in task.networks),
         ),
     )
 

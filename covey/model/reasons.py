@@ -30,6 +30,8 @@ class TaskReason(StrEnum):
     """Its volume is being moved."""
     AWAITS_OWNER = "awaits-owner"
     """It is a sidecar, and the task whose network it needs is not there yet."""
+    KEEPS_ADDRESS = "keeps-address"
+    """Its node is down, and it may still use its fixed address on a LAN. It is replaced when `--data-wait` is over."""
     COMMAND_NOT_FOUND = "command-not-found"
     """Its command, or the interpreter or loader of that, is not in the container. `covey run` exits with 127."""
     COMMAND_NOT_EXECUTABLE = "command-not-executable"

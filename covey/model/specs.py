@@ -401,10 +401,16 @@ class Placement(Spec, frozen=True):
 
 
 class NetworkAttachmentSpec(Spec, frozen=True):
-    """A network that the tasks are connected to. `target` is its id (the control API also accepts names)."""
+    """A network that the tasks are connected to. `target` is its id (the control API also accepts names).
+
+    The addresses are fixed ones (`covey.model.fixed_addresses`). The highest `gw_priority` gets the default route.
+    """
 
     target: str = ""
     aliases: tuple[str, ...] = ()
+    ipv4_address: Annotated[str, Option(since=5, label="ip")] = ""
+    ipv6_address: Annotated[str, Option(since=5, label="ip6")] = ""
+    gw_priority: Annotated[int, Option(since=5, label="gw-priority")] = 0
 
 
 class TaskSpec(Spec, frozen=True):

@@ -1,6 +1,7 @@
 """Networks, host names, IP addresses and subnets."""
 
 import ipaddress
+import re
 
 from covey import limits
 from covey.errors import InvalidArgument
@@ -11,12 +12,12 @@ from .pairs import pairs
 
 
 def attachment(text: str) -> NetworkAttachmentSpec:
-    """Parse the value of `--network`: a name or id, or `name=NET,alias=A,alias=B`."""
+    """Parse the value of `--network`: a name or id, or `name=NET,alias=A,alias=B`, also with ip, ip6 and gw-priority."""
     if "=" not in text:
         if not text or "," in text:
             raise InvalidArgument(f"{text!r} is not a network: write its name, or name=NET,alias=ALIAS")
         return NetworkAttachmentSpec(target=text)
-    target, aliases = "", list[str]()
+    target, aliases, single = "", list[str](), dict[str, str]()
     for key, value in pairs(text):
         if not value:
             raise InvalidArgument(f"{text!r}: {key} has no value; write name=NET,alias=ALIAS")
@@ -25,11 +26,26 @@ def attachment(text: str) -> NetworkAttachmentSpec:
                 target = value
             case "alias":
                 aliases.append(value)
+            case "ip" | "ip6" | "gw-priority":
+                if single.setdefault(key, value) != value:
+                    raise InvalidArgument(f"{text!r}: {key} is given twice; give one for each network")
             case _:
-                raise InvalidArgument(f"{text!r}: unknown key {key!r}; use name and alias")
+                raise InvalidArgument(
+                    f"{text!r}: unknown key {key!r}; use name, alias, ip, ip6 and gw-priority"
+                )
     if not target:
         raise InvalidArgument(f"{text!r} names no network: write name=NET,alias=ALIAS")
-    return NetworkAttachmentSpec(target=target, aliases=tuple(aliases))
+    ipv4, ipv6 = (address(single[key]) if key in single else "" for key in ("ip", "ip6"))
+    return NetworkAttachmentSpec(
+        target, tuple(aliases), ipv4, ipv6, gateway_priority(single.get("gw-priority", "0"))
+    )
+
+
+def gateway_priority(text: str) -> int:
+    """Parse the value of `gw-priority`."""
+    if not re.fullmatch(r"[-+]?[0-9]{1,18}", text):
+        raise InvalidArgument(f"{text!r} is not a gateway priority; write a whole number, such as 1 or -1")
+    return int(text)
 
 
 def host_entry(text: str) -> str:

@@ -705,7 +705,7 @@ class Network(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.NetworkSpec, _Mapping]] = ..., vni: _Optional[int] = ..., subnets: _Optional[_Iterable[_Union[Subnet, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., pending_delete: _Optional[bool] = ...) -> None: ...
 
 class Endpoint(_message.Message):
-    __slots__ = ("id", "meta", "network_id", "node_id", "task_id", "service_id", "number", "addresses", "state")
+    __slots__ = ("id", "meta", "network_id", "node_id", "task_id", "service_id", "number", "addresses", "state", "standby")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NETWORK_ID_FIELD_NUMBER: _ClassVar[int]
@@ -715,6 +715,7 @@ class Endpoint(_message.Message):
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     network_id: str
@@ -724,7 +725,8 @@ class Endpoint(_message.Message):
     number: int
     addresses: _containers.RepeatedScalarFieldContainer[str]
     state: _types_pb2.EndpointState
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., network_id: _Optional[str] = ..., node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[_types_pb2.EndpointState, str]] = ...) -> None: ...
+    standby: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., network_id: _Optional[str] = ..., node_id: _Optional[str] = ..., task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[_types_pb2.EndpointState, str]] = ..., standby: _Optional[bool] = ...) -> None: ...
 
 class FileVersion(_message.Message):
     __slots__ = ("number", "size_bytes", "created_at_ns")

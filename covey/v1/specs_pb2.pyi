@@ -368,12 +368,18 @@ class PlacementRules(_message.Message):
     def __init__(self, pack: _Optional[bool] = ..., near: _Optional[_Iterable[str]] = ..., away: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NetworkAttachmentSpec(_message.Message):
-    __slots__ = ("target", "aliases")
+    __slots__ = ("target", "aliases", "ipv4_address", "ipv6_address", "gw_priority")
     TARGET_FIELD_NUMBER: _ClassVar[int]
     ALIASES_FIELD_NUMBER: _ClassVar[int]
+    IPV4_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    IPV6_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    GW_PRIORITY_FIELD_NUMBER: _ClassVar[int]
     target: str
     aliases: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, target: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ...) -> None: ...
+    ipv4_address: str
+    ipv6_address: str
+    gw_priority: int
+    def __init__(self, target: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., ipv4_address: _Optional[str] = ..., ipv6_address: _Optional[str] = ..., gw_priority: _Optional[int] = ...) -> None: ...
 
 class TaskSpec(_message.Message):
     __slots__ = ("container", "resources", "restart", "placement", "networks", "force_update", "network_of")

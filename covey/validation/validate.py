@@ -34,6 +34,7 @@ from .errors import (
     check_unique,
     invalid,
 )
+from .fixed_addresses import check_fixed_addresses
 from .one_offs import check_one_off
 from .placement import check_placement, check_rules
 from .rollouts import check_canary, check_mode, check_rollouts
@@ -64,6 +65,7 @@ def check_service(
     _check_task(spec.task)
     check_placement(spec.task.placement, spec.mode.kind)
     check_rollouts(spec)
+    check_fixed_addresses(spec)
     _check_endpoint(spec.endpoint)
     _check_own_ports(spec.endpoint, vxlan_port, control_port)
     check_routes(spec)

@@ -161,6 +161,7 @@ def states_page() -> str:
         rest = [f"{name}: {'yes' if flag else 'no'}" for name, flag in flags.items() if flag is not None]
         rest += [f"stop: {_listed(row.stop)}"] if row.stop is not None else []
         rest += [f"drain: {row.drain.name.lower().replace('_', ' ')}"] if row.drain is not None else []
+        rest += [f"fixed address: {row.address.name.lower().replace('_', ' ')}"] if row.address else []
         rest += [f"health: {_listed(row.health)}"] if row.health is not None else []
         cells = (
             _listed(row.goals),

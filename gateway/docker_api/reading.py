@@ -212,7 +212,9 @@ def _networks(request: DockerRequest, _: str) -> object:
 def _network(request: DockerRequest, wanted: str) -> object:
     """Return a network with the containers on it, wherever they are."""
     tables, network = request.tables, request.find_network(wanted)
-    endpoints = [each for each in tables.endpoint.values() if each.network_id == network.id]
+    endpoints = [
+        each for each in tables.endpoint.values() if each.network_id == network.id and not each.standby
+    ]
     names, ids, idle = dict[str, str](), dict[str, str](), set[str]()
     for each in endpoints:
         task = tables.task.get(each.task_id)

@@ -1,15 +1,14 @@
 """Who has which address on which network: a cache of the endpoints and services in the store."""
 
+from collections import Counter
 from collections.abc import Iterator
 
 from covey.model.addressing import number_of
-from covey.model.objects import Endpoint, Network, Node, Service, Subnet
+from covey.model.fixed_addresses import AddressKey, fixed_numbers
+from covey.model.objects import Endpoint, Network, Node, Revision, Service, Subnet
 
 from .pool import Pool, pools_of
 from .subnets import node_addresses
-
-HeldNumber = tuple[str, int]
-"""(network id, number)"""
 
 
 class AddressPools:
@@ -21,8 +20,10 @@ class AddressPools:
     def __init__(self) -> None:
         self._subnets: dict[str, tuple[Subnet, ...]] = {}
         self._pools: dict[str, list[Pool]] = {}
-        self._held: dict[str, tuple[HeldNumber, ...]] = {}
+        self._held: dict[str, tuple[AddressKey, ...]] = {}
         self._holders: dict[str, set[str]] = {}  # by network
+        self._fixed_by_revision: dict[str, tuple[AddressKey, ...]] = {}
+        self._fixed = Counter[AddressKey]()  # how many revisions have it; automatic addresses leave it out
         self._newest: dict[str, tuple[int, int]] = {}
         self._nodes: dict[str, Node] = {}
         # The nodes' own IPv4 addresses as numbers; computed lazily, because only macvlan networks need them.
@@ -50,10 +51,10 @@ class AddressPools:
         Of the endpoints that one commit created, the one with the highest number is the newest: numbers are allocated
         in order. The last write does not tell: it may be to an old endpoint, whose next address has just been freed.
         """
-        if endpoint is None:
+        if endpoint is None or endpoint.standby:
             self._set(id, ())
             return
-        known = id in self._held
+        known = id in self._held or self.is_fixed((endpoint.network_id, endpoint.number))
         self._set(id, ((endpoint.network_id, endpoint.number),))
         stamp = (endpoint.meta.created_at_ns, endpoint.number)
         if stamp > self._newest.get(endpoint.network_id, (1, 0)):
@@ -66,6 +67,23 @@ class AddressPools:
         ips = service.virtual_ips if service is not None else ()
         held = dict.fromkeys((ip.network_id, number_of(ip.address)) for ip in ips)  # one of both families
         self._set(id, tuple(held))
+
+    def observe_revision(self, id: str, revision: Revision | None) -> tuple[AddressKey, ...]:
+        """Take note of a revision's fixed addresses, and return them. Those of old ones stay free for a rollback."""
+        if before := self._fixed_by_revision.pop(id, ()):
+            self._fixed -= Counter(before)
+        if fixed := () if revision is None else tuple(fixed_numbers(revision.spec).items()):
+            self._fixed_by_revision[id] = fixed
+            self._fixed.update(fixed)
+        return fixed
+
+    def is_fixed(self, key: AddressKey) -> bool:
+        """Tell whether a revision has this as a fixed address."""
+        return key in self._fixed
+
+    def holders_of(self, key: AddressKey) -> list[str]:
+        """List the ids of the endpoints and services that have an address."""
+        return sorted(id for id in self._holders.get(key[0], ()) if key in self._held[id])
 
     def observe_node(self, id: str, node: Node | None) -> None:
         """Take note of a node's own address: a macvlan network may be on the same LAN, and must not give it to a task."""
@@ -81,7 +99,7 @@ class AddressPools:
             self._numbers_of_nodes = {int(host.network_address) for host in hosts if host.version == 4}
         return self._numbers_of_nodes
 
-    def _set(self, holder: str, held: tuple[HeldNumber, ...]) -> None:
+    def _set(self, holder: str, held: tuple[AddressKey, ...]) -> None:
         before = self._held.get(holder, ())
         if before == held:
             return
@@ -107,13 +125,14 @@ class AddressPools:
     def take(self, network_id: str, *, on_lan: bool = False) -> int | None:
         """Find the next free number of a network; None if all are in use. The caller observes who has it.
 
-        With `on_lan`, the nodes' own addresses are skipped.
+        Fixed addresses are skipped, and with `on_lan` those of the nodes.
         """
         excluded = self._taken_by_nodes() if on_lan else ()
         for pool in self._pools[network_id]:
-            for _ in range(len(excluded) + 1):
-                number = pool.take()
-                if number is not None and number not in excluded:
+            for _ in range(len(excluded) + len(self._fixed) + 1):
+                if (number := pool.take()) is None:
+                    break
+                if number not in excluded and (network_id, number) not in self._fixed:
                     return number
         return None
 
@@ -126,7 +145,7 @@ class AddressPools:
 
         The words name the values, so that two changes in progress do not read like one difference that lasts.
         """
-        described: set[HeldNumber] = set()
+        described: set[AddressKey] = set()
         for holder in sorted(self._held.keys() | right._held.keys()):
             here, there = self._held.get(holder, ()), right._held.get(holder, ())
             if here != there:
@@ -147,7 +166,7 @@ def _cidrs(subnets: tuple[Subnet, ...]) -> str:
     return ", ".join(f"subnet {subnet.cidr}" for subnet in subnets) or "no subnet"
 
 
-def _text(held: tuple[HeldNumber, ...]) -> str:
+def _text(held: tuple[AddressKey, ...]) -> str:
     return ", ".join(f"number {number} of network {network_id}" for network_id, number in held) or "none"
 
 

@@ -8,6 +8,8 @@ from msgspec.structs import replace
 
 from covey.derived.stable_revision import stable_revision
 from covey.errors import Refused
+from covey.model.addressing import number_of
+from covey.model.fixed_addresses import fixed_numbers
 from covey.model.network_options import LAN_DRIVERS, OVERLAY
 from covey.model.objects import (
     Cluster,
@@ -22,6 +24,7 @@ from covey.model.objects import (
     VirtualIp,
 )
 from covey.model.reasons import TaskReason, with_reason
+from covey.model.specs import ServiceSpec
 from covey.model.states import EndpointMode, HealthState, Protocol, TaskState
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
@@ -38,6 +41,7 @@ from .ports import (
     wanted_ports,
     without_moved_ports,
 )
+from .standby import StandbyEndpoints
 
 # Enum lookups are slow, and these are made for each task.
 _NEW, _PENDING, _ASSIGNED, _RUNNING = TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
@@ -50,6 +54,7 @@ class Allocator:
     def __init__(self, rng: Random) -> None:
         self._rng = rng
         self._addresses = AddressPools()
+        self._standby = StandbyEndpoints(self._addresses)
         self._ports = PublishedPorts()
         self._ingress_id = ""
         self._unallocated: set[str] = set()  # networks; they are retried when another one changes
@@ -73,7 +78,7 @@ class Allocator:
         """Tell whether there is something to look at now."""
         dirty = self._dirty_networks or self._dirty_services or self._dirty_nodes or self._with_dirty_tasks
         tasks = self._leaving or self._dirty_tasks or self._retries or (self._retry_blocked and self._blocked)
-        return bool(dirty or tasks)
+        return bool(dirty or tasks or self._standby.dirty)
 
     @property
     def blocked(self) -> Container[str]:
@@ -84,6 +89,7 @@ class Allocator:
         """Mark what these changes affect. A change without `before` is fine: it only marks more."""
         for change in changes:
             kind, before, after = change.kind, change.before, change.after
+            self._standby.observe(change)
             if kind is Task:
                 self._observe_task(before, after)
             elif kind is Endpoint:
@@ -140,6 +146,8 @@ class Allocator:
         self._incomplete_services.discard(id)
 
     def _observe_revision(self, id: str, after: object) -> None:
+        for key in self._addresses.observe_revision(id, after if isinstance(after, Revision) else None):
+            self._dirty_services.update(self._addresses.holders_of(key))  # a virtual address gives way
         if not isinstance(after, Revision):
             self._one_offs.discard(id)
         elif after.spec.one_off is not None:
@@ -179,6 +187,7 @@ class Allocator:
         self._plan_nodes(draft)
         self._plan_services(draft)
         self._plan_tasks(draft, now_ns, objects_max)
+        self._standby.plan(draft)
 
     def _plan_networks(self, draft: Draft) -> None:
         self._dirty_networks = False
@@ -253,8 +262,7 @@ class Allocator:
             error, awaits_port = str(refusal), isinstance(refusal, PortNotYetFree)
         vips: tuple[VirtualIp, ...] = ()
         if revision.spec.endpoint.mode is EndpointMode.VIP:
-            targets = endpoints.overlay_ids(revision.spec)
-            vips, lack = self._virtual_ips(draft, service, targets)
+            vips, lack = self._virtual_ips(draft, service, revision.spec)
             error = error or lack
         if error:
             self._incomplete_services.add(service.id)
@@ -267,21 +275,24 @@ class Allocator:
             self._addresses.observe_service(after.id, after)
 
     def _virtual_ips(
-        self, draft: Draft, service: Service, targets: list[str]
+        self, draft: Draft, service: Service, spec: ServiceSpec
     ) -> tuple[tuple[VirtualIp, ...], str]:
         """Give a service an address of each family on each network. Those of networks with tasks on them stay."""
         had: dict[str, list[VirtualIp]] = {}
         for ip in service.virtual_ips:
-            had.setdefault(ip.network_id, []).append(ip)
+            if not self._addresses.is_fixed((ip.network_id, number_of(ip.address))):
+                had.setdefault(ip.network_id, []).append(ip)
         vips: list[VirtualIp] = []
         lack = ""
-        for network_id in dict.fromkeys(targets):
+        for network_id in dict.fromkeys(endpoints.overlay_ids(spec)):
             if network_id in had:
                 vips.extend(had.pop(network_id))
                 continue
             network = draft.get(Network, network_id)
-            if network is not None and network.spec.driver in LAN_DRIVERS:
-                continue  # its addresses are a LAN's: names are answered with those of the tasks
+            if network_id in fixed_numbers(spec) or (
+                network is not None and network.spec.driver in LAN_DRIVERS
+            ):
+                continue  # the addresses are the user's or a LAN's: names are answered with those of the tasks
             reason, _, given = endpoints.take_address(draft, self._addresses, network_id)
             lack = reason or lack
             vips.extend(VirtualIp(network_id, address) for address in given)

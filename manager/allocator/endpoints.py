@@ -8,6 +8,7 @@ from covey.derived.serving import awaits_dump, is_healthy
 from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
+from covey.model.fixed_addresses import fixed_numbers
 from covey.model.network_options import LAN_DRIVERS
 from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.routes import uses_ingress
@@ -60,7 +61,13 @@ def follow_networks(draft: Draft, addresses: AddressPools, task: Task, ingress_i
     if revision is None or task.status.state.terminal:
         return False
     wanted = network_ids(revision.spec, ingress_id)
-    left = [each for each in draft.find(Endpoint, BY_TASK, task.id) if each.network_id not in wanted]
+    fixed = fixed_numbers(revision.spec)
+    left = [
+        each
+        for each in draft.find(Endpoint, BY_TASK, task.id)
+        if each.network_id not in wanted
+        or fixed.get(each.network_id, None if each.standby else each.number) != each.number
+    ]
     for endpoint in left:
         draft.delete(Endpoint, endpoint.id)
         addresses.observe_endpoint(endpoint.id, None)
@@ -96,10 +103,12 @@ def create_endpoints(
     if task.meta.version:
         had = {endpoint.network_id for endpoint in draft.find(Endpoint, BY_TASK, task.id)}
     made: list[Endpoint] = []
+    revision = draft.get(Revision, task.revision_id)
+    fixed = {} if revision is None else fixed_numbers(revision.spec)
     for network_id in networks:
         if network_id in had:
             continue
-        reason, number, given = take_address(draft, addresses, network_id)
+        reason, number, given = take_address(draft, addresses, network_id, fixed.get(network_id))
         if reason:
             for endpoint in made:
                 addresses.observe_endpoint(endpoint.id, None)
@@ -112,6 +121,7 @@ def create_endpoints(
             service_id=task.service_id,
             number=number,
             addresses=given,
+            standby=network_id in fixed,
         )
         addresses.observe_endpoint(endpoint.id, endpoint)
         made.append(endpoint)
@@ -120,10 +130,12 @@ def create_endpoints(
     return ""
 
 
-def take_address(draft: Draft, addresses: AddressPools, network_id: str) -> tuple[str, int, tuple[str, ...]]:
+def take_address(
+    draft: Draft, addresses: AddressPools, network_id: str, fixed: int | None = None
+) -> tuple[str, int, tuple[str, ...]]:
     """Find a free number and its addresses on a network, or say why there is none.
 
-    The caller observes who has it.
+    The caller observes who has it. A `fixed` number is returned even if it is in use.
     """
     network = draft.get(Network, network_id) if network_id else None
     if network is None:
@@ -135,7 +147,7 @@ def take_address(draft: Draft, addresses: AddressPools, network_id: str) -> tupl
         return f"network {network.spec.name} is being removed", 0, ()
     if not addresses.known(network_id):
         return f"network {network.spec.name}: {network.allocation_error or 'it has no subnet yet'}", 0, ()
-    number = addresses.take(network_id, on_lan=network.spec.driver in LAN_DRIVERS)
+    number = fixed or addresses.take(network_id, on_lan=network.spec.driver in LAN_DRIVERS)
     if number is None:
         subnets = ", ".join(subnet.ip_range or subnet.cidr for subnet in numbered_subnets(network.subnets))
         remedy = "remove some tasks or services from it, or use a network with a larger subnet"

@@ -53,7 +53,7 @@ class RowBuilder:
     def endpoint_row(self, endpoint_id: str) -> EndpointRow | None:
         """Describe an endpoint, with the state that the store has."""
         endpoint = self._view.get(Endpoint, endpoint_id)
-        if endpoint is None or endpoint.network_id != self._network.id:
+        if endpoint is None or endpoint.standby or endpoint.network_id != self._network.id:
             return None
         return _endpoint_row(
             self._view, endpoint, self._tunnels_of.id if self._tunnels_of is not None else ""

@@ -115,7 +115,7 @@ def _addresses(view: View) -> Iterator[str]:
         if network is not None and endpoint.addresses != addresses_of(network.subnets, endpoint.number):
             had = ", ".join(endpoint.addresses) or "no address"
             yield f"endpoint {endpoint.id} has number {endpoint.number} and {had}"
-        held[endpoint.network_id].update(endpoint.addresses)
+        held[endpoint.network_id].update(() if endpoint.standby else endpoint.addresses)
     for service in view.all(Service):
         of: defaultdict[str, list[str]] = defaultdict(list)
         for ip in service.virtual_ips:

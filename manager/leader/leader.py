@@ -6,7 +6,7 @@ from itertools import islice
 from random import Random
 
 from covey import errors
-from covey.model.objects import KINDS, Object, Service, Task
+from covey.model.objects import KINDS, Endpoint, Object, Service, Task
 from covey.statemachine import StateMachine, Tick
 from covey.statemachine.backoff import Backoff
 from manager.allocator.allocator import Allocator
@@ -233,6 +233,8 @@ class Leader:
             self._allocator.recheck(drafted)
             if isinstance(drafted, Task):
                 self._orchestrator.recheck(drafted.service_id, drafted.node_id)
+            elif isinstance(drafted, Endpoint) and drafted.standby:
+                self._orchestrator.recheck(drafted.service_id)
             elif isinstance(drafted, Service):
                 self._orchestrator.recheck(drafted.id)
         self._objects_max = max(self._objects_max // 2, 1)

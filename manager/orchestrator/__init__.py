@@ -49,7 +49,7 @@ What is done for one service, in this order (`Orchestrator._reconcile`). Each st
 | | whether a deployed revision may start, or waits for its dependencies in that deploy | `holds` |
 | 2 | where the data of its slots is, and whether they wait for that node | `slot_claims`, `data_wait` |
 | | whether a move of a volume is called off, once for all services | `manager.volumes.moves` |
-| | what becomes of tasks on nodes that are down | `silent_nodes` |
+| | what becomes of tasks on nodes that are down, and of their fixed addresses | `silent_nodes`, `silent_addresses` |
 | | which tasks must leave their node: it is lost, or they do not fit there any more | `eviction` |
 | | that a sidecar which ended with its owner has not failed; when an owner moves for a sidecar | `sidecars` |
 | | when a task that `rebalancer` moves to a better node hands over | `task_moves` |

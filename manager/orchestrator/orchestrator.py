@@ -39,6 +39,7 @@ from . import (
     rollout,
     schedules,
     sidecars,
+    silent_addresses,
     silent_nodes,
     slot_claims,
     start_order,
@@ -378,7 +379,9 @@ class Orchestrator:
                     self._to_open[service_id] = first
                 return
         tracker = self._tracker_of(service_id)
-        tasks = plan.draft.find(Task, BY_SERVICE, service_id)
+        tasks = silent_addresses.update_waits(
+            plan, service, tracker, plan.draft.find(Task, BY_SERVICE, service_id)
+        )
         if service.pending_delete:
             self._global.discard(service_id)
             self._watched.discard(service_id)
@@ -394,6 +397,7 @@ class Orchestrator:
             self._reconcile(ctx)
             if lingering.update_lingering(ctx, tasks):
                 self._watched.add(service_id)
+        silent_addresses.release(plan, service, tracker)
         if plan.exhausted:
             plan.wake_at(plan.now_ms)
         wake_ms = plan.take_wake()

@@ -13,6 +13,7 @@ from covey.model.objects import Revision, UpdateStatus
 from covey.model.quantity import counted
 from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
+from manager.allocator.address_claims import claim_addresses
 from manager.allocator.routes import claim_routes
 from manager.store.route_logins import require_login
 from manager.store.view import BY_SERVICE
@@ -110,7 +111,7 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
     """Make the revision before the current one current again; false if there is none. It admits nobody anew.
 
     Raises `FailedPrecondition` if that one needs a secret or config that was removed or revoked, and what
-    `claim_routes` raises if others have taken its routes or ports.
+    `claim_routes` raises if others have taken its routes, ports or fixed addresses.
     """
     plan = ctx.plan
     history = list(plan.draft.find(Revision, BY_SERVICE, ctx.service.id))
@@ -138,6 +139,7 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
     if back.spec == ctx.revision.spec:
         raise FailedPrecondition("the earlier version of its secret or config was revoked")
     claim_routes(plan.draft, back.spec, ctx.revision.spec)
+    claim_addresses(plan.draft, back.spec, ctx.revision.spec)
     trials.mark_candidates(plan.draft, ctx.service)
     plan.draft.put(back)
     message = f"rolling back update due to failure or early termination of {task}{stay}"

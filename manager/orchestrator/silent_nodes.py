@@ -3,8 +3,8 @@
 *Does the task get traffic?* No, except in a mass silence (`manager.dispatcher.mass_silence`): then a service keeps its
 endpoints on silent nodes unless another of its tasks serves.
 
-*Is it replaced?* Not in a mass silence, not while it waits for its data (`data_wait`), and not if it starts at most once
-(a one-off task). Otherwise its slot gets a new task at once.
+*Is it replaced?* Not in a mass silence, not while it waits for its data (`data_wait`) or keeps its address on a LAN
+(`silent_addresses`), and not if it starts at most once (a one-off task). Otherwise its slot gets a new task at once.
 But the old one is only told to stop once that has a node. So if its own node returns first, it goes on
 untouched, and the new task is deleted; unless the node has booted meanwhile.
 
@@ -24,6 +24,7 @@ from covey.model.states import Availability, SilenceState, TaskState
 
 from . import jobs
 from .service_context import ServiceContext
+from .silent_addresses import keeps_address
 from .slots import Slot
 
 
@@ -66,7 +67,7 @@ def _drop_replacement(ctx: ServiceContext, slot: Slot, task: Task) -> None:
 
 
 def _state_of(ctx: ServiceContext, task: Task, is_served: Callable[[], bool]) -> SilenceState:
-    if awaited_data(task):
+    if awaited_data(task) or keeps_address(task):
         return SilenceState.KEPT
     node = ctx.plan.node(task.node_id)
     if node is None or not ctx.plan.is_down(node.id) or node.spec.availability is Availability.DRAIN:

@@ -131,6 +131,8 @@ class ServiceTracker:
     """Set after an outage, until the store says that its tasks wait for the services that it depends on."""
     data_awaited_since_ms: dict[SlotKey, int] = field(default_factory=dict[SlotKey, int])
     """Since when a slot waits for the node that has its data, by `PlanContext.data_clock`."""
+    address_silent_since_ms: dict[str, int] = field(default_factory=dict[str, int])
+    """Since when a task holds a fixed address on a node that is down, by its id and the same clock."""
     lingering_since_ms: dict[str, int] = field(default_factory=dict[str, int])
     """Since when a task lingers, by its id."""
     run_seen_ms: tuple[int, int] | None = None

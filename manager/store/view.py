@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, S
 from typing import Any, Protocol
 
 from covey.model.cluster_images import cluster_image_of
+from covey.model.fixed_addresses import fixed_numbers
 from covey.model.objects import (
     ClusterImage,
     Endpoint,
@@ -65,6 +66,7 @@ BY_INGRESS = Index("ingress")  # True finds the ingress network, and those befor
 BY_ROUTED = Index("routed")  # True finds the revisions that have routes
 BY_BACKUP = Index("backup")  # True finds the revisions that have backups
 BY_ROUTE = Index("route")  # the host names of routes
+BY_ADDRESS = Index("address")  # the fixed ones: (the id of a network, a number)
 BY_PORT = Index("port")  # the published numbers, with those of health ports; 0 is not among them
 
 Keys = Callable[[Any], Collection[Hashable]]
@@ -88,6 +90,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         ),
         BY_FILE: lambda revision: {file.file for file in files_of(revision.spec)},
         BY_PORT: lambda revision: _port_numbers(revision.spec.endpoint.ports),
+        BY_ADDRESS: lambda revision: tuple(fixed_numbers(revision.spec).items()),
         BY_ROUTED: lambda revision: revision.spec.endpoint.routes and (True,),
         BY_BACKUP: lambda revision: () if revision.spec.backup is None else (True,),
         BY_ROUTE: lambda revision: {route.host for route in revision.spec.endpoint.routes},

@@ -278,6 +278,8 @@ class Agent:
                 self.disk[kind, id] = value
             case table_queue.ApplyUpdate(network_id, update):
                 self._apply(network_id, update)
+            case task_events.RestoreNetworks(_, sandboxes, _):
+                self.host.sandboxes = {each.task_id: each for each in sandboxes}
             case task_events.WatchContainer(task_id):
                 self.host.watch(task_id, self._callback())
             case task_events.CancelAction(task_id):

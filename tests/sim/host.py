@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import ImageConfig, ImageHealthcheck, LocalImage
+from agent.network.networks import Sandbox
 from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import ContainerState, ExecResult, Exit, ObservedContainer
 from agent.tasks import events as task_events
@@ -105,6 +106,7 @@ class Host:
         self.containers: dict[str, Container] = {}
         self.volumes: set[str] = set()
         self.restored_ns: dict[str, int] = {}  # by volume: when a restore or a move last wrote it
+        self.sandboxes: dict[str, Sandbox | None] = {}  # by task, as they were last built
         self.pulled: set[str] = set()
         self.cancelled: set[str] = set()  # tasks whose pull was cancelled
         self.in_progress: dict[str, task_events.Action] = {}
@@ -217,7 +219,8 @@ class Host:
     def _do(self, action: task_events.Action) -> task_events.ActionResult:
         id = action.task_id
         match action:
-            case task_events.AttachNetwork():
+            case task_events.AttachNetwork(_, sandbox):
+                self.sandboxes[id] = sandbox
                 return task_events.AttachedNetwork(f"/netns/{id}")
             case task_events.FetchFiles():
                 return self._fetch(action)

@@ -1,7 +1,7 @@
 """Tasks on a LAN of the nodes: a macvlan or ipvlan device over one of the node's own interfaces. Pure.
 
 The task's default route leads to the LAN's gateway, unless the network is internal: a request from outside the LAN must
-be answered that way. So such a task has no interface to the gateway bridge.
+be answered that way. So such a task has no interface to the gateway bridge, unless `gw-priority` prefers that.
 
 With macvlan it has its own MAC address, with ipvlan (in mode l2) that of the interface. Nothing else differs, so
 "macvlan" stands for both in the agent's names.
@@ -16,7 +16,7 @@ from covey.model.addressing import mac
 from ..networks import Attachment, Sandbox
 from ..state import Link, LinkKind, Macvlan, Route
 from .addressing import network_name, subnet
-from .facts import NetworkHostInfo, is_lan, usable_addresses
+from .facts import NetworkHostInfo, attachments_but_ingress, is_lan, usable_addresses
 from .return_path import DEFAULT_ROUTE
 
 
@@ -49,8 +49,24 @@ def parent_interfaces(sandboxes: Mapping[str, Sandbox]) -> dict[str, str]:
 
 
 def default_route_attachment(sandbox: Sandbox) -> Attachment | None:
-    """The attachment whose gateway is the task's default route: the first to a macvlan network that is not internal."""
-    return next((each for each in macvlan_attachments(sandbox) if not each.network.spec.internal), None)
+    """The attachment whose gateway is the task's default route; None if that leads through the node.
+
+    Of the networks that are not internal, the highest priority decides. Among equals it is the first macvlan network.
+    """
+    outward = [each for each in attachments_but_ingress(sandbox) if not each.network.spec.internal]
+    best = max(outward, key=lambda each: (each.gw_priority, is_lan(each.network)), default=None)
+    if best is None or not is_lan(best.network) or (sandbox.on_bridge and best.gw_priority < 0):
+        return None
+    return best
+
+
+def announcing_sysctls(sandbox: Sandbox, *, ipv6: bool) -> dict[str, str]:
+    """Settings by which a task tells a LAN its addresses, when an interface comes up that has them (`ops.RaiseLink`).
+
+    Otherwise switches and hosts would send to the last node that had the address, for a minute or so.
+    """
+    paths = ("net/ipv4/conf/all/arp_notify", *(("net/ipv6/conf/all/ndisc_notify",) if ipv6 else ()))
+    return dict.fromkeys(paths, "1") if macvlan_attachments(sandbox) else {}
 
 
 def routes(attachment: Attachment, interface: str, host: NetworkHostInfo) -> Iterator[Route]:

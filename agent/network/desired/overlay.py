@@ -57,7 +57,8 @@ def desired(facts: NetworkFacts, name: str) -> Netns:
     for task_id, attachment in members:
         place = facts.sandboxes[task_id].place_of(network.id)
         links.append(port := _task_link(task_id, network.id, place, size, ipv6=ipv6))
-        bridge_fdb.append((port.name, mac(attachment.endpoint.number)))
+        if not attachment.endpoint.standby:
+            bridge_fdb.append((port.name, mac(attachment.endpoint.number)))
     index = facts.table_index(network.id)
     return Netns(
         links={link.name: link for link in links},

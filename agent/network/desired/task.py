@@ -85,10 +85,11 @@ def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
         network = facts.latest(attachment.network)
         if is_lan(network) and macvlan.parent_interface(attachment) not in facts.host.interfaces:
             continue  # the interface went while the task was running; its other networks go on
-        links.append(_link(facts, task, attachment, interface))
-        for _, own in usable_addresses(attachment, facts.host):
+        link, standby = _link(facts, task, attachment, interface), attachment.endpoint.standby
+        links.append(replace(link, up=False) if standby and is_lan(network) else link)
+        for _, own in () if standby else usable_addresses(attachment, facts.host):
             addresses.append(Address(interface, f"{own}/{subnet(network, own).prefixlen}"))
-    link_names, families = {link.name for link in links}, facts.families(sandbox)
+    link_names, families = {link.name for link in links if link.up}, facts.families(sandbox)
     lan_attachment = macvlan.default_route_attachment(sandbox)
     routes = [
         each
@@ -115,7 +116,8 @@ def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
         neighbours=returning.neighbours,
         nft_states={table.name: table.state() for table in returning.tables},
         nft_tables={table.name: table for table in returning.tables},
-        sysctls=task_sysctls(facts.host, ipv6=Family.IPV6 in families),
+        sysctls=task_sysctls(facts.host, ipv6=Family.IPV6 in families)
+        | macvlan.announcing_sysctls(sandbox, ipv6=Family.IPV6 in families),
     )
 
 

@@ -10,14 +10,14 @@ from covey.client.node_containers import NodeContainer
 from covey.errors import InvalidArgument
 from covey.model.objects import Revision
 from covey.model.one_offs import with_restart
-from covey.model.specs import ServiceSpec
+from covey.model.specs import NetworkAttachmentSpec, ServiceSpec
 
 from ..common import DockerPart
 from ..container_wording import CPU_FIELDS, nano_cpus_of, wording_in
 from ..containers import DockerContainerRestarts, DockerHostConfig
 from ..node_containers import host_config
-from .decode import decode, decode_part
-from .one_offs import DockerWantedEndpoint, DockerWantedHostConfig, policy_of
+from .decode import decode
+from .one_offs import DockerWantedHostConfig, attachment_of, policy_of
 from .unsupported import OF_ENDPOINT, OF_RESOURCES, cpu_refusals, refusals, refuse, swap_refusals
 
 _FIXED = (
@@ -93,10 +93,10 @@ def _changed(body: bytes, now: DockerHostConfig) -> Iterator[str]:
             yield f"{name} cannot be changed: remove the container, and run it again with the new value"
 
 
-def connection(body: bytes) -> tuple[str, tuple[str, ...]]:
-    """Return the container that joins or leaves a network, and its aliases there. Raises `InvalidArgument`."""
+def connection(network: str, body: bytes) -> tuple[str, NetworkAttachmentSpec]:
+    """Return the container that joins or leaves a network, and its settings there. Raises `InvalidArgument`."""
     wanted = decode(body, DockerNetworkConnect)
     if not wanted.Container:
         raise InvalidArgument("no container specified; name one in the field Container")
     refuse(refusals(wanted.EndpointConfig, OF_ENDPOINT))
-    return wanted.Container, decode_part(wanted.EndpointConfig, DockerWantedEndpoint).Aliases
+    return wanted.Container, attachment_of(network, wanted.EndpointConfig)

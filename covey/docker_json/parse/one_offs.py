@@ -10,6 +10,7 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.model.expansion import variable_fault
+from covey.model.fixed_addresses import fixed_address
 from covey.model.one_offs import as_one_off
 from covey.model.sidecars import CONTAINER, with_named_owner
 from covey.model.specs import (
@@ -34,7 +35,7 @@ from covey.parse.devices import device_of, namespace_mode
 from covey.parse.security import security_option
 
 from ..common import DockerDriver, DockerPart
-from ..container_networks import DockerPortBinding
+from ..container_networks import DockerEndpointIpam, DockerPortBinding
 from ..container_wording import nano_cpus_of
 from ..containers import (
     DockerContainerConfig,
@@ -105,6 +106,8 @@ class DockerWantedEndpoint(DockerPart, frozen=True):
     """The settings on a network that Covey honours."""
 
     Aliases: tuple[str, ...] = ()
+    IPAMConfig: dict[str, Any] = field(default_factory=dict)
+    GwPriority: int = 0
 
 
 @with_plain_fields(DockerContainerConfig)
@@ -308,14 +311,25 @@ def _networks(wanted: DockerContainerCreate, *, with_bridge: bool) -> tuple[Netw
         return (NetworkAttachmentSpec(predefined.NONE),)
     endpoints = wanted.NetworkingConfig.EndpointsConfig
     found = tuple(
-        NetworkAttachmentSpec(name, decode_part(each, DockerWantedEndpoint).Aliases)
+        attachment_of(name, each)
         for name, each in {wanted.HostConfig.NetworkMode: None, **endpoints}.items()
         if name not in _DEFAULT_NETWORK
     )
-    names_bridge = any(name in endpoints for name in _DEFAULT_NETWORK)
-    if with_bridge and names_bridge and found and not predefined.kind_of(found):
-        return (*found, NetworkAttachmentSpec(predefined.BRIDGE))
+    for name in (each for each in _DEFAULT_NETWORK if each in endpoints):
+        bridge = replace(attachment_of(predefined.BRIDGE, endpoints[name]), aliases=())
+        # Managers say why it can have no fixed address.
+        if fixed_address(bridge) or (with_bridge and found and not predefined.kind_of(found)):
+            return (*found, bridge)
     return found
+
+
+def attachment_of(network: str, settings: Any) -> NetworkAttachmentSpec:
+    """Translate the settings of a container on a network. Raises `InvalidArgument`."""
+    wanted = decode_part(settings, DockerWantedEndpoint)
+    refuse(refusals(wanted.IPAMConfig, ("linklocalips",)))
+    fixed = decode_part(wanted.IPAMConfig, DockerEndpointIpam)
+    priority = addresses.gateway_priority(str(wanted.GwPriority))
+    return NetworkAttachmentSpec(network, wanted.Aliases, fixed.IPv4Address, fixed.IPv6Address, priority)
 
 
 def _in_brackets(address: str) -> str:

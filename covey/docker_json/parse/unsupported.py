@@ -21,7 +21,7 @@ OF_HOST_CONFIG = (
     *("annotations", "cgroup", "cgroupnsmode", "links", "maskedpaths", "readonlypaths", "runtime"),
     *("storageopt", "usernsmode", "utsmode", "volumedriver", "volumesfrom"),
 )
-OF_ENDPOINT = ("ipamconfig", "links", "macaddress", "driveropts", "gwpriority")
+OF_ENDPOINT = ("links", "macaddress", "driveropts")
 
 _AS_IT_IS: Mapping[str, object] = {
     "cpushares": 1024,
@@ -35,7 +35,6 @@ _AS_IT_IS: Mapping[str, object] = {
 """Values that ask for what every container has."""
 
 _OUT, _CPUS = "leave it out", "limit the processor with --cpus"
-_DYNAMIC = "the managers assign addresses, so find it by its name"
 _REFUSED = {
     "blkioweightdevice": ("--blkio-weight-device", "use --blkio-weight, which counts for all disks"),
     "devicecgrouprules": ("--device-cgroup-rule", "name the devices themselves, with --device"),
@@ -46,8 +45,8 @@ _REFUSED = {
     "domainname": ("--domainname", "write the whole name with --hostname"),
     "cpushares": ("--cpu-shares", _CPUS),
     "cpusetcpus": ("--cpuset-cpus", _CPUS),
-    "ipamconfig": ("--ip, --ip6", _DYNAMIC),
-    "macaddress": ("--mac-address", _DYNAMIC),
+    "linklocalips": ("--link-local-ip", _OUT),
+    "macaddress": ("--mac-address", "it follows from the IP address, so --ip gives one that stays"),
     "maskedpaths": ("--security-opt systempaths=unconfined", _OUT),
 }
 """The flag of `docker run` for some fields, and what to use instead."""

@@ -75,10 +75,11 @@ async def _pause(request: LocalRequest) -> web.StreamResponse:
 
 
 async def _connect(request: LocalRequest) -> web.StreamResponse:
-    (network, verb), (container, aliases) = request.wanted, connection(await request.body())
+    network, verb = request.wanted
+    container, attachment = connection(network, await request.body())
     async with _changing(replace(request, wanted=(container,)), f"network {verb} NETWORK") as changes:
         try:
-            await (changes.connect(network, aliases) if verb == "connect" else changes.disconnect(network))
+            await (changes.connect(attachment) if verb == "connect" else changes.disconnect(network))
         except AlreadyExists as error:  # Docker answers 403, and clients look for that
             raise PermissionDenied(str(error)) from error
     return web.Response(headers=HEADERS)

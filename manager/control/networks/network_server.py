@@ -80,7 +80,7 @@ class NetworkServer:
         self, request: pb.GetNetworkRequest, caller: Caller
     ) -> AsyncIterator[pb.GetNetworkResponse]:
         network = find_network(self._store, request.network)
-        endpoints = list(self._store.find(Endpoint, BY_NETWORK, network.id))
+        endpoints = [each for each in self._store.find(Endpoint, BY_NETWORK, network.id) if not each.standby]
         first: objects_pb2.Network | None = to_message(network, objects_pb2.Network)
         for page in split_pages(endpoints):
             messages = [to_message(endpoint, objects_pb2.Endpoint) for endpoint in page]

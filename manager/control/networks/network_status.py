@@ -51,7 +51,7 @@ def _followers(view: View, network: Network, versions: AppliedVersions) -> tuple
     """List the nodes with an endpoint on a network, ordered by name."""
     by_node: defaultdict[str, list[Endpoint]] = defaultdict(list)
     for endpoint in view.find(Endpoint, BY_NETWORK, network.id):
-        if endpoint.node_id:
+        if endpoint.node_id and not endpoint.standby:
             by_node[endpoint.node_id].append(endpoint)
     nodes = [
         NetworkFollower(

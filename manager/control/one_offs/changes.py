@@ -13,6 +13,7 @@ from covey.model.objects import Meta, Node, Revision, Service, Task, TaskStatus
 from covey.model.one_offs import check_takes_tasks, newest_task, node_with_files
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
+from manager.allocator.address_claims import claim_addresses
 from manager.allocator.ports import services_naming
 from manager.control.services.changes import check_ports, get_service, put_service
 from manager.control.services.sidecars import require_owner, with_joined_task
@@ -61,6 +62,7 @@ def prepare(
     check_ports(draft, current.spec, None)
     if current.spec.task.network_of:
         require_owner(draft, current.spec)
+    claim_addresses(draft, current.spec, None)
     mark_handled(draft, tasks)
     revision = next_revision(service, current, current.spec, rng, force=True, author=author)
     draft.put(revision)
@@ -99,6 +101,7 @@ def start(draft: Draft, task_id: str) -> None:
         check_ports(draft, revision.spec, None)
         if revision.spec.task.network_of:
             require_owner(draft, revision.spec, TaskState.RUNNING)
+        claim_addresses(draft, revision.spec, None)
         for other in services_naming(
             draft, {port.published_port for port in revision.spec.endpoint.ports} - {0}
         ):

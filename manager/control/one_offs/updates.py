@@ -12,6 +12,7 @@ from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Task, VolumeLocation
 from covey.model.one_offs import deciding_task, is_over, starts_once
 from covey.model.specs import ServiceSpec
+from manager.allocator.address_claims import claim_addresses
 from manager.control.services.changes import with_networks, with_wording
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
@@ -64,6 +65,8 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
             draft.put(with_wording(draft, replace(each, spec=spec), wording))
     # A new policy must not start what has ended, and a plan that still goes by the old one must be refused.
     ended = service.ended or is_over(service, before, tasks)
+    if not (ended or service.unstarted):
+        claim_addresses(draft, replace(spec, name=service.name), before)
     draft.touch(replace(service, name=spec.name, ended=ended))
     mark_handled(draft, tasks if ended else ())
     for location in draft.find(VolumeLocation, BY_SERVICE, service.name):

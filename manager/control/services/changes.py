@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
-from covey.feature_level import DOCKER_WORDING, SINGLE_CONTAINERS, cluster_level
+from covey.feature_level import DOCKER_WORDING, FIXED_ADDRESSES, SINGLE_CONTAINERS, cluster_level
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.access import with_limits_kept
@@ -22,13 +22,14 @@ from covey.model.canaries import until_trial_ends
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import follows_docker, is_over
 from covey.model.routes import uses_ingress
-from covey.model.specs import NetworkAttachmentSpec, ServiceSpec, files_of
+from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.model.states import PublishMode
 from covey.older_nodes import require_upgraded_nodes
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
+from manager.allocator.address_claims import check_in_network, claim_addresses, older_nodes
 from manager.allocator.ports import claimed_ports, services_naming
 from manager.allocator.routes import claim_routes
 from manager.control.feasible import check_feasible
@@ -355,7 +356,8 @@ def with_networks(draft: Draft, spec: ServiceSpec) -> ServiceSpec:
             check_macvlan_ports(spec, network.spec)
         if network.id not in predefined.NAMES:
             draft.require(network)  # so that it cannot be removed at the same time
-        attachments.append(NetworkAttachmentSpec(target=network.id, aliases=attachment.aliases))
+        check_in_network(draft, attachment, network)
+        attachments.append(replace(attachment, target=network.id))
         networks.append(network)
     if len({attachment.target for attachment in attachments}) < len(attachments):
         raise InvalidArgument(
@@ -420,12 +422,17 @@ def _check_joinable(network: Network) -> None:
 def claim_endpoint(
     draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str] = ()
 ) -> None:
-    """Refuse the new ports, routes and backups of a service that it cannot have because of others, or of older nodes."""
+    """Refuse new ports, addresses, routes and backups that a service cannot have because of others or older nodes."""
     require_upgraded_nodes(draft.all(Node), spec.endpoint, (before or ServiceSpec()).endpoint)
     require_able_nodes(draft, spec, before)
+    if older := older_nodes(draft, spec, before):
+        raise FailedPrecondition(
+            f"{FIXED_ADDRESSES.name} can be used once all nodes run this release; upgrade or remove {older} first"
+        )
     check_pair(draft, spec, before, together)
-    if not follows_docker(spec):  # such a container may be created while another still has its port
+    if not follows_docker(spec):  # such a container may be created while another still has these
         check_ports(draft, spec, before, together)
+        claim_addresses(draft, spec, before, together)
     claim_routes(draft, spec, before, together)
 
 

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 
 from covey.derived.stable_revision import current_revision
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Service
+from covey.model.objects import Network, Service
 from covey.model.secret_variables import follow_secret_label
-from covey.model.specs import FileReference, HttpRoute, ServiceSpec
+from covey.model.specs import FileReference, HttpRoute, NetworkAttachmentSpec, ServiceSpec
 from covey.model.stacks import stack_of
 from covey.option import DeclaredField, Option, fields_of
 from covey.parse.labelled_options import (
@@ -34,6 +34,7 @@ _FIRST_TOLD_LEVEL = 4
 _NEW_LABELLED = {4: (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT), 5: (BACKUP_DATABASE,)}
 """The options that have labels, by the level that brought them."""
 _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {
+    NetworkAttachmentSpec: lambda sent, had: sent.target.casefold() == had.target.casefold(),
     HttpRoute: lambda sent, had: (sent.host, sent.path) == (had.host, had.path),
     FileReference: lambda sent, had: sent.file in (had.file, had.name) and sent.target == had.target,
 }
@@ -47,7 +48,9 @@ def with_unknown_fields(view: View, sent: ServiceSpec, client_level: int) -> Ser
     known = max(client_level, _FIRST_TOLD_LEVEL - 1)
     services = view.find(Service, BY_NAME, sent.name)
     present = next((current_revision(view, each).spec for each in services), ServiceSpec())
-    spec = _restored(sent, present, fields_of(ServiceSpec, _newer_than(known)), known)
+    spec = _restored(
+        sent, _with_network_names(view, present), fields_of(ServiceSpec, _newer_than(known)), known
+    )
     if spec.task.network_of and [each.target for each in spec.task.networks] == [
         f"{stack_of(spec.labels)}_default"
     ]:
@@ -57,6 +60,13 @@ def with_unknown_fields(view: View, sent: ServiceSpec, client_level: int) -> Ser
         if option.label in sent.labels and sent.labels[option.label] != present.labels.get(option.label):
             spec = option.put(spec, option.labelled(sent.labels))
     return follow_secret_label(spec, present.labels) if known < _FIRST_TOLD_LEVEL else spec
+
+
+def _with_network_names(view: View, spec: ServiceSpec) -> ServiceSpec:
+    """Return a spec that has each network by its name too, as the deploy of a stack sends it."""
+    found = ((each, view.get(Network, each.target)) for each in spec.task.networks)
+    named = (replace(each, target=network.spec.name) for each, network in found if network is not None)
+    return replace(spec, task=replace(spec.task, networks=(*spec.task.networks, *named)))
 
 
 @cache  # `fields_of` remembers its results by this function

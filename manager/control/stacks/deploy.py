@@ -47,6 +47,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NAME, View, file_key
 
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
+from .fixed_addresses import with_possible_addresses
 from .kept_settings import with_kept_replicas_of, with_kept_settings
 from .makers import check_maker, check_no_project, take_over
 from .order import DeployOrder
@@ -134,6 +135,7 @@ class _StackWriter:
         self._author = author
         self._warnings = list[str]()
         self._refusals = list[Refused]()
+        self._unwritten = set(stack.members)
         self._renewed = list[StoredFile]()
         self._order = DeployOrder(draft, services_of(draft, stack.name), rng, now_ns)
 
@@ -284,6 +286,13 @@ class _StackWriter:
     # --- services ----------------------------------------------------------------------------------
 
     def _service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:
+        had = None if service is None else current_revision(self._draft, service).spec
+        spec, warnings = with_possible_addresses(self._draft, spec, had, self._unwritten)
+        self._warnings += warnings
+        self._unwritten.discard(spec.name)
+        return self._write_service(spec, service)
+
+    def _write_service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:
         if service is None:
             for other in self._draft.find(Service, BY_NAME, spec.name):
                 other_spec = current_revision(self._draft, other).spec

@@ -4,7 +4,7 @@
 * `commands`, `data_commands` and `backup_commands` are what the operator can type. They call the managers' own functions.
 * `operator` chooses the commands, and sends them.
 * `told` is what the operator believes of each service, from what was typed and answered.
-* `promise` is the base of the checkers: `versions`, `replicas`, `data`, `backups` and `jobs`.
+* `promise` is the base of the checkers: `versions`, `addresses`, `replicas`, `data`, `backups` and `jobs`.
 * `destination` makes the scheduled backups, and keeps them.
 * `world` runs all this under faults, and lists the checkers.
 

@@ -12,7 +12,7 @@ from manager.store import entry as entries
 from manager.store.draft import Draft
 from manager.store.transaction import Commit, Transaction
 from tests.sim.operations import access, backup_commands, commands, data_commands
-from tests.sim.operations.stack import draw_pair, draw_stack
+from tests.sim.operations.stack import draw_fixed_stack, draw_pair, draw_stack
 from tests.sim.operations.told import Typed, find_service, inspect
 
 if TYPE_CHECKING:
@@ -82,7 +82,11 @@ class Operator:
     def __init__(self, world: "OperatorWorld") -> None:
         self.world = world
         self.rng = Random(f"{world.seed} operator")
-        self.file = draw_pair(self.rng) if world.seed % PAIR_EVERY == 0 else draw_stack(self.rng)
+        self.fixes_addresses = Random(f"{world.seed} addresses").random() < 0.12
+        if world.seed % PAIR_EVERY == 0:
+            self.file = draw_pair(self.rng, fixed=self.fixes_addresses)
+        else:
+            self.file = (draw_fixed_stack if self.fixes_addresses else draw_stack)(self.rng)
         offered = COMMANDS | (BACKUP_COMMANDS if any(spec.backup for spec in self.file.values()) else {})
         self._commands = {each: weight for each, weight in offered.items() if self.rng.random() < 0.7}
         self._commands.setdefault(commands.deploy, 2)

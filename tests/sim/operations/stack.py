@@ -40,6 +40,9 @@ from covey.model.states import (
 STACK, SECRET = "shop", "password"
 LOGINS = ("staff", "guests")
 NETWORKS = ("net-a", "net-b")
+LAN = "net-lan"
+SUBNETS = {LAN: "10.98.0.0/24", "net-fixed": "10.99.0.0/24"}
+"""The networks of the runs with fixed addresses."""
 NO_NODE = "node.hostname==nowhere"
 REPLICAS_MAX = 5
 CONNECTIONS = 600  # the target of autoscaling, for each task
@@ -61,6 +64,7 @@ _STACKS = (
     ("db",),
     ("report", "sweep"),
 )
+_FIXED_STACKS = (("dns",), ("dns", "dhcp"), ("dns", "db"))
 _MODES = {
     "probe": ServiceModeKind.GLOBAL,
     "migrate": ServiceModeKind.REPLICATED_JOB,
@@ -98,6 +102,11 @@ def with_constraints(spec: ServiceSpec, *constraints: str) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, placement=placement))
 
 
+def may_fix_address(spec: ServiceSpec) -> bool:
+    """Whether a service is of a stack with fixed addresses."""
+    return _role(spec) in ("dns", "dhcp") or any(each.target in SUBNETS for each in spec.task.networks)
+
+
 def _role(spec: ServiceSpec) -> str:
     return spec.name.removeprefix(f"{STACK}_")
 
@@ -111,15 +120,21 @@ def draw_stack(rng: Random) -> dict[str, ServiceSpec]:
     return {f"{STACK}_{role}": _service(rng, role, roles) for role in roles}
 
 
-def draw_pair(rng: Random) -> dict[str, ServiceSpec]:
-    """Draw a sidecar and its owner. Either may be the one with data, or neither."""
+def draw_pair(rng: Random, *, fixed: bool) -> dict[str, ServiceSpec]:
+    """Draw a sidecar and its owner. Either may have data, and the owner a `fixed` address."""
     roles = rng.choice((("vpn", "db"), ("vpn", "db"), ("db", "tap"), ("vpn", "tap")))
     owner, sidecar = (_service(rng, role, roles) for role in roles)
     task = replace(with_container(sidecar, hostname="").task, networks=(), network_of=owner.name)
     return {
-        owner.name: owner,
+        owner.name: fixed_address(rng, owner) if fixed else owner,
         sidecar.name: replace(sidecar, task=task, depends_on=(Dependency(owner.name),)),
     }
+
+
+def draw_fixed_stack(rng: Random) -> dict[str, ServiceSpec]:
+    """Draw a stack whose services have fixed addresses."""
+    roles = rng.choice(_FIXED_STACKS)
+    return {f"{STACK}_{role}": fixed_address(rng, _service(rng, role, roles)) for role in roles}
 
 
 def _service(rng: Random, role: str, roles: tuple[str, ...]) -> ServiceSpec:
@@ -187,7 +202,7 @@ def update_options(rng: Random, spec: ServiceSpec) -> ServiceSpec:
         failure_action=rng.choice((FailureAction.PAUSE, FailureAction.ROLLBACK)),
         monitor_ns=1_500 * _MS,
         order=UpdateOrder.STOP_FIRST
-        if volume_of(spec) or _role(spec) in ("vpn", "tap")
+        if volume_of(spec) or _role(spec) in ("vpn", "tap") or may_fix_address(spec)
         else rng.choice(tuple(UpdateOrder)),
         start_deadline_ns=20 * _S,
     )
@@ -230,6 +245,13 @@ def network(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, networks=(attached,)))
 
 
+def fixed_address(rng: Random, spec: ServiceSpec) -> ServiceSpec:
+    """Draw a network, and mostly one of a few addresses there, which others want or are given too."""
+    target = rng.choice(sorted(SUBNETS))
+    address = SUBNETS[target].replace("0/24", str(rng.randint(2, 4))) if rng.random() < 0.9 else ""
+    return replace(spec, task=replace(spec.task, networks=(NetworkAttachmentSpec(target, (), address),)))
+
+
 def canary(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     preview = rng.choice(("", f"{_role(spec)}-next"))
     settings = Canary(rng.choice((0, 1, 2)), preview, rng.choice((0, 0, 0, 4 * _S)))
@@ -254,6 +276,8 @@ def edited(rng: Random, spec: ServiceSpec) -> ServiceSpec:
     chances: dict[Edit, float] = {good_image: 0.7, bad_image: 0.1}
     if _role(spec) in _FIRST_PORT:
         chances |= {replicas: 0.25, endpoint: 0.25, network: 0.15, access: 0.3, canary: 0.1, autoscale: 0.15}
+    if may_fix_address(spec):
+        chances[fixed_address] = 0.3
     if not spec.mode.kind.job:
         chances[update_options] = 0.1
     if spec.schedule is not None:

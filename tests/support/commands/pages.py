@@ -141,6 +141,7 @@ EXPECTED = {
         r"No problems on 1 node ",
         r"Last audit of the managers: no problems, \d+ items checked, .* ago",
     ),
+    "give-a-fixed-address.md": (r"task=intranet\.1\.\S+ node=\w+ client=10\.55\.0\.11",),
     "make-networks.md": (
         r"office +overlay .*10\.44\.0\.0/16",
         r"\bshop +overlay ",

@@ -18,6 +18,9 @@ from tests.support.stacks.stack_files import load, reader
 
 EVERYTHING = """
 services:
+  dns:
+    image: dns
+    networks: {default: {ipv4_address: 10.5.0.2, ipv6_address: "fd00::a05:2", gw_priority: 1}}
   web:
     image: nginx:1.27@sha256:0000000000000000000000000000000000000000000000000000000000000000
     entrypoint: /run.sh

@@ -50,8 +50,12 @@ def test_what_clients_always_send_asks_for_nothing() -> None:
         ({"HostConfig": {"PortBindings": {"80/tcp": 5}}}, "invalid JSON"),
         ({"HostConfig": {"SecurityOpt": ["label=disable"]}}, "SELinux"),
         (
-            {"NetworkingConfig": {"EndpointsConfig": {"a": {"IPAMConfig": {"IPv4Address": "10.0.0.9"}}}}},
-            "--ip",
+            {
+                "NetworkingConfig": {
+                    "EndpointsConfig": {"a": {"IPAMConfig": {"LinkLocalIPs": ["169.254.0.9"]}}}
+                }
+            },
+            "--link-local-ip",
         ),
         ({"NetworkingConfig": {"EndpointsConfig": {"a": 5}}}, "invalid JSON"),
         ({"Entrypoint": [""]}, "no command"),

@@ -16,7 +16,7 @@ from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.model.objects import Endpoint, Network, Revision, Subnet, Task
 from covey.model.one_offs import disconnected
-from covey.model.specs import NetworkSpec, OneOff, Resources
+from covey.model.specs import NetworkAttachmentSpec, NetworkSpec, OneOff, Resources
 from covey.validation.validate import check_service
 from gateway.docker_api.local.node_state import bridge_network
 
@@ -131,13 +131,15 @@ def test_an_update_without_wording_shows_through() -> None:
     assert found["RestartPolicy"]["Name"] == "no"
 
 
-def test_a_connection_has_aliases_but_no_fixed_address() -> None:
-    assert connection(b'{"container": "db", "EndpointConfig": {"IPAMConfig": {}, "aliases": ["a"]}}') == (
-        "db",
-        ("a",),
-    )
-    with pytest.raises(InvalidArgument, match="--ip"):
-        connection(b'{"Container": "db", "EndpointConfig": {"IPAMConfig": {"IPv4Address": "10.0.0.9"}}}')
+def test_a_connection_has_aliases_a_fixed_address_and_a_priority() -> None:
+    def sent(settings: bytes) -> tuple[str, NetworkAttachmentSpec]:
+        return connection("lan", b'{"container": "db", "EndpointConfig": {%s}}' % settings)
+
+    assert sent(b'"IPAMConfig": null, "aliases": ["a"]') == ("db", NetworkAttachmentSpec("lan", ("a",)))
+    fixed = NetworkAttachmentSpec("lan", ipv4_address="10.0.0.9", gw_priority=-1)
+    assert sent(b'"IPAMConfig": {"IPv4Address": "10.0.0.9"}, "GwPriority": -1') == ("db", fixed)
+    with pytest.raises(InvalidArgument, match="--link-local-ip"):
+        sent(b'"IPAMConfig": {"LinkLocalIPs": ["169.254.0.9"]}')
 
 
 def test_paused_and_restarting_count_as_running() -> None:

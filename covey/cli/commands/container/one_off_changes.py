@@ -14,7 +14,8 @@ from covey.client.one_offs import OneOffs
 from covey.model.objects import Revision
 from covey.model.one_offs import with_restart
 from covey.model.quantity import size_bytes
-from covey.model.specs import RestartPolicy, ServiceSpec
+from covey.model.specs import NetworkAttachmentSpec, RestartPolicy, ServiceSpec
+from covey.parse.addresses import address, gateway_priority
 from covey.parse.amounts import nano_cpus
 from covey.parse.container import restart_policy
 
@@ -121,10 +122,26 @@ def unpause(host: Host, names: tuple[str, ...]) -> None:
 @click.option(
     "--alias", "aliases", multiple=True, metavar="NAME", help="Give it a further name on the network."
 )
+@click.option("--ip", type=ParsedType("address", address), help="Give it this IPv4 address.")
+@click.option("--ip6", type=ParsedType("address", address), help="Give it this IPv6 address.")
+@click.option(
+    "--gw-priority",
+    type=ParsedType("number", gateway_priority),
+    help="Its network with the highest number has the default route. [default: 0]",
+)
 @click.pass_obj
-def connect_network(host: Host, network: str, name: str, aliases: tuple[str, ...]) -> None:
+def connect_network(
+    host: Host,
+    network: str,
+    name: str,
+    aliases: tuple[str, ...],
+    ip: str | None,
+    ip6: str | None,
+    gw_priority: int | None,
+) -> None:
     """Connect a one-off task to a network, also while it runs."""
-    _change(host, [name], f"update --network-add {network}", lambda it: it.connect(network, aliases))
+    wanted = NetworkAttachmentSpec(network, aliases, ip or "", ip6 or "", gw_priority or 0)
+    _change(host, [name], f"update --network-add {network}", lambda it: it.connect(wanted))
 
 
 @click.command("disconnect", epilog=example("covey network disconnect backend demo"))

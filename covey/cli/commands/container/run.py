@@ -1,6 +1,7 @@
 """`covey run`."""
 
 import os
+from collections.abc import Sequence
 from random import SystemRandom
 from typing import Any
 
@@ -34,8 +35,8 @@ from covey.model.names import default_name
 from covey.model.node_access import flags_text, needs_of
 from covey.model.one_offs import NOT_RUN, generated_name, like
 from covey.model.sidecars import CONTAINER, with_named_owner, with_owner
-from covey.model.specs import ServiceSpec
-from covey.parse import container, mounts
+from covey.model.specs import NetworkAttachmentSpec, ServiceSpec
+from covey.parse import addresses, container, mounts
 from covey.parse.labelled_options import ALLOW_FROM
 
 _FIRST = (
@@ -100,6 +101,14 @@ volume_option = click.option(
     help="Mount a directory in memory: /run:size=64m.",
 )
 @click.option("--network-alias", multiple=True, metavar="NAME", help="Another name for it on its networks.")
+@click.option(
+    "--ip", type=ParsedType("address", addresses.address), help="A fixed IPv4 address on its first --network."
+)
+@click.option(
+    "--ip6",
+    type=ParsedType("address", addresses.address),
+    help="A fixed IPv6 address on its first --network.",
+)
 @click.option(
     "--stop-timeout", type=COUNT, help="Seconds that it may take to stop before it is killed. [default: 10]"
 )
@@ -176,6 +185,10 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
     if options["with_registry_auth"]:
         chosen.update(registry_login_option(chosen.get("image", base.task.container.image)))
     del chosen["with_registry_auth"]
+    if options["ip"] or options["ip6"]:
+        chosen["network"] = _with_addresses(
+            chosen.get("network", ()), options["ip"] or "", options["ip6"] or ""
+        )
     spec = create_spec(chosen, base)
     if model and (access := _access_taken(spec, create_spec(chosen))):
         app.print_warnings([f"the task takes access to its node from {model.service.name}: {access}"])
@@ -183,6 +196,21 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
         raise InvalidArgument(f"--network-alias {aliases[0]}: it is on no network; add --network")
     networks = tuple(replace(each, aliases=(*each.aliases, *aliases)) for each in spec.task.networks)
     return with_named_owner(replace(spec, task=replace(spec.task, networks=networks)))
+
+
+def _with_addresses(
+    networks: Sequence[NetworkAttachmentSpec], ipv4: str, ipv6: str
+) -> tuple[NetworkAttachmentSpec, ...]:
+    """Give the first network the addresses of `--ip` and `--ip6`, as Docker does."""
+    flag = f"--ip {ipv4}" if ipv4 else f"--ip6 {ipv6}"
+    if not networks:
+        raise InvalidArgument(f"{flag}: no network is named for this address; add --network")
+    first, *others = networks
+    if (ipv4 and first.ipv4_address) or (ipv6 and first.ipv6_address):
+        raise InvalidArgument(f"{flag}: --network has an address for {first.target} too; leave one out")
+    return replace(
+        first, ipv4_address=ipv4 or first.ipv4_address, ipv6_address=ipv6 or first.ipv6_address
+    ), *others
 
 
 def _access_taken(spec: ServiceSpec, asked: ServiceSpec) -> str:

@@ -1,0 +1,44 @@
+"""Fixed addresses: a spec names the address of its task on a network (ADR 56). Pure.
+
+Each task of such a spec has an endpoint with that address, but only one of them *holds* it. The others are on *standby*:
+they are in no table, and their interfaces lack the address. So a task is prepared while the one before it still runs.
+"""
+
+from msgspec.structs import replace
+
+from .addressing import number_of
+from .specs import NetworkAttachmentSpec, ServiceSpec
+
+AddressKey = tuple[str, int]
+"""The id of a network, and the number of an endpoint there."""
+
+
+def fixed_address(attachment: NetworkAttachmentSpec) -> str:
+    """Return the address that decides the number of the endpoint; empty if the managers choose one."""
+    return attachment.ipv4_address or attachment.ipv6_address
+
+
+def fixed_numbers(spec: ServiceSpec) -> dict[str, int]:
+    """Return the numbers of a valid spec's fixed addresses, by network."""
+    return {
+        each.target: number_of(address) for each in spec.task.networks if (address := fixed_address(each))
+    }
+
+
+def without_address(attachment: NetworkAttachmentSpec) -> NetworkAttachmentSpec:
+    """Return an attachment whose address the managers choose."""
+    return replace(attachment, ipv4_address="", ipv6_address="")
+
+
+def with_plain_networks(spec: ServiceSpec) -> ServiceSpec:
+    """Return a spec without fixed addresses and gateway priorities."""
+    networks = tuple(replace(without_address(each), gw_priority=0) for each in spec.task.networks)
+    return replace(spec, task=replace(spec.task, networks=networks))
+
+
+def not_upgraded_text(service: str, nodes: str) -> str:
+    """Warn that a deploy has used `with_plain_networks`."""
+    return (
+        f"service {service}: ipv4_address, ipv6_address and gw_priority have no effect yet, so the cluster chooses its "
+        f"addresses and its default route; upgrade {nodes}, and deploy again"
+    )
