@@ -4,6 +4,7 @@ A service names another service (`TaskSpec.network_of`), and both have one repli
 managers note its slot (`OneOff.joined`). `Task.owner_id` is the task that a sidecar's task has been given.
 """
 
+from .specs import NetworkAttachmentSpec
 from typing import Final
 
 from msgspec.structs import replace
@@ -32,9 +33,10 @@ def with_named_owner(spec: ServiceSpec) -> ServiceSpec:
         return spec
     if not (owner := named[0].target.removeprefix(CONTAINER)):
         raise InvalidArgument(f"--network {CONTAINER} names no container; write {CONTAINER}NAME")
-    if len(task.networks) > 1 or named[0].aliases:
+    if len(task.networks) > 1 or named[0] != NetworkAttachmentSpec(named[0].target):
         raise InvalidArgument(
-            f"--network {named[0].target} cannot be combined with other networks or aliases; give those to {owner}"
+            f"--network {named[0].target} cannot be combined with other networks, aliases or addresses; "
+            f"give those to {owner}"
         )
     return with_owner(replace(spec, task=replace(task, networks=())), owner)
 
