@@ -9,6 +9,7 @@ from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,
     FileReference,
+    NetworkAttachmentSpec,
     OneOff,
     ServiceSpec,
     TaskSpec,
@@ -24,9 +25,10 @@ SPEC = ServiceSpec(
     one_off=OneOff(as_docker=True, made_sources=("/srv",)),
     name="web",
     task=TaskSpec(
+        networks=(NetworkAttachmentSpec("lan", (), "10.0.0.9", "fd00::a00:9", 1),),
         container=ContainerSpec(
             secrets=(FileReference("db", "db", env="DB"),), configs=(FileReference("c", "c", env="C"),)
-        )
+        ),
     ),
     endpoint=EndpointSpec(
         routes=routes(
