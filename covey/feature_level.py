@@ -116,6 +116,7 @@ EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files ha
 CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
 FIXED_ADDRESSES = _feature(Endpoint, "standby", "fixed addresses and gateway priorities")
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
+DNS_CHALLENGES = _feature(Cluster, "dns_secret_id", "--dns")
 STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")
 
 

@@ -543,6 +543,11 @@ route_certificate_warning_days = 14  # before the end of one that nothing renews
 acme_call_timeout_s = 25.0  # for all requests of one step of an order; below `rpc_timeout_s`
 acme_order_timeout_s = 3_600  # then an order that the CA has not finished has failed
 acme_retry_minutes = (1, 3, 10, 30, 60, 120, 360)  # after failures in a row; the last repeats
+acme_dns_change_timeout_s = 120  # for a DNS provider to add or remove a record
+acme_dns_timeout_s = 300  # for a record to reach all name servers, unless its zone has a `timeout`
+acme_dns_timeout_s_max = 2_400
+acme_dns_delay_s_max = 900  # of a zone's `delay`
+acme_dns_removals_max = 175  # attempts to remove a record, which take a week
 acme_orders_burst = 100  # of the whole cluster
 acme_order_interval_s = 60  # between orders, once the burst is used up
 

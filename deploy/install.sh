@@ -48,6 +48,7 @@ dev=(
     iptables=iptables-legacy mount=mount         # for the tests with a host's firewall, and with a full disk
     chromium=chromium                            # the browser for the tests of the dashboard
     pebble=pebble                                # an ACME CA for the tests of certificates
+    pdns-server=/usr/sbin/pdns_server "pdns-backend-sqlite3=/usr/lib/*/pdns/libgsqlite3backend.so"  # and their name server
     rsyslog=rsyslogd "rsyslog-openssl=/usr/lib/*/rsyslog/lmnsd_ossl.so"  # collector for the tests of log drivers
     wireguard-tools=wg-quick dnsmasq-base=dnsmasq  # a VPN and a name server in tests
     wireguard-tools=wg-quick                     # for the test of nodes that are joined by a VPN
@@ -57,8 +58,8 @@ dev=(
     "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
     mariadb-server-core=/usr/sbin/mariadbd mariadb-client=mariadb-dump sqlite3=sqlite3  # for the tests of their dumps
 )
-daemons=(rsyslog haproxy docker-registry etcd-server prometheus postgresql)
-declare -A units=([etcd-server]=etcd) # where the unit's name is not the package's
+daemons=(rsyslog haproxy docker-registry etcd-server prometheus postgresql pdns-server)
+declare -A units=([etcd-server]=etcd [pdns-server]=pdns) # where the unit's name is not the package's
 
 fail() {
     printf 'install.sh: %s\n' "$*" >&2

@@ -2,13 +2,14 @@
 
 from covey.errors import Unsupported
 from covey.model.objects import AcmeSettings
-from covey.model.route_certificates import AcmeRegistration, CertificateStatus
+from covey.model.route_certificates import AcmeRegistration, CertificateStatus, DnsChallenges
 from covey.v1 import route_certificates_pb2 as pb
 from covey.wire.channel import Channel
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import RequestT, ResponseT, Unary
 from covey.wire.services import RouteCertificatesService as Calls
 
+from .older_managers import require_known_options
 from .retry import NOT_DONE, change_once, retry_unavailable
 
 
@@ -22,6 +23,7 @@ class RouteCertificates:
         return await retry_unavailable(lambda: self._channel.call(method, request), NOT_DONE)
 
     async def _change(self, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
+        await require_known_options(self._channel, request)
         return await change_once(lambda: self._channel.call(method, request))
 
     async def statuses(self) -> dict[str, CertificateStatus]:
@@ -50,6 +52,10 @@ class RouteCertificates:
         if not answer.HasField("settings"):
             return None
         return from_message(answer.settings, AcmeSettings), answer.account_url
+
+    async def dns_challenges(self) -> DnsChallenges:
+        """Return which zones are proved by DNS. Records may be left to remove also while ACME is off."""
+        return from_message((await self._call(Calls.get_acme, pb.GetAcmeRequest())).dns, DnsChallenges)
 
     async def enable_acme(self, registration: AcmeRegistration) -> AcmeSettings:
         """Register at an ACME CA, which then issues all certificates that are not from secrets."""

@@ -202,6 +202,7 @@ class Cluster(Part, frozen=True):
     managers_without_apprise: Annotated[tuple[str, ...], Option(since=4)] = ()
     """The ids of the managers that could send no notifications if they led. Empty while notifications are off."""
     awaited_backups: Annotated[tuple[AwaitedBackup, ...], Option(since=4)] = ()
+    dns_secret_id: Annotated[str, Option(since=5)] = ""  # has the zones whose hosts ACME proves by DNS
 
 
 class TunnelKey(Part, frozen=True):
@@ -827,6 +828,26 @@ class AcmeAccount(Part, frozen=True):
         return f"AcmeAccount(url={self.url!r})"
 
 
+class ChallengeRecord(Part, frozen=True):
+    """A TXT record that may be in DNS, for the order of `host` that began at `ordered_at_ns`.
+
+    Once it `was_seen` on all name servers, the CA is asked at `due_at_ns`. After `failures` to remove it, that is the
+    time of the next attempt. `detail` says what it waits for.
+    """
+
+    host: str = ""
+    ordered_at_ns: int = 0
+    secret_id: str = ""
+    zone: str = ""
+    name: str = ""
+    value: str = ""
+    added_at_ns: int = 0
+    was_seen: bool = False
+    due_at_ns: int = 0
+    failures: int = 0
+    detail: str = ""
+
+
 class RouteAuthority(Part, frozen=True):
     """What issues the certificates of routes. There is one, from when it is first needed.
 
@@ -838,6 +859,7 @@ class RouteAuthority(Part, frozen=True):
     root: RootCa = RootCa()
     account: AcmeAccount | None = None
     orders_paced_ns: int = 0
+    records: Annotated[tuple[ChallengeRecord, ...], Option(since=5)] = ()
 
     def __repr__(self) -> str:
         """Leave out the keys."""
@@ -885,6 +907,7 @@ class RouteCertificate(Part, frozen=True):
     to spare the CA another order. The CA is asked at `hint_at_ns` when to renew it. Nothing is ordered before
     `retry_at_ns`; `failures` counts the attempts that have failed in a row. A secret's certificate that is a `stand_in`
     serves only until one from the ACME CA has come. With `no_acme`, a route of the host forbids orders.
+    A host is proved `by_dns`, or else by HTTP. With a `wildcard`, it has or awaits the certificate of that host.
     """
 
     id: str = ""
@@ -901,6 +924,8 @@ class RouteCertificate(Part, frozen=True):
     problem: CertificateProblem | None = None
     stand_in: Annotated[bool, Option(since=4)] = False
     no_acme: Annotated[bool, Option(since=4)] = False
+    by_dns: Annotated[bool, Option(since=5)] = False
+    wildcard: Annotated[str, Option(since=5)] = ""
 
 
 class BackupSource(Part, frozen=True):

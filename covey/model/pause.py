@@ -14,6 +14,7 @@ def paused_work(cluster: Cluster) -> list[str]:
     is_set_up = {
         "notifications": bool(cluster.spec.notify_secret),
         "backups": bool(cluster.backups.secret_id),
+        "DNS challenges": bool(cluster.dns_secret_id),
     }
     return [name for name, is_set in is_set_up.items() if is_set and cluster.is_paused]
 

@@ -16,6 +16,7 @@ class CertificateStatus(Part, frozen=True):
     """The certificate that a host has. It is `ordering` while one from the ACME CA is due, also between attempts.
 
     `secret` is the name of the one that it is from. After a failure, the next attempt is at `retry_at_ns`.
+    With a `wildcard`, it has or awaits the certificate of that host.
     """
 
     host: str = ""
@@ -25,10 +26,22 @@ class CertificateStatus(Part, frozen=True):
     ordering: bool = False
     problem: CertificateProblem | None = None
     retry_at_ns: int = 0
+    wildcard: str = ""
+
+
+class DnsChallenges(Part, frozen=True):
+    """The secret with the zones whose hosts are proved by DNS, and a line for each record that may be there now."""
+
+    secret: str = ""
+    zones: tuple[str, ...] = ()
+    records: tuple[str, ...] = ()
 
 
 class AcmeRegistration(Part, frozen=True):
-    """What people give to turn ACME on. `eab_key_id` and `eab_key` bind the account to one that they have at the CA."""
+    """What people give to turn ACME on. `eab_key_id` and `eab_key` bind the account to one that they have at the CA.
+
+    `dns_secret` names the secret with zones. None keeps the present one, and with "" all hosts are proved by HTTP.
+    """
 
     directory_url: str = ""
     ca_pem: str = ""
@@ -36,6 +49,7 @@ class AcmeRegistration(Part, frozen=True):
     agrees_to_terms: bool = False
     eab_key_id: str = ""
     eab_key: str = ""
+    dns_secret: str | None = None
 
     def __repr__(self) -> str:
         """Leave out the key."""
@@ -53,7 +67,7 @@ def status_text(status: CertificateStatus | None, now_ns: int) -> str:
         return "pending"
     origin = {
         CertificateIssuer.CLUSTER: "cluster's root",
-        CertificateIssuer.ACME: "ACME",
+        CertificateIssuer.ACME: f"ACME for {status.wildcard}" if status.wildcard else "ACME",
         CertificateIssuer.SECRET: f"secret {status.secret}",
     }[status.issuer]
     end = minute_text(status.expires_at_ns)

@@ -75,7 +75,7 @@ class TunnelTurn(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., since_ns: _Optional[int] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance", "unheard_nodes", "backups", "is_paused", "managers_without_apprise", "awaited_backups")
+    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance", "unheard_nodes", "backups", "is_paused", "managers_without_apprise", "awaited_backups", "dns_secret_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -94,6 +94,7 @@ class Cluster(_message.Message):
     IS_PAUSED_FIELD_NUMBER: _ClassVar[int]
     MANAGERS_WITHOUT_APPRISE_FIELD_NUMBER: _ClassVar[int]
     AWAITED_BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    DNS_SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: _specs_pb2.ClusterSpec
@@ -112,7 +113,8 @@ class Cluster(_message.Message):
     is_paused: bool
     managers_without_apprise: _containers.RepeatedScalarFieldContainer[str]
     awaited_backups: _containers.RepeatedCompositeFieldContainer[AwaitedBackup]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ..., unheard_nodes: _Optional[_Iterable[str]] = ..., backups: _Optional[_Union[BackupSettings, _Mapping]] = ..., is_paused: _Optional[bool] = ..., managers_without_apprise: _Optional[_Iterable[str]] = ..., awaited_backups: _Optional[_Iterable[_Union[AwaitedBackup, _Mapping]]] = ...) -> None: ...
+    dns_secret_id: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ..., unheard_nodes: _Optional[_Iterable[str]] = ..., backups: _Optional[_Union[BackupSettings, _Mapping]] = ..., is_paused: _Optional[bool] = ..., managers_without_apprise: _Optional[_Iterable[str]] = ..., awaited_backups: _Optional[_Iterable[_Union[AwaitedBackup, _Mapping]]] = ..., dns_secret_id: _Optional[str] = ...) -> None: ...
 
 class AwaitedBackup(_message.Message):
     __slots__ = ("service", "place", "source", "volume", "node_id", "node_name", "now_on", "lineage")

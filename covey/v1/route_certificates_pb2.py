@@ -26,7 +26,7 @@ from covey.v1 import objects_pb2 as covey_dot_v1_dot_objects__pb2
 from covey.v1 import types_pb2 as covey_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!covey/v1/route_certificates.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/types.proto\"\xcb\x01\n\x11\x43\x65rtificateStatus\x12\x0c\n\x04host\x18\x01 \x01(\t\x12+\n\x06issuer\x18\x02 \x01(\x0e\x32\x1b.covey.v1.CertificateIssuer\x12\x0e\n\x06secret\x18\x03 \x01(\t\x12\x15\n\rexpires_at_ns\x18\x04 \x01(\x03\x12\x10\n\x08ordering\x18\x05 \x01(\x08\x12-\n\x07problem\x18\x06 \x01(\x0b\x32\x1c.covey.v1.CertificateProblem\x12\x13\n\x0bretry_at_ns\x18\x07 \x01(\x03\"\x1e\n\x1cListRouteCertificatesRequest\"N\n\x1dListRouteCertificatesResponse\x12-\n\x08statuses\x18\x01 \x03(\x0b\x32\x1b.covey.v1.CertificateStatus\"\x15\n\x13GetRouteRootRequest\"/\n\x14GetRouteRootResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\"\x18\n\x16\x43reateRouteRootRequest\"2\n\x17\x43reateRouteRootResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\"\x10\n\x0eGetAcmeRequest\"P\n\x0fGetAcmeResponse\x12(\n\x08settings\x18\x01 \x01(\x0b\x32\x16.covey.v1.AcmeSettings\x12\x13\n\x0b\x61\x63\x63ount_url\x18\x02 \x01(\t\"\x87\x01\n\x11\x45nableAcmeRequest\x12\x15\n\rdirectory_url\x18\x01 \x01(\t\x12\x0e\n\x06\x63\x61_pem\x18\x02 \x01(\t\x12\r\n\x05\x65mail\x18\x03 \x01(\t\x12\x17\n\x0f\x61grees_to_terms\x18\x04 \x01(\x08\x12\x12\n\neab_key_id\x18\x05 \x01(\t\x12\x0f\n\x07\x65\x61\x62_key\x18\x06 \x01(\t\">\n\x12\x45nableAcmeResponse\x12(\n\x08settings\x18\x01 \x01(\x0b\x32\x16.covey.v1.AcmeSettings\"\x14\n\x12\x44isableAcmeRequest\"\x15\n\x13\x44isableAcmeResponse\",\n\x1cRenewRouteCertificateRequest\x12\x0c\n\x04host\x18\x01 \x01(\t\"\x1f\n\x1dRenewRouteCertificateResponse2\xe3\x04\n\x11RouteCertificates\x12h\n\x15ListRouteCertificates\x12&.covey.v1.ListRouteCertificatesRequest\x1a\'.covey.v1.ListRouteCertificatesResponse\x12M\n\x0cGetRouteRoot\x12\x1d.covey.v1.GetRouteRootRequest\x1a\x1e.covey.v1.GetRouteRootResponse\x12V\n\x0f\x43reateRouteRoot\x12 .covey.v1.CreateRouteRootRequest\x1a!.covey.v1.CreateRouteRootResponse\x12>\n\x07GetAcme\x12\x18.covey.v1.GetAcmeRequest\x1a\x19.covey.v1.GetAcmeResponse\x12G\n\nEnableAcme\x12\x1b.covey.v1.EnableAcmeRequest\x1a\x1c.covey.v1.EnableAcmeResponse\x12J\n\x0b\x44isableAcme\x12\x1c.covey.v1.DisableAcmeRequest\x1a\x1d.covey.v1.DisableAcmeResponse\x12h\n\x15RenewRouteCertificate\x12&.covey.v1.RenewRouteCertificateRequest\x1a\'.covey.v1.RenewRouteCertificateResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!covey/v1/route_certificates.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/types.proto\"\xdd\x01\n\x11\x43\x65rtificateStatus\x12\x0c\n\x04host\x18\x01 \x01(\t\x12+\n\x06issuer\x18\x02 \x01(\x0e\x32\x1b.covey.v1.CertificateIssuer\x12\x0e\n\x06secret\x18\x03 \x01(\t\x12\x15\n\rexpires_at_ns\x18\x04 \x01(\x03\x12\x10\n\x08ordering\x18\x05 \x01(\x08\x12-\n\x07problem\x18\x06 \x01(\x0b\x32\x1c.covey.v1.CertificateProblem\x12\x13\n\x0bretry_at_ns\x18\x07 \x01(\x03\x12\x10\n\x08wildcard\x18\x08 \x01(\t\"\x1e\n\x1cListRouteCertificatesRequest\"N\n\x1dListRouteCertificatesResponse\x12-\n\x08statuses\x18\x01 \x03(\x0b\x32\x1b.covey.v1.CertificateStatus\"\x15\n\x13GetRouteRootRequest\"/\n\x14GetRouteRootResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\"\x18\n\x16\x43reateRouteRootRequest\"2\n\x17\x43reateRouteRootResponse\x12\x17\n\x0f\x63\x65rtificate_pem\x18\x01 \x01(\t\"\x10\n\x0eGetAcmeRequest\"?\n\rDnsChallenges\x12\x0e\n\x06secret\x18\x01 \x01(\t\x12\r\n\x05zones\x18\x02 \x03(\t\x12\x0f\n\x07records\x18\x03 \x03(\t\"v\n\x0fGetAcmeResponse\x12(\n\x08settings\x18\x01 \x01(\x0b\x32\x16.covey.v1.AcmeSettings\x12\x13\n\x0b\x61\x63\x63ount_url\x18\x02 \x01(\t\x12$\n\x03\x64ns\x18\x03 \x01(\x0b\x32\x17.covey.v1.DnsChallenges\"\xaf\x01\n\x11\x45nableAcmeRequest\x12\x15\n\rdirectory_url\x18\x01 \x01(\t\x12\x0e\n\x06\x63\x61_pem\x18\x02 \x01(\t\x12\r\n\x05\x65mail\x18\x03 \x01(\t\x12\x17\n\x0f\x61grees_to_terms\x18\x04 \x01(\x08\x12\x12\n\neab_key_id\x18\x05 \x01(\t\x12\x0f\n\x07\x65\x61\x62_key\x18\x06 \x01(\t\x12\x17\n\ndns_secret\x18\x07 \x01(\tH\x00\x88\x01\x01\x42\r\n\x0b_dns_secret\">\n\x12\x45nableAcmeResponse\x12(\n\x08settings\x18\x01 \x01(\x0b\x32\x16.covey.v1.AcmeSettings\"\x14\n\x12\x44isableAcmeRequest\"\x15\n\x13\x44isableAcmeResponse\",\n\x1cRenewRouteCertificateRequest\x12\x0c\n\x04host\x18\x01 \x01(\t\"\x1f\n\x1dRenewRouteCertificateResponse2\xe3\x04\n\x11RouteCertificates\x12h\n\x15ListRouteCertificates\x12&.covey.v1.ListRouteCertificatesRequest\x1a\'.covey.v1.ListRouteCertificatesResponse\x12M\n\x0cGetRouteRoot\x12\x1d.covey.v1.GetRouteRootRequest\x1a\x1e.covey.v1.GetRouteRootResponse\x12V\n\x0f\x43reateRouteRoot\x12 .covey.v1.CreateRouteRootRequest\x1a!.covey.v1.CreateRouteRootResponse\x12>\n\x07GetAcme\x12\x18.covey.v1.GetAcmeRequest\x1a\x19.covey.v1.GetAcmeResponse\x12G\n\nEnableAcme\x12\x1b.covey.v1.EnableAcmeRequest\x1a\x1c.covey.v1.EnableAcmeResponse\x12J\n\x0b\x44isableAcme\x12\x1c.covey.v1.DisableAcmeRequest\x1a\x1d.covey.v1.DisableAcmeResponse\x12h\n\x15RenewRouteCertificate\x12&.covey.v1.RenewRouteCertificateRequest\x1a\'.covey.v1.RenewRouteCertificateResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,35 +34,37 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'covey.v1.route_certificates
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_CERTIFICATESTATUS']._serialized_start=94
-  _globals['_CERTIFICATESTATUS']._serialized_end=297
-  _globals['_LISTROUTECERTIFICATESREQUEST']._serialized_start=299
-  _globals['_LISTROUTECERTIFICATESREQUEST']._serialized_end=329
-  _globals['_LISTROUTECERTIFICATESRESPONSE']._serialized_start=331
-  _globals['_LISTROUTECERTIFICATESRESPONSE']._serialized_end=409
-  _globals['_GETROUTEROOTREQUEST']._serialized_start=411
-  _globals['_GETROUTEROOTREQUEST']._serialized_end=432
-  _globals['_GETROUTEROOTRESPONSE']._serialized_start=434
-  _globals['_GETROUTEROOTRESPONSE']._serialized_end=481
-  _globals['_CREATEROUTEROOTREQUEST']._serialized_start=483
-  _globals['_CREATEROUTEROOTREQUEST']._serialized_end=507
-  _globals['_CREATEROUTEROOTRESPONSE']._serialized_start=509
-  _globals['_CREATEROUTEROOTRESPONSE']._serialized_end=559
-  _globals['_GETACMEREQUEST']._serialized_start=561
-  _globals['_GETACMEREQUEST']._serialized_end=577
-  _globals['_GETACMERESPONSE']._serialized_start=579
-  _globals['_GETACMERESPONSE']._serialized_end=659
-  _globals['_ENABLEACMEREQUEST']._serialized_start=662
-  _globals['_ENABLEACMEREQUEST']._serialized_end=797
-  _globals['_ENABLEACMERESPONSE']._serialized_start=799
-  _globals['_ENABLEACMERESPONSE']._serialized_end=861
-  _globals['_DISABLEACMEREQUEST']._serialized_start=863
-  _globals['_DISABLEACMEREQUEST']._serialized_end=883
-  _globals['_DISABLEACMERESPONSE']._serialized_start=885
-  _globals['_DISABLEACMERESPONSE']._serialized_end=906
-  _globals['_RENEWROUTECERTIFICATEREQUEST']._serialized_start=908
-  _globals['_RENEWROUTECERTIFICATEREQUEST']._serialized_end=952
-  _globals['_RENEWROUTECERTIFICATERESPONSE']._serialized_start=954
-  _globals['_RENEWROUTECERTIFICATERESPONSE']._serialized_end=985
-  _globals['_ROUTECERTIFICATES']._serialized_start=988
-  _globals['_ROUTECERTIFICATES']._serialized_end=1599
+  _globals['_CERTIFICATESTATUS']._serialized_end=315
+  _globals['_LISTROUTECERTIFICATESREQUEST']._serialized_start=317
+  _globals['_LISTROUTECERTIFICATESREQUEST']._serialized_end=347
+  _globals['_LISTROUTECERTIFICATESRESPONSE']._serialized_start=349
+  _globals['_LISTROUTECERTIFICATESRESPONSE']._serialized_end=427
+  _globals['_GETROUTEROOTREQUEST']._serialized_start=429
+  _globals['_GETROUTEROOTREQUEST']._serialized_end=450
+  _globals['_GETROUTEROOTRESPONSE']._serialized_start=452
+  _globals['_GETROUTEROOTRESPONSE']._serialized_end=499
+  _globals['_CREATEROUTEROOTREQUEST']._serialized_start=501
+  _globals['_CREATEROUTEROOTREQUEST']._serialized_end=525
+  _globals['_CREATEROUTEROOTRESPONSE']._serialized_start=527
+  _globals['_CREATEROUTEROOTRESPONSE']._serialized_end=577
+  _globals['_GETACMEREQUEST']._serialized_start=579
+  _globals['_GETACMEREQUEST']._serialized_end=595
+  _globals['_DNSCHALLENGES']._serialized_start=597
+  _globals['_DNSCHALLENGES']._serialized_end=660
+  _globals['_GETACMERESPONSE']._serialized_start=662
+  _globals['_GETACMERESPONSE']._serialized_end=780
+  _globals['_ENABLEACMEREQUEST']._serialized_start=783
+  _globals['_ENABLEACMEREQUEST']._serialized_end=958
+  _globals['_ENABLEACMERESPONSE']._serialized_start=960
+  _globals['_ENABLEACMERESPONSE']._serialized_end=1022
+  _globals['_DISABLEACMEREQUEST']._serialized_start=1024
+  _globals['_DISABLEACMEREQUEST']._serialized_end=1044
+  _globals['_DISABLEACMERESPONSE']._serialized_start=1046
+  _globals['_DISABLEACMERESPONSE']._serialized_end=1067
+  _globals['_RENEWROUTECERTIFICATEREQUEST']._serialized_start=1069
+  _globals['_RENEWROUTECERTIFICATEREQUEST']._serialized_end=1113
+  _globals['_RENEWROUTECERTIFICATERESPONSE']._serialized_start=1115
+  _globals['_RENEWROUTECERTIFICATERESPONSE']._serialized_end=1146
+  _globals['_ROUTECERTIFICATES']._serialized_start=1149
+  _globals['_ROUTECERTIFICATES']._serialized_end=1760
 # @@protoc_insertion_point(module_scope)

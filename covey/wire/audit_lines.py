@@ -62,7 +62,7 @@ _LAST_RESPONSES = (None, "archive_written", "volumes", "removed", "images", "mis
 """They say that a call to a node has succeeded, so its caller may hang up before the end."""
 _SHOWN = re.compile(
     r"(\w+_)?(service|task|node|network|file)_id|names?|kind|role|availability|registry|image|references?|digest|host"
-    r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|secret"
+    r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|(dns_)?secret"
 )
 _OPENED = ("spec", "move", "certificate", "image")
 _PLAIN = re.compile(r"[\w./:@+-]+", re.ASCII)

@@ -8,6 +8,7 @@ from covey.feature_level import (
     CLIENT_CERTIFICATES,
     CLUSTER_IMAGES,
     CREATED_STOPPED,
+    DNS_CHALLENGES,
     FILES,
     REGISTRY_LOGINS,
     RESTORE_INTO,
@@ -61,6 +62,8 @@ def _features_in(message: Message) -> Iterator[Feature]:
         yield CREATED_STOPPED
     if isinstance(message, backups_pb2.RestoreBackupsRequest) and message.into:
         yield RESTORE_INTO
+    if isinstance(message, route_certificates_pb2.EnableAcmeRequest) and message.dns_secret:
+        yield DNS_CHALLENGES
     if (kind := _SPECS.get(message.DESCRIPTOR.name)) is not None:
         yield needed_by_managers(from_message(message, kind))
         return

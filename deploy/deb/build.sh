@@ -98,7 +98,7 @@ add_documents() {
 }
 
 check_imports() { # Some of these are imported only when a feature is first used.
-    "$venv/bin/python" -I -B -c 'import acme.client, aetcd, apprise, grpc, numpy, opentelemetry.sdk, re2, sys, watchfiles
+    "$venv/bin/python" -I -B -c 'import acme.client, aetcd, apprise, dns.update, grpc, lexicon.config, numpy, opentelemetry.sdk, re2, sys, watchfiles
 __import__("backports.zstd" if sys.version_info < (3, 14) else "compression.zstd")'
 }
 

@@ -14,10 +14,11 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, ResourceExhausted
-from covey.feature_level import ROUTE_CERTIFICATES
+from covey.feature_level import DNS_CHALLENGES, ROUTE_CERTIFICATES
 from covey.io.waiting import within
-from covey.model.objects import RouteAuthority, RouteCertificate, Service, StoredFile
+from covey.model.objects import Cluster, RouteAuthority, RouteCertificate, Service, StoredFile
 from covey.model.route_certificates import AcmeRegistration, minute_text, problem_text
+from covey.model.states import FileKind
 from covey.v1 import objects_pb2
 from covey.v1 import route_certificates_pb2 as pb
 from covey.wire.codec import from_message, to_message
@@ -32,16 +33,30 @@ from manager.certificates.authority import (
     renew_now,
     set_account,
 )
-from manager.certificates.calls import AskForHint, CaAnswer, CaCall, CallFailed, OrderCompleted, OrderPlaced
-from manager.certificates.io.ca_calls import call_ca
+from manager.certificates.calls import (
+    AskForHint,
+    CaAnswer,
+    CaCall,
+    CallFailed,
+    DnsCall,
+    OrderCompleted,
+    OrderPlaced,
+    RemoveRecord,
+)
+from manager.certificates.dns_records import record_texts
+from manager.certificates.dns_zones import dns_secret_id, set_dns_secret, zones_in
+from manager.certificates.io.ca_calls import call_ca, check_zones, make_call
 from manager.certificates.io.keys import KEYS
 from manager.certificates.orders import Orders, begin_orders, record
 from manager.certificates.planner import CertificatePlanner
 from manager.certificates.status import statuses
+from manager.control.files.changes import check_unused
 from manager.control.services.details import author_of
 from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
+from manager.store.lookup import find_file, name_of_any
 from manager.store.store import Store
+from manager.store.view import View
 from manager.store.watch_queue import Lagged
 
 log = logging.getLogger(__name__)
@@ -49,7 +64,7 @@ log = logging.getLogger(__name__)
 PLAN_REST_FACTOR = 10  # of the processor time that a plan took: so thousands of hosts leave time for the rest
 COMMIT_RETRY_S = 2.0
 
-_RELEVANT = (Service, StoredFile, RouteAuthority, RouteCertificate)
+_RELEVANT = (Cluster, Service, StoredFile, RouteAuthority, RouteCertificate)
 
 
 class IssuingLoop:
@@ -80,8 +95,8 @@ class IssuingLoop:
     def _plan(self, draft: Draft) -> None:
         """Plan as much as one commit takes. If there is more, that commit starts the next plan."""
         begun_s, now_ns, known = time.thread_time(), time.time_ns(), self._planner.own.unreadable
-        self._planner.plan(draft, now_ns)
-        begin_orders(draft, KEYS, self._are_nodes_ready, now_ns)
+        if self._planner.plan(draft, now_ns):  # or else a host may not know yet that a wildcard covers it
+            begin_orders(draft, KEYS, self._are_nodes_ready, now_ns)
         self._plan_s = time.thread_time() - begun_s
         for name, reason in self._planner.own.unreadable.items() - known.items():
             log.warning("secret %s serves no routes: it %s", name, reason)
@@ -99,18 +114,21 @@ class IssuingLoop:
             finally:
                 watch.close()
 
-    async def _make(self, call: CaCall) -> None:
-        answer = await call_ca(lambda client: client.make_call(call))
+    async def _make(self, call: CaCall | DnsCall) -> None:
+        answer = await make_call(call)
         self._log(call, answer)
         await self._commit(lambda draft: record(draft, call, answer, time.time_ns()))
         self._orders.finished(call, answer, time.time_ns())
         self._due.set()
 
-    def _log(self, call: CaCall, answer: CaAnswer) -> None:
+    def _log(self, call: CaCall | DnsCall, answer: CaAnswer) -> None:
         if isinstance(answer, OrderPlaced):
             log.info("ordered a certificate for %s", call.host)
         elif isinstance(answer, OrderCompleted):
             log.info("got a certificate for %s, until %s", call.host, minute_text(answer.keyed.expires_at_ns))
+        elif isinstance(answer, CallFailed) and isinstance(call, RemoveRecord):
+            left, why = call.record, problems.one_line(answer.detail)
+            log.warning("the record %s TXT %s is not removed yet: %s", left.name, left.value, why)
         elif isinstance(answer, CallFailed):
             what = "hint on renewal" if isinstance(call, AskForHint) else "certificate"
             log.warning(
@@ -165,10 +183,16 @@ class CertificateServer:
         return pb.CreateRouteRootResponse(certificate_pem=authority.root.certificate_pem)
 
     async def _get_acme(self, request: pb.GetAcmeRequest, caller: Caller) -> pb.GetAcmeResponse:
+        secret_id = dns_secret_id(self._store)
+        dns = pb.DnsChallenges(
+            secret=name_of_any(self._store, secret_id),
+            zones=[zone.name for zone in zones_in(self._store, secret_id)],
+            records=record_texts(self._store),
+        )
         if (account := find_account(self._store)) is None:
-            return pb.GetAcmeResponse()
+            return pb.GetAcmeResponse(dns=dns)
         settings = to_message(account.settings, objects_pb2.AcmeSettings)
-        return pb.GetAcmeResponse(settings=settings, account_url=account.url)
+        return pb.GetAcmeResponse(settings=settings, account_url=account.url, dns=dns)
 
     async def _enable_acme(self, request: pb.EnableAcmeRequest, caller: Caller) -> pb.EnableAcmeResponse:
         self._require_feature(*ROUTE_CERTIFICATES)
@@ -178,14 +202,24 @@ class CertificateServer:
         )
         is_same = present is not None and present.settings.directory_url == wanted.directory_url
         key_pem = present.key_pem if present is not None and is_same else KEYS.new_key()
-        registered = await call_ca(lambda client: client.register(wanted, key_pem))
+        if wanted.dns_secret:
+            self._require_feature(*DNS_CHALLENGES)
+        secret = _dns_secret(self._store, wanted)
+        fault = await check_zones(zones_in(self._store, secret.id)) if secret else None
+        registered = fault or await call_ca(lambda client: client.register(wanted, key_pem))
         if isinstance(registered, CallFailed):
             problem = problems.of_registration(self._store, registered)
             raise FailedPrecondition(f"nothing was changed, because {problem_text(problem)}")
         author = author_of(self._store, caller, self._node_id)
         settings = replace(registered.settings, agreed_by=author, agreed_at_ns=time.time_ns())
         account = replace(registered, settings=settings)
-        await self._store.update(lambda draft: set_account(draft, account, KEYS, time.time_ns()))
+
+        def enable(draft: Draft) -> None:
+            set_account(draft, account, KEYS, time.time_ns())
+            if wanted.dns_secret is not None:
+                set_dns_secret(draft, _dns_secret(draft, wanted))
+
+        await self._store.update(enable)
         return pb.EnableAcmeResponse(settings=to_message(settings, objects_pb2.AcmeSettings))
 
     async def _disable_acme(self, request: pb.DisableAcmeRequest, caller: Caller) -> pb.DisableAcmeResponse:
@@ -198,3 +232,11 @@ class CertificateServer:
     ) -> pb.RenewRouteCertificateResponse:
         await self._store.update(lambda draft: renew_now(draft, request.host))
         return pb.RenewRouteCertificateResponse()
+
+
+def _dns_secret(view: View, wanted: AcmeRegistration) -> StoredFile | None:
+    if not wanted.dns_secret:
+        return None
+    secret = find_file(view, FileKind.SECRET, wanted.dns_secret, in_spec=True)
+    check_unused(view, secret, "the credentials for DNS", "--dns")
+    return secret

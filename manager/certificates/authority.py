@@ -23,6 +23,7 @@ from covey.model.states import CertificateIssuer
 from manager.store.draft import Draft
 from manager.store.view import View
 
+from .dns_zones import set_dns_secret
 from .pem import certificates_pem, read_certificates
 
 AUTHORITY_ID = "routes"
@@ -56,7 +57,11 @@ def takes_acme(certificate: RouteCertificate) -> bool:
 
     No CA can validate a `.localhost` name, and none a wildcard by HTTP.
     """
-    if certificate.no_acme or is_wildcard(certificate.id):
+    if (
+        certificate.no_acme
+        or certificate.wildcard
+        or (is_wildcard(certificate.id) and not certificate.by_dns)
+    ):
         return False
     keeps_its_own = certificate.issuer is CertificateIssuer.SECRET and not certificate.stand_in
     return not (certificate.unused or keeps_its_own or certificate.id.rpartition(".")[2] == "localhost")
@@ -116,6 +121,8 @@ def set_account(draft: Draft, account: AcmeAccount | None, keys: KeyMaker, now_n
     before = authority.account
     is_same = before is not None and account is not None and before.url == account.url
     draft.put(replace(authority, account=account))
+    if account is None:
+        set_dns_secret(draft, None)
     for each in list(draft.all(RouteCertificate)):
         if each.issuer is not CertificateIssuer.SECRET or each.stand_in:
             order = each.order if is_same else None
@@ -127,6 +134,11 @@ def renew_now(draft: Draft, host: str) -> None:
     certificate = draft.get(RouteCertificate, host)
     if certificate is None or certificate.unused:
         raise NotFound(f"no route with HTTPS has the host {host[:300]!r}; `covey route ls` lists the routes")
+    if certificate.wildcard:
+        raise FailedPrecondition(
+            f"{host} uses the certificate of {certificate.wildcard}; renew that: "
+            f"covey route renew '{certificate.wildcard}'"
+        )
     is_ordered = takes_acme(certificate) and find_account(draft) is not None
     if certificate.issuer is CertificateIssuer.SECRET and not is_ordered:
         name = certificate.source
@@ -141,5 +153,9 @@ def renew_now(draft: Draft, host: str) -> None:
     if certificate.issuer is CertificateIssuer.ACME and find_account(draft) is None:
         raise FailedPrecondition(
             f"the certificate of {host} is from an ACME CA, and ACME is off; run `covey route acme enable` first"
+        )
+    if certificate.issuer is CertificateIssuer.ACME and not is_ordered:
+        raise FailedPrecondition(
+            f"the certificate of {host} is from an ACME CA, and needs DNS; name its zone: covey route acme enable --dns"
         )
     draft.put(replace(certificate, renew_at_ns=0, hint_at_ns=0, retry_at_ns=0))

@@ -1,8 +1,10 @@
-"""The calls to the ACME CA (RFC 8555), and their results. Each is a few requests, and never polls."""
+"""The calls to the ACME CA (RFC 8555) and to DNS, and their results. Each is a few requests, and never polls."""
 
 from msgspec import Struct
 
-from covey.model.objects import AcmeAccount, AcmeOrder, KeyedCertificate
+from covey.model.objects import AcmeAccount, AcmeOrder, ChallengeRecord, KeyedCertificate
+
+from .dns_zones import DnsZone
 
 
 class PlaceOrder(Struct, frozen=True):
@@ -14,11 +16,40 @@ class PlaceOrder(Struct, frozen=True):
 
 
 class AdvanceOrder(Struct, frozen=True):
-    """Read an order, and do what its state asks for. Any leader may repeat this at any time."""
+    """Read an order, and do what its state asks for. Any leader may repeat this at any time.
+
+    With `zones`, which are those of a secret, the host is proved by DNS: once all name servers have `served_value`.
+    """
 
     host: str
     account: AcmeAccount
     order: AcmeOrder
+    zones: tuple[DnsZone, ...] = ()
+    served_value: str = ""
+
+
+class AddRecord(Struct, frozen=True):
+    """Have the provider add a record. Commit the record before this call."""
+
+    host: str
+    record: ChallengeRecord
+    zone: DnsZone
+
+
+class CheckRecord(Struct, frozen=True):
+    """Ask all name servers of the zone for a record."""
+
+    host: str
+    record: ChallengeRecord
+    zone: DnsZone
+
+
+class RemoveRecord(Struct, frozen=True):
+    """Have the provider remove a record, and see that it is gone. Without a `zone`, the credentials are lost."""
+
+    host: str
+    record: ChallengeRecord
+    zone: DnsZone | None
 
 
 class AskForHint(Struct, frozen=True):
@@ -47,6 +78,24 @@ class OrderCompleted(Struct, frozen=True):
     keyed: KeyedCertificate
 
 
+class RecordNeeded(Struct, frozen=True):
+    """The CA will look for a TXT record. It tells the `value`, and the name servers tell where that belongs."""
+
+    value: str
+    zone: str = ""
+    name: str = ""
+
+
+class RecordDone(Struct, frozen=True):
+    """The record was added, is on all name servers, or was removed."""
+
+
+class RecordMissing(Struct, frozen=True):
+    """A name server lacks the record. After a removal: none has it, but the provider has reported an error."""
+
+    detail: str
+
+
 class HintReceived(Struct, frozen=True):
     """The CA suggests `renew_at_ns`, or with 0 nothing. It wants to be asked again at `next_at_ns`."""
 
@@ -68,4 +117,14 @@ class CallFailed(Struct, frozen=True):
 
 
 CaCall = PlaceOrder | AdvanceOrder | AskForHint
-CaAnswer = OrderPlaced | OrderPending | OrderCompleted | HintReceived | CallFailed
+DnsCall = AddRecord | CheckRecord | RemoveRecord
+CaAnswer = (
+    OrderPlaced
+    | OrderPending
+    | OrderCompleted
+    | HintReceived
+    | RecordNeeded
+    | RecordDone
+    | RecordMissing
+    | CallFailed
+)

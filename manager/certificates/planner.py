@@ -18,11 +18,13 @@ from manager.store.routes import current_routes
 
 from . import problems
 from .authority import DELIVERY_NS, SECOND_NS, KeyMaker, ensure_authority, takes_acme
-from .own_certificates import OwnCertificates, SecretCertificate
+from .dns_zones import dns_secret_id, zone_of, zones_in
+from .own_certificates import OwnCertificates, SecretCertificate, names_covering
 
 CHANGES_PER_PLAN = 25  # each may need a new key, and has up to 28 kB
 FAILURES_KEPT_NS = 3_600 * SECOND_NS  # after the next attempt was due, for a host that has lost its route
 SHORT_LIFETIME_NS = 10 * 86_400 * SECOND_NS  # below it, Let's Encrypt advises renewal at half time
+_ACME_OFF = "ACME is off; run `covey route acme enable`"
 _NO_ACME = "a route has acme=false; remove that, or add a certificate of your own"
 
 
@@ -39,26 +41,33 @@ class CertificatePlanner:
         self.own = OwnCertificates()
         self._keys = keys
 
-    def plan(self, draft: Draft, now_ns: int) -> None:
-        """Write what has to change, or the first `CHANGES_PER_PLAN` of it."""
+    def plan(self, draft: Draft, now_ns: int) -> bool:
+        """Write what has to change, or the first `CHANGES_PER_PLAN` of it. Returns whether that was all."""
         routes = [route for _, route in current_routes(draft) if not route.plain_http]
         hosts, without_acme = {each.host for each in routes}, {each.host for each in routes if each.no_acme}
         stored = {each.id: each for each in draft.all(RouteCertificate)}
         if not hosts and not stored:
-            return
+            return True
         authority, changes = ensure_authority(draft, self._keys, now_ns), 0
         self.own.read(draft)
         has_stand_ins = cluster_level(draft.all(Cluster)) >= STAND_INS.level
-        for host in sorted(hosts | stored.keys()):
+        zones = zones_in(draft, dns_secret_id(draft))
+        for host in sorted(hosts | stored.keys()):  # wildcards come first
             if changes == CHANGES_PER_PLAN:
-                return
+                return False
             before = stored.get(host)
             after: RouteCertificate | None
             if host in hosts:
                 present = before or RouteCertificate(host, unused=True)
                 present = _with_no_acme(present, host in without_acme, now_ns)
-                after = self._for_route(present, authority, has_stand_ins, now_ns)
-                after = _with_wildcard_problem(replace(after, no_acme=present.no_acme), authority)
+                is_in_zone = zone_of(zones, f"_acme-challenge.{host.removeprefix('*.')}") is not None
+                present = _with_challenge(present, is_in_zone, now_ns)
+                after = self._for_route(replace(present, wildcard=""), authority, has_stand_ins, now_ns)
+                after = replace(after, no_acme=present.no_acme, by_dns=present.by_dns)
+                if is_wildcard(host):
+                    after = _with_wildcard_problem(after, authority)
+                elif wildcard := draft.get(RouteCertificate, names_covering(host)[1]):
+                    after = _below_wildcard(after, wildcard, authority, now_ns)
             else:
                 after = _without_route(stored[host], now_ns)
             if after is None:
@@ -66,6 +75,7 @@ class CertificatePlanner:
             elif after != before:
                 draft.put(after)
             changes += after != before
+        return True
 
     def _for_route(
         self, present: RouteCertificate, authority: RouteAuthority, has_stand_ins: bool, now_ns: int
@@ -84,12 +94,18 @@ class CertificatePlanner:
             present = _only_attempts(present)
         served = present.served
         if present.issuer is CertificateIssuer.ACME:
-            if authority.account is not None and not present.no_acme:
+            if authority.account is not None and takes_acme(present):
                 return (
                     present  # even if expired: clients trust the root's no more, and the CA may be back soon
                 )
             if served.expires_at_ns > now_ns:
-                remedy = _NO_ACME if present.no_acme else "ACME is off; run `covey route acme enable`"
+                remedy = (
+                    _NO_ACME
+                    if present.no_acme
+                    else _ACME_OFF
+                    if authority.account is None
+                    else problems.WILDCARD.remedy
+                )
                 return replace(present, problem=_ending(served, now_ns, remedy))
             present = RouteCertificate(host, present.meta)
         if served.begins_at_ns <= now_ns < present.renew_at_ns:
@@ -102,6 +118,8 @@ def _with_no_acme(present: RouteCertificate, no_acme: bool, now_ns: int) -> Rout
     """Follow a change of the option: end the attempts, or begin them once the nodes answer the host's challenges."""
     if no_acme == present.no_acme:
         return present
+    if no_acme and present.wildcard:
+        return RouteCertificate(present.id, present.meta, no_acme=True)
     if no_acme:
         return replace(present, no_acme=True, order=None, failures=0, hint_at_ns=0, problem=None)
     retry_at_ns = max(present.retry_at_ns, now_ns + DELIVERY_NS)
@@ -109,9 +127,42 @@ def _with_no_acme(present: RouteCertificate, no_acme: bool, now_ns: int) -> Rout
     return replace(present, no_acme=False, retry_at_ns=retry_at_ns, hint_at_ns=hint_at_ns, problem=None)
 
 
+def _with_challenge(present: RouteCertificate, by_dns: bool, now_ns: int) -> RouteCertificate:
+    """Begin anew if a host is proved in another way from now on."""
+    if by_dns == present.by_dns:
+        return present
+    return replace(
+        present, by_dns=by_dns, order=None, failures=0, problem=None, retry_at_ns=now_ns + DELIVERY_NS
+    )
+
+
+def _below_wildcard(
+    planned: RouteCertificate, wildcard: RouteCertificate, authority: RouteAuthority, now_ns: int
+) -> RouteCertificate:
+    """Give a host the CA's certificate for a wildcard, or let it wait for the first attempt to get that.
+
+    If the wildcard's route goes, the host keeps its copy until that is due, and then gets its own.
+    """
+    if authority.account is None or not (takes_acme(planned) and takes_acme(wildcard)):
+        return planned
+    sharing = replace(planned, wildcard=wildcard.id, order=None, failures=0, hint_at_ns=0, problem=None)
+    # That of an earlier CA, such as one for staging, replaces no other certificate.
+    fits = wildcard.source == authority.account.settings.directory_url or wildcard.served == planned.served
+    if wildcard.issuer is CertificateIssuer.ACME and wildcard.served.expires_at_ns > now_ns and fits:
+        return replace(
+            sharing,
+            served=wildcard.served,
+            issuer=wildcard.issuer,
+            source=wildcard.source,
+            renew_at_ns=wildcard.renew_at_ns,
+            stand_in=False,
+        )
+    return planned if wildcard.failures or planned.issuer is CertificateIssuer.ACME else sharing
+
+
 def _with_wildcard_problem(planned: RouteCertificate, authority: RouteAuthority) -> RouteCertificate:
     """Tell those who rely on ACME that a wildcard has only the root's certificate."""
-    if not is_wildcard(planned.id) or planned.issuer is not CertificateIssuer.CLUSTER:
+    if planned.by_dns or planned.issuer is not CertificateIssuer.CLUSTER:
         return planned
     is_expected = authority.account is not None and takes_acme(
         replace(planned, id=planned.id.removeprefix("*."))
@@ -136,6 +187,7 @@ def _only_attempts(present: RouteCertificate) -> RouteCertificate:
         retry_at_ns=present.retry_at_ns,
         problem=present.problem if present.failures else None,
         no_acme=present.no_acme,
+        by_dns=present.by_dns,
     )
 
 
@@ -161,6 +213,8 @@ def _own_ending(own: SecretCertificate, now_ns: int) -> CertificateProblem | Non
 
 def _without_route(present: RouteCertificate, now_ns: int) -> RouteCertificate | None:
     """Keep an ACME certificate or a back-off for a removed route: if it comes back, the CA's rate limits still apply."""
+    if present.wildcard:
+        return None
     is_worth_keeping = present.issuer is CertificateIssuer.ACME and present.served.expires_at_ns > now_ns
     has_failed = bool(present.failures) and present.retry_at_ns + FAILURES_KEPT_NS > now_ns
     return replace(present, unused=True, order=None) if is_worth_keeping or has_failed else None

@@ -19,6 +19,10 @@ NOT_UNDERSTOOD = "not-understood"
 UNFINISHED = "unfinished"
 UNUSABLE = "unusable"
 NO_PACKAGE = "no-package"
+DNS_ZONE = "dns-zone"
+DNS_PROVIDER = "dns-provider"
+DNS_NOT_SERVED = "dns-not-served"
+DNS_NOT_SEEN = "dns-not-seen"
 # `unauthorized` means this in a challenge, and something else for the account.
 WRONG_ANSWER = "incorrectResponse"
 
@@ -77,7 +81,27 @@ _KNOWN = {
         "the certificate that the CA sent cannot be used",
         "check the clocks, or ask the CA",
     ),
-    NO_PACKAGE: ("no-package", "the leader lacks the Python package acme", "install it on all managers"),
+    DNS_ZONE: (
+        DNS_ZONE,
+        "the leader cannot read the zone",
+        "check the zones in the secret of --dns, and their name_servers",
+    ),
+    DNS_PROVIDER: (
+        DNS_PROVIDER,
+        "the call to the DNS provider has failed",
+        "check the provider and its credentials in the secret of --dns",
+    ),
+    DNS_NOT_SERVED: (
+        DNS_NOT_SERVED,
+        "the record has not reached all name servers in time",
+        "in the secret of --dns, raise the zone's timeout, or give the name_servers that the CA asks",
+    ),
+    DNS_NOT_SEEN: (
+        DNS_NOT_SEEN,
+        "the CA does not find the record",
+        "check that the zone is delegated to these name servers, or raise its delay in the secret of --dns",
+    ),
+    NO_PACKAGE: ("no-package", "the leader lacks a Python package", "install it on all managers"),
 }
 
 
@@ -86,9 +110,13 @@ def of_failure(view: View, failure: CallFailed) -> CertificateProblem:
     known = (
         _no_connection(view, failure.address) if failure.code == "connection" else _KNOWN.get(failure.code)
     )
-    detail = re.sub(r"[^!-~]+", " ", failure.detail).strip()[:DETAIL_CHARS_MAX]
     kind, cause, remedy = known or _OTHER
-    return CertificateProblem(kind, cause, remedy, detail)
+    return CertificateProblem(kind, cause, remedy, one_line(failure.detail))
+
+
+def one_line(text: str) -> str:
+    """Return the words of another server so that they are fit to store and to show."""
+    return re.sub(r"[^!-~]+", " ", text).strip()[:DETAIL_CHARS_MAX]
 
 
 def _no_connection(view: View, address: str) -> tuple[str, str, str]:
@@ -127,6 +155,7 @@ def ending(has_ended: bool, remedy: str) -> CertificateProblem:
 WILDCARD = CertificateProblem(
     "wildcard",
     "ACME issues no wildcard by HTTP",
+    "name its zone with `covey route acme enable --dns`, "
     "add a certificate of your own as a secret with the label covey.route-certificate, or give the route acme=false",
 )
 

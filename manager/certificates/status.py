@@ -22,7 +22,9 @@ def statuses(view: View, now_ns: int) -> Iterator[CertificateStatus]:
                 issuer=each.issuer,
                 secret=each.source if each.issuer is CertificateIssuer.SECRET else "",
                 expires_at_ns=each.served.expires_at_ns,
-                ordering=wants_order(each, account, now_ns),
+                ordering=wants_order(each, account, now_ns)
+                or (bool(each.wildcard) and each.issuer is not CertificateIssuer.ACME),
+                wildcard=each.wildcard,
                 problem=each.problem,
                 retry_at_ns=each.retry_at_ns if each.failures else 0,
             )

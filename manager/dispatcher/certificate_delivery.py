@@ -199,7 +199,9 @@ def _delivered(certificate: RouteCertificate | None) -> _Delivered:
     if certificate is None or certificate.unused:
         return _Delivered()
     served = certificate.served
-    return _Delivered((served.chain_pem + served.key_pem).encode(), not takes_acme(certificate))
+    return _Delivered(
+        (served.chain_pem + served.key_pem).encode(), certificate.by_dns or not takes_acme(certificate)
+    )
 
 
 def _digest(host: str, delivered: _Delivered) -> int:

@@ -9,6 +9,7 @@ from covey.model import predefined
 from covey.model.objects import Cluster, FileContent, Network, Revision, StoredFile, content_id
 from covey.model.secret_variables import check_values, variables_of
 from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
+from manager.certificates.dns_zones import is_dns_secret
 from manager.store.draft import Draft
 from manager.store.view import View
 
@@ -69,9 +70,9 @@ def touch_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReferen
     Those in `present` need no touch: a removal already sees that they are in use.
     """
     for reference in files_of(spec):
-        if _is_destination(draft, reference):
+        if content := kept_from_nodes(draft, reference.file):
             raise FailedPrecondition(
-                f"secret: {reference.name!r} has the password of all backups, which no node may get; use another one"
+                f"secret: {reference.name!r} has {content}, which no node may get; use another one"
             )
         file = draft.get(StoredFile, reference.file)
         if file is not None and all(
@@ -80,8 +81,11 @@ def touch_files(draft: Draft, spec: ServiceSpec, present: Collection[FileReferen
             draft.touch(file)
 
 
-def _is_destination(view: View, reference: FileReference) -> bool:
-    return any(cluster.backups.secret_id == reference.file for cluster in view.all(Cluster))
+def kept_from_nodes(view: View, file_id: str) -> str:
+    """Say what a secret has that only managers may know; nothing for any other."""
+    if any(cluster.backups.secret_id == file_id for cluster in view.all(Cluster)):
+        return "the password of all backups"
+    return "the credentials for DNS" if is_dns_secret(view, file_id) else ""
 
 
 def require_used(draft: Draft, spec: ServiceSpec) -> bool:
@@ -90,7 +94,7 @@ def require_used(draft: Draft, spec: ServiceSpec) -> bool:
         file = draft.get(StoredFile, reference.file)
         if file is None or all(version.number != reference.version for version in file.versions):
             return False
-        if _is_destination(draft, reference):
+        if kept_from_nodes(draft, reference.file):
             return False
         draft.require(file)
     for id in (each.target for each in spec.task.networks if each.target not in predefined.NAMES):

@@ -38,6 +38,7 @@ from manager.certificates.calls import (
     OrderPending,
     OrderPlaced,
     PlaceOrder,
+    RecordNeeded,
 )
 from manager.certificates.pem import read_keyed_certificate
 
@@ -95,8 +96,8 @@ def make_call(call: CaCall) -> CaAnswer:
                 name = messages.Identifier(typ=messages.IDENTIFIER_FQDN, value=host)
                 placed = ca.post(ca.client.directory["newOrder"], messages.NewOrder(identifiers=[name]))
                 return OrderPlaced(placed.headers["Location"])
-            case AdvanceOrder(host, _, order):
-                return _advance(ca, host, order)
+            case AdvanceOrder():
+                return _advance(ca, call)
             case AskForHint(_, _, chain_pem):
                 renew_at, next_at = ca.client.renewal_time(chain_pem.encode())
                 renew_at_ns = max(1, int(renew_at.timestamp() * 1e9)) if renew_at is not None else 0
@@ -186,12 +187,13 @@ def _detail(error: messages.Error) -> str:
     return str(error.detail or error.typ)  # the package does not check the types of fields
 
 
-def _advance(ca: _CaSession, host: str, order: AcmeOrder) -> CaAnswer:
+def _advance(ca: _CaSession, call: AdvanceOrder) -> CaAnswer:
+    host, order = call.host, call.order
     state = messages.Order.from_json(ca.post(order.url).json())
     if state.status in (messages.STATUS_PENDING, messages.STATUS_INVALID):
         for url in state.authorizations or ():
-            if (failure := _authorize(ca, url, state.status == messages.STATUS_PENDING)) is not None:
-                return failure
+            if (obstacle := _authorize(ca, call, url, state.status == messages.STATUS_PENDING)) is not None:
+                return obstacle
     if state.status == messages.STATUS_READY:
         request = x509.load_pem_x509_csr(crypto_util.make_csr(order.key_pem.encode(), [host]))
         state = messages.Order.from_json(
@@ -206,15 +208,20 @@ def _advance(ca: _CaSession, host: str, order: AcmeOrder) -> CaAnswer:
     return OrderPending(ca.retry_at_ns)
 
 
-def _authorize(ca: _CaSession, url: str, may_begin: bool) -> CallFailed | None:
-    """Ask the CA to validate by HTTP, unless it has been asked. Nodes need not be told: they answer any token."""
+def _authorize(
+    ca: _CaSession, call: AdvanceOrder, url: str, may_begin: bool
+) -> CallFailed | RecordNeeded | None:
+    """Ask the CA to validate, unless it has been asked. For HTTP, nodes need not be told: they answer any token."""
+    kind = challenges.DNS01 if call.zones else challenges.HTTP01
     answer = ca.post(url).json()
     authorization = messages.Authorization.from_json(answer)
     for fields in answer["challenges"]:  # the package drops `validationRecord`
         challenge = messages.ChallengeBody.from_json(fields)
-        if not isinstance(challenge.chall, challenges.HTTP01):
+        if not isinstance(challenge.chall, kind):
             continue
         if may_begin and authorization.status == challenge.status == messages.STATUS_PENDING:
+            if call.zones and not call.served_value:
+                return RecordNeeded(challenge.chall.validation(ca.key))
             # step-ca validates before it answers, which can take 30 s. A later read finds its error.
             with suppress(requests.ReadTimeout):
                 return _challenge_failure(
@@ -222,7 +229,9 @@ def _authorize(ca: _CaSession, url: str, may_begin: bool) -> CallFailed | None:
                 )
         return _challenge_failure(fields, not may_begin or authorization.status == messages.STATUS_INVALID)
     if authorization.status == messages.STATUS_PENDING:
-        return CallFailed("rejectedIdentifier", "it offers no challenge by HTTP", True)
+        return CallFailed(
+            "rejectedIdentifier", f"it offers no challenge by {'DNS' if call.zones else 'HTTP'}", True
+        )
     return None
 
 
@@ -237,7 +246,9 @@ def _challenge_failure(fields: dict[str, Any], is_final: bool) -> CallFailed | N
             else None
         )
     code, detail = _code(challenge.error), _detail(challenge.error)
-    if code in ("unauthorized", "rejectedIdentifier"):  # the second is step-ca's word for it
+    if isinstance(challenge.chall, challenges.DNS01):
+        code = code if code in ("caa", "serverInternal", "rateLimited") else problems.DNS_NOT_SEEN
+    elif code in ("unauthorized", "rejectedIdentifier"):  # the second is step-ca's word for it
         code = problems.WRONG_ANSWER
     elif "could not resolve" in detail:  # pebble counts it as a failed connection
         code = "dns"

@@ -28,6 +28,7 @@ from covey.model.specs import FileReference, ServiceSpec, StoredFileSpec, files_
 from covey.model.states import FileKind
 from covey.validation.errors import check_labels, invalid
 from manager.backups.destination import is_destination, set_destination
+from manager.certificates.dns_zones import check_dns_change, check_dns_removal
 from manager.certificates.own_certificates import (
     check_certificate_label,
     check_own_certificate,
@@ -116,6 +117,7 @@ def update_file(
         check_own_certificate(spec, content.data if data is None else data, now_ns)
     check_login_change(draft, spec, content.data if data is None else data)
     check_notify_change(draft, spec, content.data if data is None else data)
+    check_dns_change(draft, file.id, spec, content.data if data is None else data)
     file = replace(file, spec=spec)
     if data is None or not is_new:
         draft.put(file)
@@ -158,12 +160,17 @@ def _follow_destination(draft: Draft, file: StoredFile, checked: Repository | No
     set_destination(draft, file, checked)
 
 
-def check_unused(view: View, secret: StoredFile) -> None:
-    """Check that no service has a secret that is to name the destination of backups."""
+def check_unused(
+    view: View,
+    secret: StoredFile,
+    content: str = "the password of all backups",
+    purpose: str = "the destination",
+) -> None:
+    """Check that no service has a secret that is to stay on the managers."""
     if users := sorted(set(_users(view, secret))):
         raise FailedPrecondition(
-            f"secret {secret.spec.name} is used by {listed(users)}, but no node may get the password of all backups; "
-            "create a secret only for the destination"
+            f"secret {secret.spec.name} is used by {listed(users)}, but no node may get {content}; "
+            f"create a secret only for {purpose}"
         )
 
 
@@ -177,6 +184,7 @@ def remove_file(draft: Draft, file_id: str) -> StoredFile:
         )
     check_login_removal(draft, file.spec)
     check_notify_removal(draft, file.spec)
+    check_dns_removal(draft, file)
     if users := sorted(set(_users(draft, file))):
         noun = file.spec.kind.name.lower()
         raise FailedPrecondition(

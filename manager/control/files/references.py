@@ -10,9 +10,9 @@ from covey.model.secret_variables import line_end_warning, variables_of
 from covey.model.specs import ContainerSpec, FileReference, ServiceSpec, files_of
 from covey.model.states import FileKind, TaskState
 from covey.validation.containers import check_references
-from manager.backups.destination import is_destination
 from manager.orchestrator.revision_files import (
     check_variables,
+    kept_from_nodes,
     present_reference,
     touch_files,
     variable_values,
@@ -88,8 +88,8 @@ def fetch_content(
     references = files_of(revision.spec) if revision is not None else ()
     if not any((each.file, each.version) == (file_id, version) for each in references):
         raise PermissionDenied(f"task {task_id} does not use version {version} of {file_id}")
-    if is_destination(view, file_id):
-        raise PermissionDenied(f"{file_id} names the destination of backups, and is given to no node")
+    if kept := kept_from_nodes(view, file_id):
+        raise PermissionDenied(f"{file_id} has {kept}, and is given to no node")
     file = view.get(StoredFile, file_id)
     if file is None:
         name = next(each.name for each in references if each.file == file_id)

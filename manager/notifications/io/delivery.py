@@ -2,9 +2,7 @@
 
 import importlib
 import importlib.util
-import os
 import signal
-import ssl
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
@@ -15,6 +13,7 @@ import msgspec
 from covey import limits
 from covey.errors import Unavailable
 from covey.io import process
+from covey.io.web_environment import web_environment
 
 from ..messages import Message
 from ..notifier import DeliveryResult
@@ -25,7 +24,6 @@ TOTAL_S = 120
 IN_CALL_S = 25  # below `limits.rpc_timeout_s`
 
 _SENDER = Path(__file__).with_name("sender.py")
-_PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
 _WORDS = {
     "": "",
     "missing": f"Apprise is not installed on the leader; install it on all managers: {INSTALL_APPRISE}",
@@ -102,7 +100,7 @@ async def _run(
     result = await process.run(
         argv,
         timeout_s=timeout_s,
-        env=_environment(),
+        env=web_environment(),
         advances=_Progress().advances,
         stdin=msgspec.json.encode(request),
     )
@@ -120,12 +118,3 @@ def _result_of(code: str) -> DeliveryResult:
     return DeliveryResult(
         f"only some of its recipients have got it: {words}" if is_partial else words, is_partial
     )
-
-
-def _environment() -> dict[str, str]:
-    """The host's proxy and the CAs that it trusts count. Root's `.netrc` does not."""
-    kept = (*_PROXY_VARIABLES, *map(str.upper, _PROXY_VARIABLES), "PYTHONPATH", "SSL_CERT_FILE")
-    found = {name: os.environ[name] for name in kept if name in os.environ}
-    if bundle := ssl.get_default_verify_paths().cafile:
-        found["REQUESTS_CA_BUNDLE"] = bundle
-    return {**found, "NETRC": "/nonexistent", "PYTHONUTF8": "1"}

@@ -7,7 +7,8 @@ import pytest
 
 from devcluster.paths import address_of
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.routes.acme_cluster import Ca, create, keys_on_disks, until_all_serve, using_ca
+from tests.support.routes.acme_cluster import Ca, create, keys_on_disks, until_all_serve, using_ca, using_dns
+from tests.support.routes.name_server import KEY
 
 pytestmark = pytest.mark.root
 
@@ -34,3 +35,17 @@ def test_each_host_gets_one_order_whichever_node_is_asked(dev: DevCluster, ca: C
     keys, _ = keys_on_disks(dev)
     assert keys, "the search finds the keys of the nodes"
     assert not [each for each in certificates if each.public_key() in keys]
+
+
+def test_a_wildcard_and_its_apex_are_proved_by_dns(dev: DevCluster, tmp_path: Path) -> None:
+    with using_dns(dev, tmp_path) as (pebble, names):
+        create(dev, "*.shop.test", "shop.test", "www.shop.test")
+        apex, named, other = (
+            until_all_serve(dev, f"{each}shop.test", tmp_path / "issuer.pem") for each in ("", "www.", "any.")
+        )
+        assert apex != named == other
+        assert "ACME for *.shop.test, until" in dev.covey("route", "ls")
+        assert (pebble.orders, pebble.issued) == (2, 2)
+        dev.until_none("records", names.texts)
+        assert "no node may get" in dev.refused("service", "update", "--secret-add", "zones", "web")
+        assert KEY.encode() not in keys_on_disks(dev)[1]

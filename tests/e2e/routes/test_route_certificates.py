@@ -11,7 +11,7 @@ import pytest
 from covey.client.route_certificates import RouteCertificates
 from covey.model.route_certificates import CertificateStatus
 from covey.model.states import CertificateIssuer
-from devcluster import nodes
+from devcluster import namespaces, nodes
 from devcluster.paths import OUTSIDE, address_of
 from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.routes.acme_cluster import (
@@ -22,8 +22,10 @@ from tests.support.routes.acme_cluster import (
     keys_on_disks,
     until_all_serve,
     using_ca,
+    using_dns,
 )
 from tests.support.routes.host_certificates import example_root, host_certificate
+from tests.support.routes.name_server import run_name_server
 from tests.support.routes.route_clients import RouteClient, posting
 from tests.support.traffic import load_image
 
@@ -199,3 +201,32 @@ def test_own_certificates_follow_their_secret(dev: SeveralManagers, tmp_path: Pa
     assert b"a.own.test" in content, "the search reads what the agents have stored"
     dev.covey("secret", "rm", "tls")
     until_all_serve(dev, "a.own.test", cluster_root)
+
+
+def test_the_next_leader_checks_and_removes_the_records(dev: SeveralManagers, tmp_path: Path) -> None:
+    """A second name server lags until the leader is dead. One of three orders loses its route meanwhile."""
+    prefix = namespaces.command(dev.paths.netns(OUTSIDE), ())
+    with (
+        using_dns(dev, tmp_path) as (pebble, names),
+        run_name_server(tmp_path / "2", HERE, 5310, prefix) as late,
+    ):
+        both = f"{names.address} {late.address}"
+        zones = names.section("shop.test", name_servers=both) + names.section(
+            "other.test", "powerdns", name_servers=both
+        )
+        (tmp_path / "zones").write_text(zones)
+        dev.covey("secret", "update", "zones", str(tmp_path / "zones"))
+        create(dev, "*.shop.test", "*.other.test", "gone.x.shop.test")
+        dev.until("the records", lambda: len(names.texts()) == 3)
+        nodes.power_loss(dev.paths, dev.leader())
+        assert "Pulled a task" not in pebble.log.read_text()
+        dev.power_on()
+        dev.covey("service", "update", "-d", "--route-rm", "gone.x.shop.test", "web")
+        dev.until("one record to go", lambda: len(names.texts()) == 2)
+        for name, value in map(str.split, names.texts()):
+            late.add(name, "TXT", value)
+        for host in ("any.shop.test", "any.other.test"):
+            until_all_serve(dev, host, tmp_path / "issuer.pem")
+        late.sql("delete from records where type = 'TXT'")
+        dev.until_none("records", names.texts)
+        assert (pebble.orders, pebble.issued) == (3, 2)

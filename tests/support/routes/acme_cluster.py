@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from devcluster import namespaces
 from devcluster.paths import OUTSIDE, address_of
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.routes.name_server import NameServer, run_name_server
 from tests.support.routes.pebble import Pebble, run_pebble, running
 
 HERE = address_of(OUTSIDE)
@@ -54,14 +55,7 @@ def using_ca(dev: DevCluster, folder: Path, lifetime_s: int, node: str = "") -> 
         names = stack.enter_context(
             running([*prefix, "pebble-challtestsrv", *off, *on], folder / "names.log")
         )
-        config = {"certificateValidityPeriod": lifetime_s, "managementListenAddress": f"{HERE}:9401"}
-        pebble = stack.enter_context(
-            run_pebble(folder, f"{HERE}:9400", "127.0.0.1:8053", prefix=prefix, variables={}, **config)
-        )
-        root = dev.until(
-            "its root", lambda: fetch(dev, "--cacert", str(pebble.ca_file), f"https://{HERE}:9401/roots/0")
-        )
-        (folder / "issuer.pem").write_text(root)
+        pebble = _start_pebble(dev, stack, folder, "127.0.0.1:8053", lifetime_s)
         enable = ("route", "acme", "enable", "--directory", pebble.directory)
         assert "does not trust the CA's server" in dev.refused(*enable, "--agree-tos")
         assert "then add --agree-tos" in dev.refused(*enable, "--ca-file", str(pebble.ca_file))
@@ -71,6 +65,40 @@ def using_ca(dev: DevCluster, folder: Path, lifetime_s: int, node: str = "") -> 
         )
         assert dev.rows("route", "acme", "show")[0]["directory"] == pebble.directory
         yield Ca(dev, pebble, names, folder / "issuer.pem")
+
+
+def _start_pebble(
+    dev: DevCluster, stack: ExitStack, folder: Path, name_server: str, lifetime_s: int
+) -> Pebble:
+    prefix = namespaces.command(dev.paths.netns(OUTSIDE), ())
+    config = {"certificateValidityPeriod": lifetime_s, "managementListenAddress": f"{HERE}:9401"}
+    pebble = stack.enter_context(
+        run_pebble(folder, f"{HERE}:9400", name_server, prefix=prefix, variables={}, **config)
+    )
+    root = dev.until(
+        "its root", lambda: fetch(dev, "--cacert", str(pebble.ca_file), f"https://{HERE}:9401/roots/0")
+    )
+    (folder / "issuer.pem").write_text(root)
+    return pebble
+
+
+@contextmanager
+def using_dns(dev: DevCluster, folder: Path) -> Iterator[tuple[Pebble, NameServer]]:
+    """Run a CA that finds no address for any name, and turn ACME on with the secret `zones` for shop.test."""
+    prefix = namespaces.command(dev.paths.netns(OUTSIDE), ())
+    with ExitStack() as stack:
+        names = stack.enter_context(run_name_server(folder, HERE, 5300, prefix))
+        pebble = _start_pebble(dev, stack, folder, names.address, 86_400)
+        (folder / "zones").write_text(names.section("shop.test"))
+        dev.covey("secret", "create", "zones", str(folder / "zones"))
+        stack.callback(dev.covey, "secret", "rm", "zones")
+        stack.callback(dev.until_none, "records", lambda: dev.rows("route", "acme", "show")[0]["dns_records"])
+        stack.callback(dev.covey, "route", "acme", "disable")
+        at_ca = ("--directory", pebble.directory, "--ca-file", str(pebble.ca_file), "--agree-tos")
+        assert "Hosts in shop.test are proved by DNS" in dev.covey(
+            "route", "acme", "enable", *at_ca, "--dns", "zones"
+        )
+        yield pebble, names
 
 
 def create(dev: DevCluster, *hosts: str, image: str = "") -> None:

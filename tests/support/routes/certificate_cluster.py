@@ -24,6 +24,7 @@ from manager.certificates.calls import (
     AdvanceOrder,
     CaAnswer,
     CaCall,
+    DnsCall,
     HintReceived,
     OrderCompleted,
     OrderPlaced,
@@ -48,8 +49,8 @@ class CertificateCluster:
     def __init__(self, level: int = FEATURE_LEVEL) -> None:
         self.tables, self.now_ns, self.rng = Tables(), 1_800_000_000 * SECOND_NS, Random(1)
         self.commits = list[Commit]()
-        self.calls = list[tuple[int, CaCall]]()
-        self.ca: Callable[[CaCall], CaAnswer] = self.willing_ca
+        self.calls = list[tuple[int, CaCall | DnsCall]]()
+        self.ca: Callable[[CaCall | DnsCall], CaAnswer] = self.willing_ca
         self.are_nodes_ready = True
         self.lifetime_days = 90.0
         self.write(lambda draft: draft.put(Cluster(id="c", feature_level=level)))
@@ -112,8 +113,8 @@ class CertificateCluster:
 
     def plan(self) -> None:
         def change(draft: Draft) -> None:
-            self.planner.plan(draft, self.now_ns)
-            begin_orders(draft, KEYS, lambda: self.are_nodes_ready, self.now_ns)
+            if self.planner.plan(draft, self.now_ns):
+                begin_orders(draft, KEYS, lambda: self.are_nodes_ready, self.now_ns)
 
         while self.write(change):
             pass
@@ -127,7 +128,7 @@ class CertificateCluster:
             self.answer(call, self.ca(call))
         return bool(calls)
 
-    def answer(self, call: CaCall, answer: CaAnswer) -> None:
+    def answer(self, call: CaCall | DnsCall, answer: CaAnswer) -> None:
         self.write(lambda draft: record(draft, call, answer, self.now_ns))
         self.orders.finished(call, answer, self.now_ns)
 
@@ -145,7 +146,7 @@ class CertificateCluster:
         self.now_ns += int(days * 86_400 * SECOND_NS)
         self.run(5)
 
-    def willing_ca(self, call: CaCall) -> CaAnswer:
+    def willing_ca(self, call: CaCall | DnsCall) -> CaAnswer:
         if isinstance(call, PlaceOrder):
             return OrderPlaced(f"order/{len(self.calls)}")
         if not isinstance(call, AdvanceOrder):

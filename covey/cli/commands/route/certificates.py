@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 from click import echo
 
-from covey.cli.app import as_usage_error, run
+from covey.cli.app import as_usage_error, print_warnings, run
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.options import example, output_format_of_one
 from covey.cli.show.jsonable import formatted
@@ -15,7 +15,8 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.route_certificates import RouteCertificates
 from covey.model.objects import AcmeSettings
-from covey.model.route_certificates import AcmeRegistration
+from covey.model.pause import pause_words
+from covey.model.route_certificates import AcmeRegistration, DnsChallenges
 from covey.parse import routes
 from covey.wording import text
 
@@ -84,6 +85,12 @@ def acme() -> None:
 )
 @click.option("--eab-key-id", default="", help="Key id of an external account binding.")
 @click.option("--eab-key-file", type=_FILE, help="File with the key of --eab-key-id, in base64url.")
+@click.option(
+    "--dns",
+    metavar="SECRET",
+    help="Secret with DNS zones and their credentials, or none. Their hosts, also wildcards, are proved by DNS. "
+    "[default: as before]",
+)
 @click.pass_obj
 def enable(
     host: Host,
@@ -94,26 +101,41 @@ def enable(
     ca_file: Path | None,
     eab_key_id: str,
     eab_key_file: Path | None,
+    dns: str | None,
 ) -> None:
     """Register at a CA, and order the certificates of all routes there.
 
-    Each host must point at the cluster, whose port 80 the CA must reach. Hosts with a certificate from a secret keep
-    it until it expires, unless the secret has the label covey.route-certificate=until-acme.
+    Each host outside the zones of --dns must point at the cluster, whose port 80 the CA must reach. Hosts with a
+    certificate from a secret keep it until it expires, unless the secret has the label
+    covey.route-certificate=until-acme.
 
     Run it again to change the settings; with another directory, all certificates are ordered anew.
     """
+    if dns == "":  # as from a variable that is not set
+        raise click.UsageError("--dns is empty; give the name of a secret, or none")
 
     async def work() -> None:
         ca_pem = read_pem("--ca-file", ca_file)
         eab_key = read_pem("--eab-key-file", eab_key_file, "the key as the CA shows it").strip()
         wanted = AcmeRegistration(
-            directory.strip(), ca_pem, email.strip(), agree_tos, eab_key_id.strip(), eab_key
+            directory.strip(),
+            ca_pem,
+            email.strip(),
+            agree_tos,
+            eab_key_id.strip(),
+            eab_key,
+            "" if dns == "none" else dns,
         )
         async with connect(host) as manager:
             settings = await RouteCertificates(manager.channel).enable_acme(wanted)
+            zones = (await RouteCertificates(manager.channel).dns_challenges()).zones
+            if zones and (pause := pause_words(await manager.cluster())):
+                print_warnings(["; ".join(pause)])
         echo(
             f"ACME is on. You have agreed to the CA's terms{settings.terms_url and f' at {settings.terms_url}'}."
         )
+        if zones:
+            echo(f"Hosts in {', '.join(zones)} are proved by DNS.")
         echo("Certificates are ordered in the background; `covey route ls` shows them.")
 
     run(work)
@@ -139,13 +161,14 @@ def disable(host: Host) -> None:
 @output_format_of_one
 @click.pass_obj
 def show(host: Host, form: str | ListTemplate) -> None:
-    """Show the CA, the account, and who has agreed to the terms."""
+    """Show the CA, the account, who has agreed to the terms, and the zones and records in DNS."""
 
-    async def work() -> tuple[AcmeSettings, str] | None:
+    async def work() -> tuple[tuple[AcmeSettings, str] | None, DnsChallenges]:
         async with connect(host) as manager:
-            return await RouteCertificates(manager.channel).acme()
+            certificates = RouteCertificates(manager.channel)
+            return await certificates.acme(), await certificates.dns_challenges()
 
-    found = run(work)
+    found, dns = run(work)
     settings, account = found or (AcmeSettings(), "")
     shown = {
         "enabled": found is not None,
@@ -155,6 +178,9 @@ def show(host: Host, form: str | ListTemplate) -> None:
         "terms": settings.terms_url,
         "agreed_by": settings.agreed_by,
         "agreed_at": text.date(settings.agreed_at_ns),
+        "dns_secret": dns.secret,
+        "dns_zones": list(dns.zones),
+        "dns_records": list(dns.records),
     }
     lines = (
         f"Directory: {settings.directory_url}",
@@ -162,6 +188,8 @@ def show(host: Host, form: str | ListTemplate) -> None:
         f"E-mail:    {settings.email or 'none'}",
         f"Terms:     {settings.terms_url or 'not named by the CA'}",
         f"Agreed:    {text.ago(settings.agreed_at_ns, time.time_ns())} by {settings.agreed_by}",
+        f"DNS zones: {', '.join(dns.zones)} (secret {dns.secret})" if dns.secret else "DNS zones: none",
     )
     off = "ACME is off; `covey route acme enable` turns it on."
-    echo(formatted(form, [shown], lambda: "\n".join(lines) if found else off))
+    records = [f"Record:    {each}" for each in dns.records]
+    echo(formatted(form, [shown], lambda: "\n".join([*(lines if found else [off]), *records])))

@@ -1,0 +1,131 @@
+"""Makes the calls about the records of challenges. Each has a timeout, and returns a failure instead of raising it."""
+
+import os
+import re
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from urllib.parse import quote, quote_plus
+
+import msgspec
+
+from covey import limits
+from covey.errors import Refused, Unavailable
+from covey.io import process
+from covey.io.web_environment import web_environment
+from covey.model.objects import ChallengeRecord
+from manager.certificates import problems
+from manager.certificates.calls import (
+    AddRecord,
+    CaAnswer,
+    CallFailed,
+    CheckRecord,
+    DnsCall,
+    RecordDone,
+    RecordMissing,
+    RecordNeeded,
+)
+from manager.certificates.dns_zones import CNAME, RFC_2136, DnsZone
+
+from . import name_servers
+
+_PROVIDER = Path(__file__).with_name("dns_provider.py")
+
+
+async def locate(zones: Sequence[DnsZone], host: str, value: str) -> RecordNeeded | CallFailed:
+    """Find where the record for a host belongs."""
+    try:
+        zone, name = await name_servers.locate(zones, host)
+    except (Refused, Unavailable) as error:
+        return CallFailed(problems.DNS_ZONE, str(error), ends_order=True)
+    return RecordNeeded(value, zone.name, name)
+
+
+async def make_call(call: DnsCall) -> CaAnswer:
+    """Make a call about a record."""
+    record = call.record
+    if call.zone is None:
+        return CallFailed(
+            problems.DNS_PROVIDER, "its zone is no longer in the secret; remove the record by hand"
+        )
+    if isinstance(call, CheckRecord):
+        _, lacking, silent = await _look(call.zone, record)
+        faults = [*(f"{each} does not have {record.name}" for each in lacking), *silent]
+        return RecordMissing(faults[0]) if faults else RecordDone()
+    error = await _change(
+        call.zone, "add" if isinstance(call, AddRecord) else "remove", record.name, record.value
+    )
+    if isinstance(call, AddRecord) and not error:
+        return RecordDone()
+    # Some providers fail for a change that the last leader has made already, and some succeed without a change.
+    having, lacking, _ = await _look(call.zone, record)
+    if isinstance(call, AddRecord):
+        return RecordDone() if having else CallFailed(problems.DNS_PROVIDER, error)
+    if having or (error and not lacking):
+        return CallFailed(problems.DNS_PROVIDER, error or f"{having[0]} still has it")
+    return RecordMissing(error) if error else RecordDone()
+
+
+async def check_zone(zone: DnsZone) -> CallFailed | None:
+    """Ask the servers of a zone, and log in at its provider. Nothing is changed."""
+    try:
+        for server, answer in (await name_servers.ask_all(zone, zone.name, "SOA")).items():
+            if isinstance(answer, Unavailable) or not answer:
+                return CallFailed(
+                    problems.DNS_ZONE, str(answer or f"{server} has no zone {zone.name}, only one above it")
+                )
+    except (Refused, Unavailable) as error:
+        return CallFailed(problems.DNS_ZONE, str(error))
+    refusal = await _change(zone, "check") if zone.provider != CNAME else ""
+    return CallFailed(problems.DNS_PROVIDER, f"zone {zone.name}: {refusal}") if refusal else None
+
+
+async def _look(zone: DnsZone, record: ChallengeRecord) -> tuple[list[str], list[str], list[str]]:
+    """Return the servers that have a record, those that lack it, and the errors of the others."""
+    try:
+        answers = await name_servers.ask_all(zone, record.name, "TXT")
+    except (Refused, Unavailable) as error:
+        return [], [], [str(error)]
+    has = {server: record.value in each for server, each in answers.items() if isinstance(each, list)}
+    errors = [str(each) for each in answers.values() if isinstance(each, Unavailable)]
+    return [each for each in has if has[each]], [each for each in has if not has[each]], errors
+
+
+async def _change(zone: DnsZone, action: str, name: str = "", value: str = "") -> str:
+    """Return why a change has failed, or nothing."""
+    request = {"zone": zone, "action": action, "name": name, "value": value, "parent": os.getpid()}
+    try:
+        if zone.provider == RFC_2136:
+            await name_servers.update(zone, action, name, value)
+            return ""
+        done = await process.run(
+            [sys.executable, "-P", "-B", str(_PROVIDER)],
+            timeout_s=limits.acme_dns_change_timeout_s,
+            env=web_environment(),
+            stdin=msgspec.json.encode(request),
+        )
+    except process.ProcessTimeout:
+        return f"{zone.provider} does not answer within {limits.acme_dns_change_timeout_s} s"
+    except Unavailable as error:
+        return str(error)
+    if done.code:  # its traceback may quote a token
+        return f"the process that calls {zone.provider} has ended with code {done.code}"
+    return without_credentials(done.stdout.decode(errors="replace"), zone)
+
+
+def without_credentials(text: str, zone: DnsZone) -> str:
+    """Take out of a provider's words the zone's options, the queries of URLs, and what looks like a derived token."""
+    forms = {
+        form
+        for value in zone.options.values()
+        for form in (
+            value,
+            quote(value),
+            quote_plus(value),
+            repr(value)[1:-1],
+            msgspec.json.encode(value).decode()[1:-1],
+        )
+    }
+    for form in sorted(forms, key=len, reverse=True):
+        text = text.replace(form, "***")
+    return re.sub(r"(?<=\?)\S+|(?=[\w+=-]*\d)[\w+=-]{20,}", "***", text)
