@@ -347,6 +347,7 @@ root_expiry_note_days = 180  # `covey cluster status` says so this long before t
 root_file_bytes_max = 16 * 1024  # of --ca-cert, and of --ca-key
 root_rotation_stalled_s = 300  # without progress; then the command stops waiting, and the rotation goes on
 client_certificate_days = 365
+pipeline_certificate_days = 90  # shorter, because a restore of the cluster brings back revoked ones
 client_certificate_days_max = 10 * 365
 client_certificates_max = 100  # of people, valid at the same time
 operator_check_s = 1.0  # how long an open stream may outlast the client certificate that it was opened with

@@ -83,7 +83,8 @@ async def admit(host: Host, transport: asyncio.BaseTransport | None) -> tuple[Ho
     found = replace(host, caller=RemoteCaller(operator.serial, transport.get_extra_info("peername")[0]))
     async with connect(found) as cluster:
         await cluster.cluster()
-    return found, Caller(role_of_client(operator.role), serial=operator.serial, certificate=operator.name)
+    role = role_of_client(operator.role, operator.is_pipeline)
+    return found, Caller(role, serial=operator.serial, certificate=operator.name)
 
 
 def cgroup_names(text: str) -> frozenset[str]:

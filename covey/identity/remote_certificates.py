@@ -21,7 +21,8 @@ from .validity import date_text
 
 # Releases without viewers know only the first unit, so they refuse a viewer and cannot take it for an operator.
 _UNITS = {ClientRole.OPERATOR: "covey-operator", ClientRole.VIEWER: "covey-viewer"}
-_ROLES = {unit: role for role, unit in _UNITS.items()}
+_PIPELINE_UNIT = "covey-pipeline"  # likewise, none takes it for a viewer of the whole cluster
+_ROLES = {unit: role for role, unit in _UNITS.items()} | {_PIPELINE_UNIT: ClientRole.VIEWER}
 _SERVER_UNIT = "covey-docker-api"
 
 
@@ -33,6 +34,7 @@ class OperatorCertificate:
     serial: str
     not_after_ns: int
     role: ClientRole
+    is_pipeline: bool = False
 
 
 def sign_operator(
@@ -43,9 +45,11 @@ def sign_operator(
     now_ns: int,
     lifetime_ns: int,
     role: ClientRole = ClientRole.OPERATOR,
+    *,
+    is_pipeline: bool = False,
 ) -> bytes:
     """Sign a person's certificate. It is only valid for clients."""
-    subject = make_subject(name, cluster_id, _UNITS[role])
+    subject = make_subject(name, cluster_id, _PIPELINE_UNIT if is_pipeline else _UNITS[role])
     usages = [ExtendedKeyUsageOID.CLIENT_AUTH]
     return sign_certificate(root, request_pem, subject, usages, (), now_ns, lifetime_ns)
 
@@ -77,14 +81,18 @@ def read_operator(certificate_pem: bytes) -> OperatorCertificate | None:
     """Read a person's certificate; None if it is that of something else. TLS has checked whether it is genuine."""
     try:
         certificate = x509.load_pem_x509_certificate(certificate_pem)
-        role = _ROLES.get(single_value(certificate.subject, NameOID.ORGANIZATIONAL_UNIT_NAME))
+        role = _ROLES.get(unit := single_value(certificate.subject, NameOID.ORGANIZATIONAL_UNIT_NAME))
         if role is None:
             return None
         name = single_value(certificate.subject, NameOID.COMMON_NAME)
     except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm):
         return None
     return OperatorCertificate(
-        name, f"{certificate.serial_number:x}", utc_ns(certificate.not_valid_after_utc), role
+        name,
+        f"{certificate.serial_number:x}",
+        utc_ns(certificate.not_valid_after_utc),
+        role,
+        unit == _PIPELINE_UNIT,
     )
 
 

@@ -111,6 +111,8 @@ class ClientCertificate(Part, frozen=True):
     """A certificate with which a person operates the cluster from another machine. Deleting this revokes it.
 
     `serial` is the serial number in hexadecimal, and `issued_by` says who had it issued, as in histories.
+    With a `stack`, it is that of a pipeline: it reads only this stack, and changes its images. Its `role` stays that
+    of a viewer, since released clients fail at one that they do not know.
     """
 
     name: str = ""
@@ -119,10 +121,13 @@ class ClientCertificate(Part, frozen=True):
     expires_at_ns: int = 0
     issued_by: str = ""
     role: Annotated[ClientRole, Option(since=3)] = ClientRole.OPERATOR
+    stack: Annotated[str, Option(since=5)] = ""
 
     @property
     def arguments(self) -> str:
         """What to give `covey cluster client-certificate` for another one like this."""
+        if self.stack:
+            return f"{self.name} --deploys {self.stack}"
         return (
             self.name if self.role is ClientRole.OPERATOR else f"{self.name} --role {self.role.name.lower()}"
         )

@@ -221,6 +221,20 @@ class IssueViewerCertificateResponse(_message.Message):
     certificate: IssueClientCertificateResponse
     def __init__(self, certificate: _Optional[_Union[IssueClientCertificateResponse, _Mapping]] = ...) -> None: ...
 
+class IssuePipelineCertificateRequest(_message.Message):
+    __slots__ = ("certificate", "stack")
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    certificate: IssueClientCertificateRequest
+    stack: str
+    def __init__(self, certificate: _Optional[_Union[IssueClientCertificateRequest, _Mapping]] = ..., stack: _Optional[str] = ...) -> None: ...
+
+class IssuePipelineCertificateResponse(_message.Message):
+    __slots__ = ("certificate",)
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    certificate: IssueClientCertificateResponse
+    def __init__(self, certificate: _Optional[_Union[IssueClientCertificateResponse, _Mapping]] = ...) -> None: ...
+
 class RevokeClientCertificateRequest(_message.Message):
     __slots__ = ("name",)
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -645,6 +659,22 @@ class UpdateServiceRequest(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., resolve_image: _Optional[bool] = ..., force: _Optional[bool] = ..., docker_wording: _Optional[str] = ..., scale: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class UpdateServiceResponse(_message.Message):
+    __slots__ = ("warnings",)
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class UpdateServiceImageRequest(_message.Message):
+    __slots__ = ("service_id", "version", "image")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    version: int
+    image: str
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., image: _Optional[str] = ...) -> None: ...
+
+class UpdateServiceImageResponse(_message.Message):
     __slots__ = ("warnings",)
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     warnings: _containers.RepeatedScalarFieldContainer[str]

@@ -173,20 +173,22 @@ class RegistryLogin(_message.Message):
     def __init__(self, registry: _Optional[str] = ..., auth: _Optional[_Union[_specs_pb2.RegistryAuth, _Mapping]] = ..., created_at_ns: _Optional[int] = ..., created_by: _Optional[str] = ...) -> None: ...
 
 class ClientCertificate(_message.Message):
-    __slots__ = ("name", "serial", "created_at_ns", "expires_at_ns", "issued_by", "role")
+    __slots__ = ("name", "serial", "created_at_ns", "expires_at_ns", "issued_by", "role", "stack")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SERIAL_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_NS_FIELD_NUMBER: _ClassVar[int]
     EXPIRES_AT_NS_FIELD_NUMBER: _ClassVar[int]
     ISSUED_BY_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
     name: str
     serial: str
     created_at_ns: int
     expires_at_ns: int
     issued_by: str
     role: _types_pb2.ClientRole
-    def __init__(self, name: _Optional[str] = ..., serial: _Optional[str] = ..., created_at_ns: _Optional[int] = ..., expires_at_ns: _Optional[int] = ..., issued_by: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.ClientRole, str]] = ...) -> None: ...
+    stack: str
+    def __init__(self, name: _Optional[str] = ..., serial: _Optional[str] = ..., created_at_ns: _Optional[int] = ..., expires_at_ns: _Optional[int] = ..., issued_by: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.ClientRole, str]] = ..., stack: _Optional[str] = ...) -> None: ...
 
 class TunnelKey(_message.Message):
     __slots__ = ("generation", "public_key", "port")

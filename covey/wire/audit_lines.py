@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 NameOf = Callable[[str], str]
 """Returns the name of the object with an id; nothing if it is unknown."""
 
-_PEOPLE = frozenset({Role.LOCAL, Role.OPERATOR})
+_PEOPLE = frozenset({Role.LOCAL, Role.OPERATOR, Role.PIPELINE})
 _UNRECORDED = frozenset(
     method.path
     for method in (
@@ -62,6 +62,7 @@ _LAST_RESPONSES = (None, "archive_written", "volumes", "removed", "images", "mis
 """They say that a call to a node has succeeded, so its caller may hang up before the end."""
 _SHOWN = re.compile(
     r"(\w+_)?(service|task|node|network|file)_id|names?|kind|role|availability|registry|image|references?|digest|host"
+    r"|stack"
     r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|(dns_)?secret"
 )
 _OPENED = ("spec", "move", "certificate", "image")

@@ -58,14 +58,17 @@ def authenticate_local(context: Any, find_operator: FindOperator) -> Caller:
     return _operator_caller(metadata[CALLER_SERIAL], host, find_operator, stale=stale, user=user)
 
 
-def role_of_client(role: ClientRole) -> Role:
+def role_of_client(role: ClientRole, is_pipeline: bool) -> Role:
     """Return the role of a caller with such a client certificate."""
+    if is_pipeline:
+        return Role.PIPELINE
     return Role.OPERATOR if role is ClientRole.OPERATOR else Role.VIEWER
 
 
 def _operator_caller(serial: str, host: str, find_operator: FindOperator, **others: Any) -> Caller:
     found = find_operator(serial)
-    return Caller(role_of_client(found.role), host=host, serial=serial, certificate=found.name, **others)
+    role = role_of_client(found.role, bool(found.stack))
+    return Caller(role, host=host, serial=serial, certificate=found.name, stack=found.stack, **others)
 
 
 def authenticate(

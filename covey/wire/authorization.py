@@ -2,7 +2,7 @@
 
 Viewers may do only what is listed: the methods that have the roles `READERS`, and here the calls to nodes and the paths
 of Docker's API. So whatever is added is refused to them until somebody lists it. See `viewer_responses` for what is taken
-out of the answers.
+out of the answers. The same holds for pipelines, whose calls `manager.api.pipelines` then keeps within their stack.
 """
 
 import re
@@ -47,6 +47,9 @@ def authorize(caller: Caller, action: Method[Message, Message], subject: Message
     if caller.role is Role.VIEWER:
         if refused := _beyond_viewers(subject) if Role.VIEWER in action.roles else action.name:
             raise _only_reads(caller, refused)
+    elif caller.role is Role.PIPELINE:
+        if refused := _beyond_pipelines(subject) if Role.PIPELINE in action.roles else action.name:
+            raise _only_deploys(caller, refused)
     elif caller.role not in action.roles:
         allowed = ", ".join(sorted(role.value for role in action.roles)) or "nobody"
         sentence = f"{action.service}.{action.name} is for {allowed}; the caller is {caller}"
@@ -57,6 +60,8 @@ def authorize_docker(caller: Caller, method: str, path: str) -> None:
     """Raise `PermissionDenied` unless `caller` may send this request of Docker's API. `path` is without the version."""
     if caller.role in (Role.LOCAL, Role.OPERATOR):
         return
+    if caller.role is Role.PIPELINE and path != "/_ping":  # without that, clients would not show the refusal
+        raise _only_deploys(caller, "Docker's API")
     reads = method == "GET" or (method, path) == ("HEAD", "/_ping")
     if not reads or not is_for_viewers(path):
         raise _only_reads(caller, f"{method} {path}")
@@ -82,6 +87,34 @@ def _beyond_viewers(request: Message | None) -> str:
             return "" if plain else "an audit that repairs or describes hosts"
         case _:
             return ""
+
+
+def _beyond_pipelines(request: Message | None) -> str:
+    """As `_beyond_viewers`. A pipeline reads layers, as the base of a build."""
+    match request:
+        case node_calls_pb2.NodeCallRequest() if request.HasField("read_usage"):
+            usage = request.read_usage
+            return (
+                ""
+                if usage.task_ids and not (usage.host or request.task_id)
+                else "reading the usage of a node"
+            )
+        case node_calls_pb2.NodeCallRequest():
+            kind = request.WhichOneof("kind") or "an unknown call to a node"
+            return (
+                "" if kind in ("find_blobs", "write_blob", "data", "end_of_input") else kind.replace("_", " ")
+            )
+        case cluster_images_pb2.ReadImageBlobRequest():
+            return ""
+        case _:
+            return _beyond_viewers(request)
+
+
+def _only_deploys(caller: Caller, what: str) -> PermissionDenied:
+    return PermissionDenied(
+        f"the certificate of a pipeline does not allow {what}; the caller is {caller}. It is for `covey build`, "
+        "`image load`, `service update --image`, `promote` and `rollback`, and for reading its stack"
+    )
 
 
 def _only_reads(caller: Caller, what: str) -> PermissionDenied:

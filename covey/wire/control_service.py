@@ -2,14 +2,14 @@
 
 from covey.v1 import control_pb2 as pb
 
-from .method import LOCAL, NODES, OPERATORS, READERS, ServedBy, ServerStream, Unary
+from .method import DEPLOYERS, LOCAL, NODES, OPERATORS, READERS, STACK_READERS, ServedBy, ServerStream, Unary
 
 
 class ControlService:
     """The control API, for people and tools."""
 
     name = "covey.v1.Control"
-    get_cluster = Unary(pb.GetClusterRequest, pb.GetClusterResponse, READERS, ServedBy.UP_TO_DATE)
+    get_cluster = Unary(pb.GetClusterRequest, pb.GetClusterResponse, STACK_READERS, ServedBy.UP_TO_DATE)
     update_cluster = Unary(pb.UpdateClusterRequest, pb.UpdateClusterResponse, OPERATORS)
     accept_loss = Unary(pb.AcceptLossRequest, pb.AcceptLossResponse, OPERATORS)
     resume_cluster = Unary(pb.ResumeClusterRequest, pb.ResumeClusterResponse, OPERATORS)
@@ -26,6 +26,9 @@ class ControlService:
     issue_viewer_certificate = Unary(
         pb.IssueViewerCertificateRequest, pb.IssueViewerCertificateResponse, OPERATORS
     )
+    issue_pipeline_certificate = Unary(
+        pb.IssuePipelineCertificateRequest, pb.IssuePipelineCertificateResponse, OPERATORS
+    )
     revoke_client_certificate = Unary(
         pb.RevokeClientCertificateRequest, pb.RevokeClientCertificateResponse, OPERATORS
     )
@@ -38,7 +41,7 @@ class ControlService:
         pb.GetClusterStatusRequest, pb.GetClusterStatusResponse, READERS | NODES, ServedBy.ANY
     )
     backup = ServerStream(pb.BackupRequest, pb.BackupResponse, OPERATORS, ServedBy.UP_TO_DATE)
-    list_nodes = ServerStream(pb.ListNodesRequest, pb.ListNodesResponse, READERS, ServedBy.UP_TO_DATE)
+    list_nodes = ServerStream(pb.ListNodesRequest, pb.ListNodesResponse, STACK_READERS, ServedBy.UP_TO_DATE)
     list_volume_locations = ServerStream(
         pb.ListVolumeLocationsRequest, pb.ListVolumeLocationsResponse, READERS, ServedBy.UP_TO_DATE
     )
@@ -53,13 +56,14 @@ class ControlService:
     remove_node = Unary(pb.RemoveNodeRequest, pb.RemoveNodeResponse, OPERATORS)
     create_service = Unary(pb.CreateServiceRequest, pb.CreateServiceResponse, OPERATORS)
     list_services = ServerStream(
-        pb.ListServicesRequest, pb.ListServicesResponse, READERS, ServedBy.UP_TO_DATE
+        pb.ListServicesRequest, pb.ListServicesResponse, STACK_READERS, ServedBy.UP_TO_DATE
     )
-    get_service = Unary(pb.GetServiceRequest, pb.GetServiceResponse, READERS, ServedBy.UP_TO_DATE)
+    get_service = Unary(pb.GetServiceRequest, pb.GetServiceResponse, STACK_READERS, ServedBy.UP_TO_DATE)
     update_service = Unary(pb.UpdateServiceRequest, pb.UpdateServiceResponse, OPERATORS)
+    update_service_image = Unary(pb.UpdateServiceImageRequest, pb.UpdateServiceImageResponse, DEPLOYERS)
     remove_service = Unary(pb.RemoveServiceRequest, pb.RemoveServiceResponse, OPERATORS)
-    roll_back_service = Unary(pb.RollBackServiceRequest, pb.RollBackServiceResponse, OPERATORS)
-    promote_service = Unary(pb.PromoteServiceRequest, pb.PromoteServiceResponse, OPERATORS)
+    roll_back_service = Unary(pb.RollBackServiceRequest, pb.RollBackServiceResponse, DEPLOYERS)
+    promote_service = Unary(pb.PromoteServiceRequest, pb.PromoteServiceResponse, DEPLOYERS)
     stop_service = Unary(pb.StopServiceRequest, pb.StopServiceResponse, OPERATORS)
     start_service = Unary(pb.StartServiceRequest, pb.StartServiceResponse, OPERATORS)
     start_service_empty = Unary(pb.StartServiceEmptyRequest, pb.StartServiceEmptyResponse, OPERATORS)
@@ -70,26 +74,30 @@ class ControlService:
     change_one_off = Unary(pb.ChangeOneOffRequest, pb.ChangeOneOffResponse, OPERATORS)
     plan_service = Unary(pb.PlanServiceRequest, pb.PlanServiceResponse, OPERATORS, ServedBy.UP_TO_DATE)
     check_image = Unary(pb.CheckImageRequest, pb.CheckImageResponse, OPERATORS, ServedBy.UP_TO_DATE)
-    explain_scaling = Unary(pb.ExplainScalingRequest, pb.ExplainScalingResponse, READERS)
-    explain_service = Unary(pb.ExplainServiceRequest, pb.ExplainServiceResponse, READERS, ServedBy.UP_TO_DATE)
+    explain_scaling = Unary(pb.ExplainScalingRequest, pb.ExplainScalingResponse, STACK_READERS)
+    explain_service = Unary(
+        pb.ExplainServiceRequest, pb.ExplainServiceResponse, STACK_READERS, ServedBy.UP_TO_DATE
+    )
     list_revisions = ServerStream(
-        pb.ListRevisionsRequest, pb.ListRevisionsResponse, READERS, ServedBy.UP_TO_DATE
+        pb.ListRevisionsRequest, pb.ListRevisionsResponse, STACK_READERS, ServedBy.UP_TO_DATE
     )
     watch_service = ServerStream(
-        pb.WatchServiceRequest, pb.WatchServiceResponse, READERS, ServedBy.UP_TO_DATE
+        pb.WatchServiceRequest, pb.WatchServiceResponse, STACK_READERS, ServedBy.UP_TO_DATE
     )
     deploy_stack = Unary(pb.DeployStackRequest, pb.DeployStackResponse, OPERATORS)
-    list_tasks = ServerStream(pb.ListTasksRequest, pb.ListTasksResponse, READERS, ServedBy.UP_TO_DATE)
+    list_tasks = ServerStream(pb.ListTasksRequest, pb.ListTasksResponse, STACK_READERS, ServedBy.UP_TO_DATE)
     create_network = Unary(pb.CreateNetworkRequest, pb.CreateNetworkResponse, OPERATORS)
     list_networks = ServerStream(
-        pb.ListNetworksRequest, pb.ListNetworksResponse, READERS, ServedBy.UP_TO_DATE
+        pb.ListNetworksRequest, pb.ListNetworksResponse, STACK_READERS, ServedBy.UP_TO_DATE
     )
-    get_network = ServerStream(pb.GetNetworkRequest, pb.GetNetworkResponse, READERS, ServedBy.UP_TO_DATE)
+    get_network = ServerStream(
+        pb.GetNetworkRequest, pb.GetNetworkResponse, STACK_READERS, ServedBy.UP_TO_DATE
+    )
     remove_network = Unary(pb.RemoveNetworkRequest, pb.RemoveNetworkResponse, OPERATORS)
-    inspect_network = ServerStream(pb.InspectNetworkRequest, pb.InspectNetworkResponse, READERS)
+    inspect_network = ServerStream(pb.InspectNetworkRequest, pb.InspectNetworkResponse, STACK_READERS)
     create_file = Unary(pb.CreateFileRequest, pb.CreateFileResponse, OPERATORS)
-    list_files = ServerStream(pb.ListFilesRequest, pb.ListFilesResponse, READERS, ServedBy.UP_TO_DATE)
-    get_file = Unary(pb.GetFileRequest, pb.GetFileResponse, READERS, ServedBy.UP_TO_DATE)
+    list_files = ServerStream(pb.ListFilesRequest, pb.ListFilesResponse, STACK_READERS, ServedBy.UP_TO_DATE)
+    get_file = Unary(pb.GetFileRequest, pb.GetFileResponse, STACK_READERS, ServedBy.UP_TO_DATE)
     update_file = Unary(pb.UpdateFileRequest, pb.UpdateFileResponse, OPERATORS)
     remove_file = Unary(pb.RemoveFileRequest, pb.RemoveFileResponse, OPERATORS)
     watch_changes = ServerStream(

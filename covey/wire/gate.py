@@ -24,12 +24,12 @@ from .authorization import authorize
 from .method import (
     CERTIFIED_PEOPLE,
     NODES,
+    RESTRICTED,
     Bidirectional,
     Binding,
     Caller,
     ClientStream,
     Method,
-    Role,
     ServedBy,
     ServerStream,
     Unary,
@@ -67,14 +67,14 @@ class _Call:
     context: Any
 
     def requests(self, requests: AsyncIterable[Any]) -> AsyncIterable[Any]:
-        """Pass on a stream of requests. Those of a viewer are authorized one by one."""
+        """Pass on a stream of requests. Those of a viewer or pipeline are authorized one by one."""
         requests = received(self.method, requests)
         return requests if self.caller.role in NODES else self._checked(requests)
 
     async def _checked(self, requests: AsyncIterable[Any]) -> AsyncIterator[Any]:
         is_first = True
         async for request in requests:
-            if self.caller.role is Role.VIEWER:
+            if self.caller.role in RESTRICTED:
                 with _refusal_logged(self.context):
                     authorize(self.caller, self.method, request)
             if is_first:
@@ -85,7 +85,7 @@ class _Call:
     def shown(self, response: Any) -> Any:
         """Return what the caller gets of a response."""
         self.line.answered(response)
-        return for_viewer(response) if self.caller.role is Role.VIEWER else response
+        return for_viewer(response) if self.caller.role in RESTRICTED else response
 
 
 def _is_not_about_a_lost_status(record: logging.LogRecord) -> bool:
@@ -119,7 +119,7 @@ def _admitted(
         with _refusal_logged(context):
             caller = identify(context, method)
             authorize(caller, method, asked if has_one_request else None)
-        if caller.role is Role.VIEWER:
+        if caller.role in RESTRICTED:
             shares = gate.streams if isinstance(method, ServerStream) else gate.calls
             stack.enter_context(shares.take(caller.serial))
         log.debug("%s calls %s", caller, method.name)

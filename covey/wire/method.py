@@ -21,11 +21,16 @@ class Role(Enum):
     LOCAL = "local"  # root on this host, through a unix socket
     OPERATOR = "operator"  # a person on another machine, with a client certificate
     VIEWER = "viewer"  # the same, with a certificate that only reads
+    PIPELINE = "pipeline"  # the same, with one that reads one stack and changes its images
 
 
 OPERATORS = frozenset({Role.LOCAL, Role.MANAGER, Role.OPERATOR})
 READERS = OPERATORS | {Role.VIEWER}  # only for what changes nothing, and shows no secret, token, key or file
-CERTIFIED_PEOPLE = frozenset({Role.OPERATOR, Role.VIEWER})
+# `manager.api.pipelines` must keep each method of these two within the caller's stack.
+STACK_READERS = READERS | {Role.PIPELINE}
+DEPLOYERS = OPERATORS | {Role.PIPELINE}
+RESTRICTED = frozenset({Role.VIEWER, Role.PIPELINE})
+CERTIFIED_PEOPLE = RESTRICTED | {Role.OPERATOR}
 NODES = frozenset({Role.WORKER, Role.MANAGER})
 MANAGERS = frozenset({Role.MANAGER})
 LOCAL = frozenset({Role.LOCAL})
@@ -61,6 +66,7 @@ class Caller(Struct, frozen=True):
     certificate: str = ""
     response_metadata: dict[str, str] = {}
     wants_relay: bool = False  # an agent cannot reach the leader; never set with `via`
+    stack: str = ""  # of a pipeline
 
     def __str__(self) -> str:
         """Name the caller in a log line or a refusal."""

@@ -21,11 +21,13 @@ from covey.v1 import (
 from .control_service import ControlService as ControlService
 from .method import (
     ANYONE,
+    DEPLOYERS,
     LOCAL,
     MANAGERS,
     NODES,
     OPERATORS,
     READERS,
+    STACK_READERS,
     Bidirectional,
     ClientStream,
     Method,
@@ -80,7 +82,7 @@ class LogsService:
     """Reads the logs of tasks."""
 
     name = "covey.v1.Logs"
-    read_logs = ServerStream(logs_pb2.ReadLogsRequest, logs_pb2.ReadLogsResponse, READERS)
+    read_logs = ServerStream(logs_pb2.ReadLogsRequest, logs_pb2.ReadLogsResponse, STACK_READERS)
 
 
 class LogBrokerService:
@@ -97,7 +99,7 @@ class NodeCallsService:
 
     name = "covey.v1.NodeCalls"
     call_node = Bidirectional(
-        node_calls_pb2.NodeCallRequest, node_calls_pb2.NodeCallResponse, READERS, ServedBy.ANY
+        node_calls_pb2.NodeCallRequest, node_calls_pb2.NodeCallResponse, STACK_READERS, ServedBy.ANY
     )
 
 
@@ -123,23 +125,23 @@ class ClusterImagesService:
     list_cluster_images = ServerStream(
         cluster_images_pb2.ListClusterImagesRequest,
         cluster_images_pb2.ListClusterImagesResponse,
-        READERS,
+        STACK_READERS,
         ServedBy.UP_TO_DATE,
     )
     begin_image_load = Unary(
-        cluster_images_pb2.BeginImageLoadRequest, cluster_images_pb2.BeginImageLoadResponse, OPERATORS
+        cluster_images_pb2.BeginImageLoadRequest, cluster_images_pb2.BeginImageLoadResponse, DEPLOYERS
     )
     finish_image_load = Unary(
-        cluster_images_pb2.FinishImageLoadRequest, cluster_images_pb2.FinishImageLoadResponse, OPERATORS
+        cluster_images_pb2.FinishImageLoadRequest, cluster_images_pb2.FinishImageLoadResponse, DEPLOYERS
     )
-    tag_image = Unary(cluster_images_pb2.TagImageRequest, cluster_images_pb2.TagImageResponse, OPERATORS)
+    tag_image = Unary(cluster_images_pb2.TagImageRequest, cluster_images_pb2.TagImageResponse, DEPLOYERS)
     untag_image = Unary(
         cluster_images_pb2.UntagImageRequest, cluster_images_pb2.UntagImageResponse, OPERATORS
     )
     read_image_blob = ServerStream(
         cluster_images_pb2.ReadImageBlobRequest,
         cluster_images_pb2.ReadImageBlobResponse,
-        READERS | NODES,
+        STACK_READERS | NODES,
         ServedBy.ANY,
     )
     list_held_images = ServerStream(
@@ -158,7 +160,7 @@ class RouteCertificatesService:
     list_route_certificates = Unary(
         route_certificates_pb2.ListRouteCertificatesRequest,
         route_certificates_pb2.ListRouteCertificatesResponse,
-        READERS,
+        STACK_READERS,
         ServedBy.UP_TO_DATE,
     )
     get_route_root = Unary(

@@ -353,6 +353,7 @@ def rpcs_page() -> str:
     lines += [
         "| viewer | the same, [only for reading](../how-to/operate-from-another-machine.md#certificates-that-only-read) |"
     ]
+    lines += ["| pipeline | the same, [for the images of one stack](../how-to/deploy-from-a-pipeline.md) |"]
     lines += ["| anyone | hosts without a certificate, on the port for joining |", ""]
     lines += ["| Service | Method | Kind | Roles |", "|---|---|---|---|"]
     for service in SERVICES:

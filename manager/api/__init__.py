@@ -9,6 +9,7 @@ agents, registries or a CA is here. A subject is one module, or a package with a
 * `node_calls` passes `exec`, `cp` and their like on to agents; `images` the images that the cluster keeps.
 * `registries` asks registries, and has the cluster's logins there.
 * `autolock`, `certificates` (of routes), `remote_access` (of people) and `root_rotation` have keys and certificates.
+* `pipelines` keeps the calls of a pipeline within its stack.
 * `forwarding` passes a call on to the leader, if only the leader can answer it.
 
 All of this may use `manager.control` and everything below it. Only `manager.manager` uses it.

@@ -44,7 +44,7 @@ from covey.v1.node_calls_pb2 import (
     WatchCallResponse,
 )
 from covey.wire.codec import to_message
-from covey.wire.method import Binding, Caller, Role, bind
+from covey.wire.method import RESTRICTED, Binding, Caller, Role, bind
 from covey.wire.services import NodeCallBrokerService, NodeCallsService
 from manager.api.forwarding import Forwarding
 from manager.api.registries.logins import find_login
@@ -130,7 +130,7 @@ class NodeCallServer:
         if first.HasField("push_image"):
             self._add_login(first.push_image)
         first.caller = str(caller)
-        first.viewer = caller.serial if caller.role is Role.VIEWER else ""
+        first.viewer = caller.serial if caller.role in RESTRICTED else ""
         answered = asyncio.get_running_loop().create_future()
         call = _HeldCall(first.node_id, _with_first(first, source), answered)
         if first.pull_image.from_cluster:

@@ -8,13 +8,16 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.stable_revision import current_revision
 from covey.errors import AlreadyExists, NotFound, ResourceExhausted
 from covey.model.address import is_server_name
-from covey.model.objects import ClientCertificate, Cluster
+from covey.model.objects import ClientCertificate, Cluster, Service
 from covey.model.quantity import duration_text
+from covey.model.stacks import stack_of
 from covey.validation.errors import check_name, invalid
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
+from manager.store.view import View
 
 _HOUR_NS = 3_600 * 1_000_000_000
 _OWN_DOMAIN = ".covey.internal"  # by which clients know managers
@@ -26,6 +29,14 @@ def check_request(name: str, lifetime_ns: int) -> None:
     most_h = limits.client_certificate_days_max * 24
     if not _HOUR_NS <= lifetime_ns <= most_h * _HOUR_NS:
         raise invalid("expiry", duration_text(lifetime_ns), f"is out of range; use 1h to {most_h}h")
+
+
+def check_stack(view: View, stack: str) -> None:
+    """Check the stack of a pipeline. One that is mistyped could later become somebody else's."""
+    if not stack or all(
+        stack_of(current_revision(view, each).spec.labels) != stack for each in view.all(Service)
+    ):
+        raise NotFound(f"there is no stack {stack[:200]!r}; deploy it first, or see `covey stack ls`")
 
 
 def add_certificate(draft: Draft, added: ClientCertificate, now_ns: int) -> None:

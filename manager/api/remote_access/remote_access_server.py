@@ -6,7 +6,7 @@ import time
 
 from covey import limits
 from covey.errors import Bug
-from covey.feature_level import CLIENT_CERTIFICATES, VIEWERS
+from covey.feature_level import CLIENT_CERTIFICATES, PIPELINES, VIEWERS
 from covey.identity import RootAuthority
 from covey.identity.remote_certificates import find_operator, read_operator, sign_operator, sign_server
 from covey.model.objects import ClientCertificate, Cluster
@@ -21,7 +21,13 @@ from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
 
-from .client_certificates import add_certificate, check_request, check_server_names, revoke_certificate
+from .client_certificates import (
+    add_certificate,
+    check_request,
+    check_server_names,
+    check_stack,
+    revoke_certificate,
+)
 
 _DAY_NS = 24 * 3_600 * 1_000_000_000
 
@@ -39,6 +45,7 @@ class RemoteAccessServer:
         return [
             bind(ControlService.issue_client_certificate, self._issue_client),
             bind(ControlService.issue_viewer_certificate, self._issue_viewer),
+            bind(ControlService.issue_pipeline_certificate, self._issue_pipeline),
             bind(ControlService.revoke_client_certificate, self._revoke_client),
             bind(ControlService.issue_server_certificate, self._issue_server),
         ]
@@ -60,10 +67,19 @@ class RemoteAccessServer:
         issued = await self._issue(request.certificate, caller, ClientRole.VIEWER)
         return pb.IssueViewerCertificateResponse(certificate=issued)
 
+    async def _issue_pipeline(
+        self, request: pb.IssuePipelineCertificateRequest, caller: Caller
+    ) -> pb.IssuePipelineCertificateResponse:
+        self._require_feature(*PIPELINES)
+        check_stack(self._store, request.stack)
+        issued = await self._issue(request.certificate, caller, ClientRole.VIEWER, request.stack)
+        return pb.IssuePipelineCertificateResponse(certificate=issued)
+
     async def _issue(
-        self, request: pb.IssueClientCertificateRequest, caller: Caller, role: ClientRole
+        self, request: pb.IssueClientCertificateRequest, caller: Caller, role: ClientRole, stack: str = ""
     ) -> pb.IssueClientCertificateResponse:
-        lifetime_ns = request.lifetime_ns or limits.client_certificate_days * _DAY_NS
+        days = limits.pipeline_certificate_days if stack else limits.client_certificate_days
+        lifetime_ns = request.lifetime_ns or days * _DAY_NS
         check_request(request.name, lifetime_ns)
         cluster, now_ns = get_cluster(self._store), time.time_ns()
         signed = sign_operator(
@@ -74,12 +90,15 @@ class RemoteAccessServer:
             now_ns,
             lifetime_ns,
             role,
+            is_pipeline=bool(stack),
         )
         content = read_operator(signed)
         if content is None:
             raise Bug("a client certificate was signed that is none")
         author = author_of(self._store, caller, self._node_id)
-        made = ClientCertificate(request.name, content.serial, now_ns, content.not_after_ns, author, role)
+        made = ClientCertificate(
+            request.name, content.serial, now_ns, content.not_after_ns, author, role, stack
+        )
 
         def add(draft: Draft) -> None:
             require_lasting_root(draft, cluster.root_ca)

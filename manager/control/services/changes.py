@@ -146,6 +146,13 @@ def update_service(
     draft.put(service)
 
 
+def with_image(spec: ServiceSpec, image: str) -> ServiceSpec:
+    """Return a spec with an image that has yet to be looked up."""
+    container = replace(spec.task.container, image=image, image_digest="", image_from_cluster=False)
+    placement = replace(spec.task.placement, platforms=())
+    return replace(spec, task=replace(spec.task, container=container, placement=placement))
+
+
 def _with_serving_number(view: View, service: Service, spec: ServiceSpec) -> ServiceSpec:
     """Return a spec that turns autoscaling on with at least the replicas that serve. A candidate may have had fewer."""
     if not scales_itself(spec) or scales_itself(current_revision(view, service).spec):

@@ -98,7 +98,7 @@ def author_of(view: View, caller: Caller, own_node_id: str) -> str:
     """
     if caller.role is Role.LOCAL:
         name = f"root on {name_of_node(view, caller.via or own_node_id) or 'this host'}"
-    elif caller.role is Role.OPERATOR:
+    elif caller.certificate:
         name = f"certificate {caller.certificate}"
     else:
         name = f"{caller.role.value} {name_of_node(view, caller.node_id)}".rstrip()

@@ -10,12 +10,14 @@ from random import Random
 
 from covey import limits
 from covey.derived.stable_revision import current_revision, stable_revision
-from covey.errors import NotFound, Unavailable
+from covey.errors import FailedPrecondition, NotFound, Unavailable
+from covey.feature_level import FEATURE_LEVEL
 from covey.io.waiting import give_way
 from covey.model import difference
 from covey.model.objects import Network, Revision, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.v1 import control_pb2 as pb
+from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -71,6 +73,7 @@ class ServiceServer:
             bind(ControlService.list_services, self._list_services),
             bind(ControlService.get_service, self._get_service),
             bind(ControlService.update_service, self._update_service),
+            bind(ControlService.update_service_image, self._update_service_image),
             bind(ControlService.remove_service, self._remove_service),
             bind(ControlService.roll_back_service, self._roll_back_service),
             bind(ControlService.promote_service, self._promote_service),
@@ -133,6 +136,23 @@ class ServiceServer:
         if spec.autoscale is not None and (service := self._store.get(Service, request.service_id)):
             warnings += kept_replicas_warnings(spec, current_revision(self._store, service).spec)
         return pb.UpdateServiceResponse(warnings=warnings)
+
+    async def _update_service_image(
+        self, request: pb.UpdateServiceImageRequest, caller: Caller
+    ) -> pb.UpdateServiceImageResponse:
+        present = current_revision(self._store, service := find_service(self._store, request.service_id)).spec
+        spec = changes.with_image(details.without_credentials(present), request.image)
+        update = pb.UpdateServiceRequest(
+            service_id=service.id,
+            version=request.version,
+            spec=to_message(spec, specs_pb2.ServiceSpec),
+            resolve_image=True,
+            feature_level=FEATURE_LEVEL,
+        )
+        # Nobody reads a pipeline's warnings, and with the tag's last image it would seem to have deployed.
+        if problem := await self._specs.image_problem(update.spec, service.id):
+            raise FailedPrecondition(f"{service.name} keeps its image: {problem}")
+        return pb.UpdateServiceImageResponse(warnings=(await self._update_service(update, caller)).warnings)
 
     def _author(self, draft: Draft, caller: Caller) -> str:
         return details.author_of(draft, caller, self._node_id)

@@ -208,7 +208,7 @@ def test_the_next_leader_checks_and_removes_the_records(dev: SeveralManagers, tm
     prefix = namespaces.command(dev.paths.netns(OUTSIDE), ())
     with (
         using_dns(dev, tmp_path) as (pebble, names),
-        run_name_server(tmp_path / "2", HERE, 5310, prefix) as late,
+        run_name_server(tmp_path / "2", HERE, 9510, prefix) as late,
     ):
         both = f"{names.address} {late.address}"
         zones = names.section("shop.test", name_servers=both) + names.section(

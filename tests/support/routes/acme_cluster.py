@@ -87,7 +87,7 @@ def using_dns(dev: DevCluster, folder: Path) -> Iterator[tuple[Pebble, NameServe
     """Run a CA that finds no address for any name, and turn ACME on with the secret `zones` for shop.test."""
     prefix = namespaces.command(dev.paths.netns(OUTSIDE), ())
     with ExitStack() as stack:
-        names = stack.enter_context(run_name_server(folder, HERE, 5300, prefix))
+        names = stack.enter_context(run_name_server(folder, HERE, 9500, prefix))
         pebble = _start_pebble(dev, stack, folder, names.address, 86_400)
         (folder / "zones").write_text(names.section("shop.test"))
         dev.covey("secret", "create", "zones", str(folder / "zones"))

@@ -81,11 +81,14 @@ def run_name_server(folder: Path, host: str, port: int, prefix: Sequence[str] = 
         *_SETTINGS.split(),
         f"gsqlite3-database={server.database}",
         f"api-key={TOKEN}",
-        f"socket-dir={folder}",
+        "socket-dir=.",  # the whole path may be too long for a socket
     ]
     settings += [f"local-address={server.address}", f"webserver-address={host}", f"webserver-port={port + 1}"]
     (folder / "pdns.conf").write_text("\n".join(settings))
-    with running([*prefix, "/usr/sbin/pdns_server", f"--config-dir={folder}"], log := folder / "pdns.log"):
+    with running(
+        [*prefix, "env", "-C", str(folder), "/usr/sbin/pdns_server", f"--config-dir={folder}"],
+        log := folder / "pdns.log",
+    ):
         ask = [*prefix, "dig", "-r", f"@{host}", "-p", str(port), "+tcp", "+tries=1", ZONES[0], "SOA"]
         wait_until(
             "PowerDNS to answer",

@@ -15,6 +15,7 @@ from covey.client import certificate_files
 from covey.client.certificate_files import CertificateFiles
 from covey.client.cluster import connect
 from covey.client.host import Host
+from covey.client.pipelines import issue_pipeline_certificate
 from covey.errors import FailedPrecondition
 from covey.identity import create_request, new_key
 from covey.model.objects import ClientCertificate
@@ -31,6 +32,7 @@ _DAY_NS = 24 * 3_600 * 1_000_000_000
         "covey cluster client-certificate anna",
         "covey cluster client-certificate --expiry 720h --directory ~/.covey anna",
         "covey cluster client-certificate --role viewer dashboard",
+        "covey cluster client-certificate --deploys shop shop-ci",
         "covey cluster client-certificate --revoke anna",
         "covey cluster client-certificate",
     ),
@@ -45,12 +47,19 @@ _DAY_NS = 24 * 3_600 * 1_000_000_000
     "--expiry",
     "lifetime_ns",
     type=ParsedType("duration", duration_ns),
-    help=f"Validity period, such as 720h. [default: {limits.client_certificate_days * 24}h]",
+    help=f"Validity period, such as 720h. [default: {limits.client_certificate_days * 24}h; "
+    f"with --deploys {limits.pipeline_certificate_days * 24}h]",
 )
 @click.option(
     "--role",
     type=EnumChoice(ClientRole),
     help="An operator may do everything. A viewer only reads, and gets no secrets, tokens or files. [default: operator]",
+)
+@click.option(
+    "--deploys",
+    "stack",
+    metavar="STACK",
+    help="Make it for a pipeline, which only reads this stack and changes its images.",
 )
 @click.option(
     "--revoke", is_flag=True, help="Revoke the certificate NAME at once, also for open connections."
@@ -63,6 +72,7 @@ def client_certificate(
     directory: Path | None,
     lifetime_ns: int | None,
     role: ClientRole | None,
+    stack: str | None,
     revoke: bool,
     form: str | ListTemplate,
 ) -> None:
@@ -71,25 +81,32 @@ def client_certificate(
     Whoever has the files of an operator owns the cluster, like root on a manager. They work with `covey -H tcp://HOST`
     and with the docker command. Without NAME, list the certificates that are valid.
     """
-    creating = directory is not None or lifetime_ns is not None or role is not None
+    if stack is not None and (not stack or role is not None):
+        raise click.UsageError("--deploys needs the name of a stack, and takes no --role")
+    creating = any(each is not None for each in (directory, lifetime_ns, role, stack))
     if (revoke and creating) or (name is None and (revoke or creating)):
         raise click.UsageError(
-            "use NAME with --directory, --expiry and --role, NAME with --revoke, or nothing"
+            "use NAME with --directory, --expiry and --role or --deploys, NAME with --revoke, or nothing"
         )
     if name is None:
         _print_valid(host, form)
     elif revoke:
         _revoke(host, name)
     else:
-        _create(host, name, directory or Path(name), lifetime_ns, role or ClientRole.OPERATOR)
+        _create(host, name, directory or Path(name), lifetime_ns, role or ClientRole.OPERATOR, stack)
 
 
-def _create(host: Host, name: str, directory: Path, lifetime_ns: int | None, role: ClientRole) -> None:
+def _create(
+    host: Host, name: str, directory: Path, lifetime_ns: int | None, role: ClientRole, stack: str | None
+) -> None:
     async def work(reserved: Path) -> None:
         key = new_key()
         async with connect(host) as manager:
-            certificate, root = await manager.issue_client_certificate(
-                name, create_request(key), lifetime_ns or 0, role
+            wanted = name, create_request(key), lifetime_ns or 0
+            certificate, root = await (
+                issue_pipeline_certificate(manager, *wanted, stack)
+                if stack
+                else manager.issue_client_certificate(*wanted, role)
             )
             try:
                 certificate_files.save(reserved, CertificateFiles(root, certificate, key))
@@ -104,11 +121,14 @@ def _create(host: Host, name: str, directory: Path, lifetime_ns: int | None, rol
         raise FailedPrecondition(f"cannot write to {directory}: {error.strerror or error}") from error
     path = directory.absolute()
     may = "owns the cluster" if role is ClientRole.OPERATOR else "can read settings, variables and logs"
+    if stack:
+        may = f"chooses the images of stack {stack}, and so has its secrets and data"
     echo(f"{directory}: ca.pem, cert.pem and key.pem. Whoever has these files {may}.\n")
     echo("To use them on another machine, copy the directory there, and set:\n")
-    echo(f"    export COVEY_HOST=tcp://MANAGER {certificate_files.VARIABLE}={path}\n")
-    echo("For the docker command, if the manager has a docker-address:\n")
-    echo(f"    export DOCKER_HOST=tcp://MANAGER:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={path}")
+    echo(f"    export COVEY_HOST=tcp://MANAGER {certificate_files.VARIABLE}={path}")
+    if not stack:
+        echo("\nFor the docker command, if the manager has a docker-address:\n")
+        echo(f"    export DOCKER_HOST=tcp://MANAGER:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={path}")
 
 
 def _revoke(host: Host, name: str) -> None:
@@ -133,7 +153,7 @@ def _print_valid(host: Host, form: str | ListTemplate) -> None:
             text.ago(each.created_at_ns, now_ns),
             f"in {age((each.expires_at_ns - now_ns) / 1e9)}",
             each.issued_by,
-            each.role.name.lower(),
+            f"deploys {each.stack}" if each.stack else each.role.name.lower(),
         )
         for each in valid
     ]

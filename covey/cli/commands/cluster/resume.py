@@ -17,8 +17,8 @@ from covey.wire.services import ControlService
 def resume(host: Host) -> None:
     """Resume what is paused after a restore of the cluster.
 
-    A restored cluster makes no scheduled backups, sends no notifications and calls no heartbeat URL, so that a drill
-    disturbs nobody. Run this only in the cluster that serves your users.
+    A restored cluster makes no scheduled backups, sends no notifications, calls no heartbeat URL and changes no DNS
+    record, so that a drill disturbs nobody. Run this only in the cluster that serves your users.
     """
 
     async def work() -> pb.ResumeClusterResponse:

@@ -84,7 +84,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
 
     async def work() -> None:
         async with connect(host) as cluster:
-            await warn_of_cluster(cluster)
+            await warn_of_cluster(host, cluster)
             nodes = await cluster.nodes()
             managers = await _managers(cluster)
             left = await _left(cluster, nodes)

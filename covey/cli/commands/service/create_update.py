@@ -20,6 +20,7 @@ from covey.cli.spec.apply_options import create_spec, missing_removals, update_s
 from covey.cli.wait_for import WaitTarget, wait_for
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
+from covey.client.pipelines import is_pipeline, update_image
 from covey.client.retry import retry_on_conflict, under_free_name
 from covey.client.views import ServiceDetail
 from covey.errors import NotFound
@@ -93,7 +94,7 @@ def create(host: Host, /, **options: Any) -> None:
 
     async def work() -> WaitTarget | None:
         async with connect(host) as cluster:
-            await warn_of_cluster(cluster)
+            await warn_of_cluster(host, cluster)
 
             async def act(spec: ServiceSpec) -> WaitTarget | None:
                 if options["planned"]:
@@ -175,7 +176,9 @@ def update(host: Host, /, service: str, **options: Any) -> None:
 
     async def work() -> WaitTarget:
         async with connect(host) as cluster:
-            return await retry_on_conflict(lambda: _update(cluster, service, chosen))
+            asked = {name for name, value in chosen.items() if value or name not in LEFT_TO_US}
+            only_image = asked - {"detach", "quiet"} == {"image"} and is_pipeline(host)
+            return await retry_on_conflict(lambda: _update(cluster, service, chosen, only_image))
 
     if options["planned"]:
         run(plan)
@@ -198,12 +201,16 @@ def _check_alone(chosen: Mapping[str, Any], options: Mapping[str, Any]) -> None:
         )
 
 
-async def _update(cluster: ClusterClient, service: str, chosen: dict[str, Any]) -> WaitTarget:
+async def _update(
+    cluster: ClusterClient, service: str, chosen: dict[str, Any], only_image: bool
+) -> WaitTarget:
     before = await cluster.get_service(service)
     (new, notes), force = await _changed(cluster, before, chosen), "force" in chosen
     version = before.service.meta.version
     print_warnings(
-        await cluster.update_service(before.service.id, version, new, _resolves(chosen), force=force)
+        await update_image(cluster, before.service.id, version, chosen["image"])
+        if only_image
+        else await cluster.update_service(before.service.id, version, new, _resolves(chosen), force=force)
     )
     after = await cluster.get_service(before.service.id)
     print_notes(notes)

@@ -67,7 +67,7 @@ def ls(host: Host, filters: Filters, form: str | ListTemplate, quiet: bool) -> N
 
     async def work() -> None:
         async with connect(host) as cluster:
-            await warn_of_cluster(cluster)
+            await warn_of_cluster(host, cluster)
             found = await cluster.services()
         print_service_list(found, filters, form, quiet=quiet)
 

@@ -201,7 +201,7 @@ def send_stack(
 
     async def work() -> StackDeployment:
         async with connect(host) as cluster:
-            await warn_of_cluster(cluster)
+            await warn_of_cluster(host, cluster)
             # A stack of this name may just have been removed. Its networks stay until its last tasks have ended.
             await wait_for_networks(cluster, {network.name for network in specs.networks})
             await check_external(cluster, specs)

@@ -65,7 +65,7 @@ def ls(host: Host, form: str | ListTemplate) -> None:
 
     async def work() -> None:
         async with connect(host) as cluster:
-            await warn_of_cluster(cluster)
+            await warn_of_cluster(host, cluster)
             found = await cluster.services()
         counts = Counter(stack_of(item.revision.spec.labels) for item in found)
         shown = [(name, str(count)) for name, count in sorted(counts.items()) if name]
