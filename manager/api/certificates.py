@@ -205,11 +205,11 @@ class CertificateServer:
         if wanted.dns_secret:
             self._require_feature(*DNS_CHALLENGES)
         secret = _dns_secret(self._store, wanted)
-        fault = await check_zones(zones_in(self._store, secret.id)) if secret else None
-        registered = fault or await call_ca(lambda client: client.register(wanted, key_pem))
+        if secret and (fault := await check_zones(zones_in(self._store, secret.id))):
+            raise self._unchanged(fault)
+        registered = await call_ca(lambda client: client.register(wanted, key_pem))
         if isinstance(registered, CallFailed):
-            problem = problems.of_registration(self._store, registered)
-            raise FailedPrecondition(f"nothing was changed, because {problem_text(problem)}")
+            raise self._unchanged(registered)
         author = author_of(self._store, caller, self._node_id)
         settings = replace(registered.settings, agreed_by=author, agreed_at_ns=time.time_ns())
         account = replace(registered, settings=settings)
@@ -221,6 +221,10 @@ class CertificateServer:
 
         await self._store.update(enable)
         return pb.EnableAcmeResponse(settings=to_message(settings, objects_pb2.AcmeSettings))
+
+    def _unchanged(self, failure: CallFailed) -> FailedPrecondition:
+        problem = problems.of_registration(self._store, failure)
+        return FailedPrecondition(f"nothing was changed, because {problem_text(problem)}")
 
     async def _disable_acme(self, request: pb.DisableAcmeRequest, caller: Caller) -> pb.DisableAcmeResponse:
         if find_account(self._store) is not None:

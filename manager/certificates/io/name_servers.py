@@ -25,7 +25,7 @@ QUERY_TIMEOUT_S = 4.0
 UPDATE_TIMEOUT_S = 10.0
 CNAMES_MAX = 8
 
-_FAILURES = (dns.exception.DNSException, OSError, EOFError)
+_FAILURES = (dns.exception.DNSException, OSError, EOFError, ValueError)
 
 
 async def _servers(zone: DnsZone) -> Sequence[str]:
