@@ -42,7 +42,7 @@ from manager.api.forwarding.relay import relaying
 from manager.api.images.declared_volumes import DeclaredVolumes
 from manager.api.images.image_server import ImageServer
 from manager.api.logs.logs_server import LogsServer
-from manager.api.pipelines.confinement import Confinement
+from manager.api.pipelines.confinement import StackConfinement
 from manager.api.registries.image_lookups import ImageLookups
 from manager.api.registries.login_server import LoginServer
 from manager.api.registries.logins import find_login
@@ -220,7 +220,7 @@ class _Manager:
         bindings += UnlockKeyServer(self._store, self._key_reporter).bindings()
         bindings = [*self._notifications.checking_urls(bindings), *self._notifications.bindings()]
         bindings += [*self._remote_access.bindings(), *self._node_calls.people_bindings()]
-        confinement = Confinement(self._store, self._node_calls.call_for_manager)
+        confinement = StackConfinement(self._store, self._node_calls.call_for_manager)
         return self._forwarding.wrap(confinement.wrap([*bindings, *self._logs.reader_bindings()]))
 
     def _node_bindings(self) -> list[Binding]:

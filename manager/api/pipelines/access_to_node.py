@@ -13,7 +13,7 @@ from covey.model.objects import Revision, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind
 from covey.model.volumes import is_shared, mounted_type
-from manager.store.view import BY_SERVICE, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_SERVICE, BY_VOLUME, View
 
 _TIME_ZONE = ("/etc/localtime", "/etc/timezone")
 
@@ -25,10 +25,18 @@ def specs_in_force(view: View, service: Service) -> list[ServiceSpec]:
 
 def access_to_node(view: View, service: Service) -> str:
     """Name the first such setting of a service; nothing if it has none."""
-    for spec in specs_in_force(view, service):
+    for spec in _with_owners(view, service):
         if found := next(_settings(spec), ""):
-            return found
+            return found if spec.name == service.name else f"as a sidecar of {spec.name}"
     return ""
+
+
+def _with_owners(view: View, service: Service) -> list[ServiceSpec]:
+    """A sidecar reaches the loopback and the sockets of its owner, so it counts as having the owner's access."""
+    own = specs_in_force(view, service)
+    names = {spec.task.network_of for spec in own} - {""}
+    owners = (each for name in sorted(names) for each in view.find(Service, BY_NAME, name))
+    return [*own, *(spec for owner in owners for spec in specs_in_force(view, owner))]
 
 
 def _settings(spec: ServiceSpec) -> Iterator[str]:
@@ -56,8 +64,9 @@ def is_of_node(options: Mapping[str, str]) -> bool:
 
 def volume_copies(view: View, service: Service) -> list[VolumeLocation]:
     """List the volumes that a service has or may get. Only their nodes know with which options they were made."""
-    found = list(view.find(VolumeLocation, BY_SERVICE, service.name))  # also if its name is a template
-    for spec in specs_in_force(view, service):
+    found = list[VolumeLocation]()
+    for spec in _with_owners(view, service):
+        found += view.find(VolumeLocation, BY_SERVICE, spec.name)  # also those whose names are templates
         for mount in spec.task.container.mounts:
             if mount.kind is MountKind.VOLUME:
                 found += view.find(VolumeLocation, BY_VOLUME, mount.source)

@@ -3,7 +3,7 @@
 # shell: wraps handlers, and asks nodes about volumes
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterable
 from contextlib import aclosing
 from typing import Any
 
@@ -11,9 +11,10 @@ from covey import limits
 from covey.errors import Unavailable
 from covey.model.objects import Node, Service
 from covey.model.states import NodeState
-from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import ListVolumes
 from covey.wire.method import Bidirectional, Binding, Caller, Role, ServedBy, Unary
+from manager.api.backup.attempts import CallNode
 from manager.store.store import Store
 
 from .access_to_node import is_of_node, volume_copies
@@ -22,10 +23,8 @@ from .stack_scope import StackScope, has_access
 
 NODES_AT_ONCE = 16
 
-CallNode = Callable[[NodeCallRequest], AsyncGenerator[NodeCallResponse, None]]
 
-
-class Confinement:
+class StackConfinement:
     """Keeps the calls of pipelines within their stacks. Those of others pass as they are."""
 
     def __init__(self, store: Store, call_node: CallNode) -> None:

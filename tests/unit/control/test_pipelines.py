@@ -186,3 +186,13 @@ def test_it_decides_only_about_images() -> None:
     for kind in (pb.UpdateServiceImageRequest, pb.PromoteServiceRequest, pb.RollBackServiceRequest):
         with pytest.raises(PermissionDenied, match="try more than another image"):
             cluster.ask(kind, service)
+
+
+def test_a_sidecar_has_the_access_of_its_owner() -> None:
+    cluster = Stacks()
+    cluster.put("vpn", "vpn:1", "other")
+    sidecar = cluster.put("web", "shop/web", task={"network_of": "vpn"})
+    cluster.ask(pb.UpdateServiceImageRequest, sidecar, image="shop/web:2")
+    cluster.put("vpn", "vpn:1", "other", capability_add=("NET_ADMIN",))
+    with pytest.raises(PermissionDenied, match="as a sidecar of vpn"):
+        cluster.ask(pb.UpdateServiceImageRequest, sidecar, image="shop/web:2")

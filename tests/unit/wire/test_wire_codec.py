@@ -15,6 +15,7 @@ NEVER_SENT = (
     "SentProblem",
     "AcmeAccount",
     "AcmeOrder",
+    "ChallengeRecord",
     "KeyedCertificate",
     "RouteAuthority",
     "RouteCertificate",
