@@ -23,6 +23,7 @@ from agent.host_changes import AddressWatch, read_capacity, read_resources
 from agent.images.blobs import BlobStore
 from agent.images.collection import CollectionPolicy
 from agent.images.image_collector import CollectorSettings
+from agent.images.policy_watcher import PolicyWatcher
 from agent.images.store.skopeo_images import SkopeoImages
 from agent.local_server import LocalServer
 from agent.network.io.sysctl import has_ipv6
@@ -137,6 +138,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
             )
             await images.open()
             stale_names = KnownConditions(names.conditions)
+            policy = PolicyWatcher(config.signature_policy, config.run)
             connect = partial(_connect, config)
             parts = Parts(
                 runtime,
@@ -152,7 +154,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 partial(describe_host, config.run),
                 _collector_settings(config),
                 disks=DiskWatcher(config.state, config.run, lambda: database.error),
-                condition_sources=(AddressWatch(config), stale_names, DeviceWatcher(config), prober),
+                condition_sources=(AddressWatch(config), stale_names, DeviceWatcher(config), policy, prober),
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),

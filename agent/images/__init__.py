@@ -10,6 +10,7 @@ The implementations: `store/` uses skopeo and containers/storage below `STATE/im
 `blobs.py` keeps the original layers of the images that were loaded into the cluster. `cluster_blobs.py` fetches them
 from their holders, and collects those that this node need not hold. `pushes.py` pushes them to registries.
 `collection.py` decides which unused images are removed, and `signature_policy.py` which may run.
+`policy_watcher.py` reports a policy that the node's skopeo cannot apply.
 
 Rules:
 

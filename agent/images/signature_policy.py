@@ -14,6 +14,7 @@ from covey.model.reference import Reference
 Requirement = dict[str, Any]
 
 OPEN_POLICY = b'{"default":[{"type":"insecureAcceptAnything"}]}\n'
+NEWER_SKOPEO = "install a current skopeo as /usr/local/bin/skopeo"
 
 
 class _Policy(msgspec.Struct, forbid_unknown_fields=True):
@@ -33,6 +34,44 @@ def requirements_of(policy: bytes, reference: Reference) -> list[Requirement]:
         found.append(scopes[tagged])
     every = (each for listed in found for each in listed or [{"type": "reject"}])
     return [each for each in every if each != {"type": "insecureAcceptAnything"}]
+
+
+def signature_requirements(policy: bytes) -> list[Requirement]:
+    """Return each requirement for a signature once, whichever images it is for. Raises `msgspec.DecodeError`."""
+    read = msgspec.json.decode(policy, type=_Policy)
+    every = (
+        each for listed in (read.default, *read.transports.get("docker", {}).values()) for each in listed
+    )
+    unsigned = ({"type": "insecureAcceptAnything"}, {"type": "reject"})
+    return list({str(each): each for each in every if each not in unsigned}.values())
+
+
+def inability(said: str) -> tuple[str, str] | None:
+    """Return cause and remedy if skopeo's refusal of an image says that it lacks a feature."""
+    if "sigstore disabled" in said:  # Debian 12's
+        return "the node's skopeo cannot check signatures by cosign", NEWER_SKOPEO
+    if "openpgp: unsupported feature" in said:  # one that is built without GnuPG
+        return (
+            "the node's skopeo cannot check signatures by the policy's kind of GPG key",
+            "use an RSA key, or cosign",
+        )
+    return None
+
+
+def refusal_remedy(said: str, requirements: Sequence[Requirement]) -> str:
+    """Say what to do about an image that skopeo has refused with these words."""
+    remedy = "sign it with a key that the policy names"
+    if lack := inability(said):
+        return "; ".join(lack)
+    if all(each.get("type") != "sigstoreSigned" for each in requirements):
+        return remedy
+    if "Signature for identity" in said:
+        return 'sign it under this name; cosign signs no tag, so the policy needs the signedIdentity "matchRepository"'
+    if "no signature exists" in said:
+        return (
+            f"{remedy}; cosign 3 needs --new-bundle-format=false, and registries.d use-sigstore-attachments"
+        )
+    return remedy
 
 
 def _scopes(reference: Reference) -> Iterator[str]:

@@ -446,6 +446,12 @@ def policy_refusal(done: ProcessResult) -> str:
     return "" if any(re.search(each.pattern, why.lower()) for each in passing) else why.rstrip(".")
 
 
+def policy_fault(done: ProcessResult) -> str:
+    """Return why skopeo cannot read its signature policy, without the name of the file; empty if it can."""
+    why = _message(done.reason).partition("Error loading trust policy: ")[2] if done.code else ""
+    return re.sub('^invalid policy in "[^"]*": ', "", why)
+
+
 def skopeo_error(reference: Reference, done: ProcessResult) -> CoveyError:
     """Turn a failure of skopeo into one of Covey's errors, with the name of the image, the cause and the remedy."""
     last = _message(done.reason)

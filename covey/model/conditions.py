@@ -43,6 +43,7 @@ PROXY_MISSING = "proxy-missing"
 PROXY_PORT_TAKEN = "proxy-port-taken"
 PROXY_FAILED = "proxy-failed"
 CERTIFICATE_REFUSED = "certificate-refused"
+SIGNATURE_POLICY = "signature-policy"
 
 EFFECT_RANK_LAST = "rank-last"
 EFFECT_EXCLUDE = "exclude"

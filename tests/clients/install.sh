@@ -12,7 +12,7 @@ from_npm=(testcontainers)
 node='nodejs>=22.22'  # for those alone, so it is kept off the tests' PATH
 older_compose='docker-compose=2'  # Ansible refuses the newer builds, which report no version
 stamp=build/clients/.covey-setup
-want="$PWD ${from_conda_forge[*]} ${from_pypi[*]} ${from_npm[*]} $node docker-buildx $older_compose"
+want="$PWD ${from_conda_forge[*]} ${from_pypi[*]} ${from_npm[*]} $node docker-buildx cosign skopeo $older_compose"
 [[ ! -r $stamp || $(<"$stamp") != "$want" ]] || exit 0
 
 if ! command -v micromamba >/dev/null; then
@@ -22,7 +22,7 @@ if ! command -v micromamba >/dev/null; then
 fi
 
 printf 'installing the programs of other projects into build/\n'
-rm -rf build/clients build/clients-pypi build/clients-npm build/clients-buildx build/clients-compose2
+rm -rf build/clients build/clients-pypi build/clients-npm build/clients-buildx build/clients-compose2 build/clients-cosign
 export CONDA_PKGS_DIRS=$PWD/build/clients-downloads
 create=(micromamba create --yes --quiet --override-channels --channel conda-forge)
 "${create[@]}" --prefix "$PWD/build/clients" "${from_conda_forge[@]}"
@@ -30,6 +30,10 @@ create=(micromamba create --yes --quiet --override-channels --channel conda-forg
 "${create[@]}" --no-deps --prefix "$PWD/build/clients-buildx" docker-buildx
 "${create[@]}" --no-deps --prefix "$PWD/build/clients-compose2" "$older_compose"
 ln -s ../../clients-compose2/bin/docker-compose build/clients/bin/docker-compose-2
+# Under another name, so that other tests keep the host's skopeo.
+"${create[@]}" --no-deps --prefix "$PWD/build/clients-cosign" cosign skopeo
+ln -s ../../clients-cosign/bin/cosign build/clients/bin/cosign
+ln -s ../../clients-cosign/bin/skopeo build/clients/bin/skopeo-current
 .venv/bin/python -m venv --without-pip build/clients-pypi
 .venv/bin/uv pip install --quiet --python build/clients-pypi/bin/python "${from_pypi[@]}"
 "${create[@]}" --prefix "$PWD/build/clients-npm" "$node"

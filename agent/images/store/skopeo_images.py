@@ -13,6 +13,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from agent.images.images import FetchImage, FindLogin, LocalImage, MakeRoom, PresentImage, StoreContents
+from agent.images.signature_policy import refusal_remedy
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
 from covey.images.registry import (
@@ -251,7 +252,7 @@ class SkopeoImages:
         if is_disk_full(done):
             await self._remove_leftovers({reference.pull_name})
         if said := policy_refusal(done):
-            raise demand.refusal(f"{said}; sign it with a key that the policy names")
+            raise demand.refusal(f"{said}; {refusal_remedy(said, demand.requirements)}")
         if done.code != 0:
             raise skopeo_error(reference, done)
         self.pulls += 1

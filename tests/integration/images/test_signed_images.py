@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from agent.images.policy_watcher import PolicyWatcher
 from agent.images.store.skopeo_images import SkopeoImages
 from covey.errors import FailedPrecondition, Unavailable
+from covey.images.registry import skopeo
 from covey.model.registries import DEFAULTS, RegistrySettings
 from devcluster.images.oci_layout import Image, text
 from tests.support.images.registry import registry
@@ -94,3 +96,27 @@ def test_a_loaded_image_is_refused_under_a_name_that_needs_a_signature(tmp_path:
     keys.demand({"registry.example.com": keys.signed_by})
     with pytest.raises(FailedPrecondition, match="loaded or built into the cluster, so it has no signature"):
         asyncio.run(store(tmp_path, keys).ensure_from(f"registry.example.com/web@sha256:{'0' * 64}", fetch))
+
+
+def causes(watcher: PolicyWatcher) -> str:
+    asyncio.run(watcher.check())
+    return "\n".join(each.cause for each in watcher.conditions())
+
+
+def lacks_sigstore() -> bool:
+    return b"sigstore disabled" in Path(skopeo()).read_bytes()
+
+
+def test_a_policy_that_skopeo_cannot_apply_is_a_condition(tmp_path: Path, keys: Signer) -> None:
+    watcher, by_cosign = (
+        PolicyWatcher(str(keys.policy), tmp_path),
+        {"type": "sigstoreSigned", "keyPath": str(keys.key)},
+    )
+    keys.demand({"a.test": [*keys.signed_by, by_cosign]})
+    assert ("cannot check signatures by cosign" in causes(watcher)) is lacks_sigstore()
+    keys.demand({"a.test": [{**by_cosign, "ofLaterVersions": 1}]})
+    assert causes(watcher).endswith('cannot read the signature policy: Unknown key "ofLaterVersions"')
+    keys.policy.write_text("{")
+    assert "cannot be read" in causes(watcher)
+    keys.demand({"a.test": keys.signed_by})
+    assert (causes(watcher), list(tmp_path.iterdir())) == ("", [])

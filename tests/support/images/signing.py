@@ -24,10 +24,10 @@ class Signer:
         self.new_key("first")
         self.demand({})
 
-    def new_key(self, name: str) -> None:
+    def new_key(self, name: str, kind: str = "ed25519") -> None:
         """Sign with another key from now on, and trust only that."""
         self._name = f"{name}@example.com"
-        self.run("gpg", "--batch", "--passphrase", "", "--quick-generate-key", self._name, "ed25519", "sign")
+        self.run("gpg", "--batch", "--passphrase", "", "--quick-generate-key", self._name, kind, "sign")
         self.key.write_bytes(self.run("gpg", "--export", self._name))
 
     def demand(self, scopes: dict[str, object], default: object = ACCEPT) -> None:

@@ -1,0 +1,81 @@
+"""The commands and files of docs/how-to/demand-signed-images.md, with the real cosign and a current skopeo.
+
+All runs in a network namespace that has only a registry, so no transparency log or other service can take part.
+"""
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from agent.images.policy_watcher import PolicyWatcher
+from covey.errors import FailedPrecondition
+from covey.io import netns, process
+from devcluster import namespaces
+from tests.integration.images.test_signed_images import causes, image, lacks_sigstore, runs, store
+from tests.support.docker_api.real_programs import program
+from tests.support.images.registry import Registry, registry
+from tests.support.images.signing import Signer, signer
+
+pytestmark = pytest.mark.root
+PAGE = Path(__file__).parents[2] / "docs/how-to/demand-signed-images.md"
+
+
+def test_signatures_by_cosign_work_as_documented(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    program("cosign")
+    monkeypatch.setattr(process, "_PLACES", f"{tmp_path}:{process._PLACES}")  # in place of /usr/local/bin
+
+    def story() -> None:
+        with signer() as keys, registry(tmp_path / "registry") as server:
+            sign_and_pull(tmp_path, keys, server)
+
+    namespaces.create(namespace := tmp_path / "netns")
+    try:
+        netns.call_inside(namespace, story)
+    finally:
+        netns.delete(namespace)
+
+
+def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
+    section = PAGE.read_text().partition("## Sign with cosign")[2].partition("\n## ")[0]
+    section = section.replace("registry.example.com", server.address).replace("/etc/containers", str(folder))
+    _, commands, locations, policy = re.findall(r"```\w+.*?\n(.*?)```", section, re.DOTALL)
+    new_key, sign = commands.split("\n", 1)
+    (keys.folder / "registries.d/example.yaml").write_text(locations)
+    keys.policy.write_text(policy)
+    images, watcher = store(folder, keys), PolicyWatcher(str(keys.policy), folder)
+
+    def pushed(tag: str, script: str) -> str:
+        digest = server.push(image(tag), f"shop/web:{tag}")
+        variables = {"PATH": os.environ["PATH"], "HOME": str(folder), "COSIGN_PASSWORD": "", "DIGEST": digest}
+        subprocess.run(["sh", "-ec", script], cwd=folder, env=variables, check=True, timeout=120)
+        return f"{server.address}/shop/web:{tag}@{digest}"
+
+    def refuses(reference: str, words: str) -> None:
+        with pytest.raises(FailedPrecondition, match=words):
+            runs(images, reference)
+
+    signed = pushed("signed", commands)
+    if lacks_sigstore():
+        assert "cannot check signatures by cosign" in causes(watcher)
+        refuses(signed, "cannot check signatures by cosign; install a current skopeo")
+    (folder / "skopeo").symlink_to(program("skopeo-current"))
+    assert causes(watcher) == ""
+    assert runs(images, signed) == runs(images, signed.partition("@")[0]) == "signed"
+    refuses(pushed("unsigned", "true"), "no signature exists")
+    refuses(
+        pushed("bundle", sign.replace("--new-bundle-format=false", "")), "needs --new-bundle-format=false"
+    )
+    refuses(
+        pushed("foreign", f"mkdir other; cd other; {new_key}; {sign}"), "sign it with a key that the policy"
+    )
+    keys.policy.write_text(policy.replace("matchRepository", "matchRepoDigestOrExact"))
+    refuses(signed, 'needs the signedIdentity "matchRepository"')
+
+    keys.demand({}, keys.signed_by)
+    assert "kind of GPG key" in causes(watcher)
+    keys.new_key("second", "rsa2048")
+    keys.copy(by_gpg := pushed("gpg", "true").partition("@")[0], by_gpg)
+    assert (causes(watcher), runs(images, by_gpg)) == ("", "gpg")
