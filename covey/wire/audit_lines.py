@@ -64,8 +64,9 @@ _SHOWN = re.compile(
     r"(\w+_)?(service|task|node|network|file)_id|names?|kind|role|availability|registry|image|references?|digest|host"
     r"|stack"
     r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|(dns_)?secret"
+    r"|closed_ingress|autolock|(new_node_)?routes_denied|trusted_proxies|allow_from"
 )
-_OPENED = ("spec", "move", "certificate", "image")
+_OPENED = ("spec", "move", "certificate", "image", "endpoint", "routes")
 _PLAIN = re.compile(r"[\w./:@+-]+", re.ASCII)
 _TEXT_CHARS = 200
 _LIST_ITEMS = 10
@@ -122,7 +123,7 @@ class AuditLine:
         log.info("%s: %s", self._text, result)
 
     def _words(self, message: Message) -> Iterator[str]:
-        for field, value in message.ListFields():
+        for field, value in _set_fields(message):
             if field.message_type is not None:
                 if field.name in _OPENED and not field.is_repeated:
                     yield from self._words(value)
@@ -138,6 +139,15 @@ class AuditLine:
             return str(value).lower()
         name = self._name_of(value) if field.name.endswith("_id") else ""
         return f"{_quoted(value)}({_quoted(name)})" if name else _quoted(value)
+
+
+def _set_fields(message: Message) -> list[tuple[FieldDescriptor, Any]]:
+    """List the fields with their values. Protobuf takes the first member of an enumeration for no value."""
+    found = dict[Any, Any](message.ListFields())
+    for field in message.DESCRIPTOR.fields:
+        if field.enum_type is not None and not (field.is_repeated or field.has_presence):
+            found.setdefault(field, 0)
+    return sorted(found.items(), key=lambda each: each[0].number)
 
 
 def _is_recorded(method: Method[Any, Any], request: Any) -> bool:

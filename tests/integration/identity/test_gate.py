@@ -160,7 +160,7 @@ def test_lines_show_only_fields_that_name_something(caplog) -> None:
     ids = {
         each for each in shown if each.endswith(("service_id", "task_id", "node_id", "network_id", "file_id"))
     }
-    assert shown - ids == names
+    assert shown - ids == names | {"allow_from", "trusted_proxies"}
 
 
 def test_viewers_leave_streams_to_others(tmp_path, monkeypatch) -> None:
@@ -223,3 +223,16 @@ def test_viewers_leave_calls_of_a_node_to_others_and_measure_in_turns(monkeypatc
         assert running == ["v1", "", "v2"]
 
     asyncio.run(story())
+
+
+def test_a_line_has_the_first_members_of_enumerations_and_what_opens_the_cluster(caplog) -> None:
+    for method, request, said in (
+        (ControlService.create_file, pb.CreateFileRequest(spec={"name": "db"}), "kind=secret name=db"),
+        (ControlService.get_join_token, pb.GetJoinTokenRequest(), "role=worker"),
+        (
+            ControlService.update_cluster,
+            pb.UpdateClusterRequest(spec={"closed_ingress": False}),
+            "closed_ingress=false",
+        ),
+    ):
+        assert written(caplog, method, request) == [f"{ROOT}: {method.name} {said}: ok"]
