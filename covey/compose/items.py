@@ -124,6 +124,8 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
             remedy = f"did you mean {close[0]}?" if close else "check its name and its indentation"
             item.problems.error(place, entry.path, f"there is no such key; {remedy}")
         elif item.path[:1] == ("services",) and (option := option_like(key.removeprefix("x-"))):
+            if option in (ALLOW_FROM, ROUTE_LOGIN):
+                continue  # `stray_limits` looks for these everywhere
             item.problems.warn(
                 place, entry.path, f"this has no effect; {_own_key_remedy(key, option.key, known)}"
             )

@@ -21,6 +21,7 @@ from covey.parse.labelled_options import AUTOSCALE
 from .files import ReadFile
 from .items import Reader, Scope, StackItem, fields, text, texts
 from .problems import LimitExceeded, Path, Problems
+from .stray_limits import warn_of_stray_limits
 from .tree import YamlNode, parse_yaml
 from .variable_sources import VariableSources
 from .variables import fill_in
@@ -174,6 +175,7 @@ class Layers:
             assert data is not None
             tree = parse_yaml(decode_text(data, source.shown), source.shown, self._problems)
             if isinstance(tree.value, dict):
+                warn_of_stray_limits(tree, self._problems)
                 used = {name: node for name, node in tree.value.items() if not name.startswith("x-")}
                 tree = replace(tree, value=used)  # extensions count where aliases use them
             self._parsed[key] = tree

@@ -167,6 +167,13 @@ _BY_WORD: Final = {
 }
 """The names of the options, and other words that people take for them."""
 
+_WORDS_FOR_LIMITS: Final = {
+    r"(route|ip)?(allow(ed)?|allowlist|whitelist|sourcerange)"
+    r"(from|ip|cidr|subnet|address|addresse|source|client)?s?": ALLOW_FROM,
+    r"(route|http)?(basic)?(auth|authbasic|authentication|logins?|htpasswd)|routepassword": ROUTE_LOGIN,
+}
+"""What other tools call these, without hyphens. They must match exactly, because `logging` is nearly `login`."""
+
 _SIMILARITY_MIN = 0.8  # a letter too many or too few, or two that are swapped
 _OWN_LABEL = re.compile(r"(?:x-)?covey[._-](.*)", re.IGNORECASE)
 
@@ -174,6 +181,9 @@ _OWN_LABEL = re.compile(r"(?:x-)?covey[._-](.*)", re.IGNORECASE)
 def option_like(name: str) -> LabelledOption | None:
     """Return the option that has this name or nearly this one, which is what follows `x-` or `covey.`."""
     word = re.sub("[_.]", "-", name.lower()).removeprefix("covey-")
+    for pattern, option in _WORDS_FOR_LIMITS.items():
+        if re.fullmatch(pattern, word.replace("-", "")):
+            return option
     return next((_BY_WORD[each] for each in get_close_matches(word, _BY_WORD, 1, _SIMILARITY_MIN)), None)
 
 

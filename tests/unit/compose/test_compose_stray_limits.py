@@ -1,0 +1,62 @@
+"""A key that looks like an allow list or a login gets one warning wherever it has no effect."""
+
+import pytest
+
+from tests.support.stacks.stack_files import load
+from tests.unit.compose.test_compose_ignored_settings import web
+
+KEYS = "x-allow-from x-route-login x-allow x-allowed-ips x-login x-basic-auth x-alow-from x-ip_whitelist"
+PLACES = (
+    "KEY: a\n" + web(""),
+    "x-unused: &unused {KEY: a}\n" + web(""),
+    "x-port: &port {target: 80, KEY: a}\n" + web("ports: [*port]"),
+    "x-list: &list 192.0.2.1\nKEY: *list\n" + web("x-allow-from: *list"),
+    web("ports: [{target: 80, KEY: a}]"),
+    web("deploy: {KEY: a}"),
+    web("deploy: {labels: {KEY: a}}"),
+    web("labels: [KEY=a]"),
+    web("environment: {KEY: a}"),
+    web("x-other: [{KEY: a}]"),
+    web("networks: {default: {KEY: a}}"),
+    web("") + "networks: {default: {KEY: a}}",
+)
+
+
+def warned_keys(file: str) -> list[str]:
+    return [each.key.rpartition(".")[2] for each in load(file).warnings if "has no effect" in each.message]
+
+
+@pytest.mark.parametrize("place", PLACES)
+def test_each_such_key_is_named_in_each_place(place: str) -> None:
+    for key in KEYS.split():
+        assert warned_keys(place.replace("KEY", key)) == [key]
+
+
+@pytest.mark.parametrize(
+    ("file", "key"),
+    [
+        (web("x-basic-auth: a"), "x-basic-auth"),
+        (web("x-covey: {allow_from: a}"), "allow_from"),
+        (web("deploy: {labels: {covey.login: a}}"), "login"),
+        (web("") + "networks: {default: {labels: [covey.allow-from=a]}}", "allow-from"),
+        ("x-a: &a {x-allow-from: 192.0.2.1}\n" + web("<<: *a, deploy: *a"), "x-allow-from"),
+    ],
+)
+def test_other_forms_are_named(file: str, key: str) -> None:
+    assert warned_keys(file) == [key]
+
+
+@pytest.mark.parametrize(
+    "file",
+    [
+        web("x-allow-from: 192.0.2.1, deploy: {labels: {covey.route-login: staff}}"),
+        "x-allow-from: &office [192.0.2.1]\n" + web("x-allow-from: *office"),
+        "x-allow-from: {office: &office 192.0.2.1}\n" + web("x-allow-from: [*office]"),
+        "x-a: &a 192.0.2.1\nx-defaults: &defaults {x-allow-from: *a}\n" + web("<<: *defaults"),
+        "x-login: &login {USER: ada}\n" + web("environment: {<<: *login, ALLOW_FROM: a}"),
+        "x-logging: {driver: none}\nx-author: ada\n" + web("x-logging: a"),
+        "services: {x-login: {image: a}, b: {image: b, depends_on: {x-login: {condition: service_started}}}}",
+    ],
+)
+def test_what_counts_or_is_used_through_an_alias_is_not_named(file: str) -> None:
+    assert warned_keys(file) == []
