@@ -41,8 +41,10 @@ class RouteOperations:
         """List the operations."""
         return {"read_route_traffic": self.read, "read_route_log": self.read_log}
 
-    async def read(self, _: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+    async def read(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send the figures of all routes."""
+        if call.request.read_route_traffic.confirm_logins:
+            await self._proxy.wait_logins()
         routes = await asyncio.to_thread(self._proxy.read_traffic)
         yield NodeCallResponse(route_traffic=RouteTrafficList(at_ns=time.time_ns(), routes=routes))
 

@@ -5,7 +5,7 @@ here only say whom those admit. Whatever they lack admits nobody.
 """
 
 import ipaddress
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Set
 from contextlib import suppress
 from functools import lru_cache
 from hashlib import sha256
@@ -78,14 +78,11 @@ def _prefixes(text: str) -> Iterator[str]:
             yield f"{len(digits)}/{digits[: part.prefixlen // 4]}"
 
 
-def login_entries(
-    routes: Iterable[RouteAccess], sent: Mapping[str, str], loaded: Mapping[str, str]
-) -> dict[str, str]:
-    """Return the map `LOGINS`. A login that managers have not `sent` stays as it is `loaded`, while routes have it.
+def login_entries(names: Set[str], sent: Mapping[str, str], loaded: Mapping[str, str]) -> dict[str, str]:
+    """Return the map `LOGINS` for the logins with these names. One that managers have not `sent` stays as it is `loaded`.
 
     That is so after the agent has restarted, and for a moment when a login is taken away.
     """
-    names = {each.login for each in routes}
     entries = {key: name for key, name in loaded.items() if name in names and name not in sent}
     for name in names & sent.keys():
         entries |= dict.fromkeys((f"{name}/", *filter(str.isalnum, sent[name].upper().split())), name)

@@ -33,7 +33,7 @@ DIGESTS = "digests.map"
 """From the name of a certificate to a digest of what was loaded. Only the agent reads it."""
 CERTIFICATES = "certificates.list"
 READY = "ready.map"
-"""It has the key `FILLED` once the process has got all routes and certificates."""
+"""It has the key `FILLED` while the process has all routes and logins, once it has got the certificates."""
 HEALTH_PATH = "/covey-health"
 MAPS = (ROUTES, CHALLENGES, TRUSTED, PROXIED, DIGESTS, STICKY, ALLOWED, LOGINS, READY)
 EMPTY_FILES = (*MAPS, CERTIFICATES)

@@ -52,6 +52,8 @@ DELIVERY_DEFAULTS = f"""\
 """
 
 DELIVERY_RULES = f"""\
+    # An HTTP/2 connection to a task would stay as long as the client's. It would hold up a drain, and outlive its server.
+    max-session-srv-conns 0
 .if version_before(3.0)
     acl has_more_body req.body_len,sub(txn.body_size) lt 0
     acl has_more_body req.fhdr(transfer-encoding) -m found

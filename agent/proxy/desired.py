@@ -38,6 +38,11 @@ class ServedRoutes(Struct, frozen=True):
         """The hosts that need a certificate."""
         return {each.route.host for each in self.routes.values() if not each.route.plain_http}
 
+    @property
+    def logins(self) -> set[str]:
+        """The names of the logins that routes ask for."""
+        return {each.access.login for each in self.routes.values()} - {""}
+
 
 def served_routes(table: NetworkTable) -> ServedRoutes | None:
     """Return the routes in a table; None if it has none.
@@ -56,9 +61,7 @@ def served_routes(table: NetworkTable) -> ServedRoutes | None:
         route_key(route): ServedRoute(
             route,
             service.name,
-            {}
-            if route.redirect_host
-            else dict(_server(row, route.target_port) for row in active[service.service_id]),
+            {} if route.redirect_host else dict(_server(row, route) for row in active[service.service_id]),
             route_access(service),
         )
         for service in services
@@ -83,7 +86,7 @@ class ReachableTasks(NamedTuple):
         """
         found = (name.rpartition("/")[2].split("_") for name in servers)
         return {
-            f"{words[1]}:{words[2]}" for words in found if len(words) == 3 and words[1] not in self.addresses
+            f"{words[1]}:{words[2]}" for words in found if len(words) >= 3 and words[1] not in self.addresses
         }
 
 
@@ -103,7 +106,7 @@ def _endpoint(row: EndpointRow) -> str:
     return "".join(filter(str.isalnum, row.endpoint_id))
 
 
-def _server(row: EndpointRow, port: int) -> tuple[str, str]:
-    """The name and the address of a server. A task that gets the address of an earlier one is another server."""
-    address = min(map(ip_address, row.addresses), key=lambda each: each.version)
-    return f"{_endpoint(row)}_{address}_{port}", f"{address}:{port}"
+def _server(row: EndpointRow, route: HttpRoute) -> tuple[str, str]:
+    """The name and the address of a server. Another protocol, or another task at the same address, is another server."""
+    address, port = min(map(ip_address, row.addresses), key=lambda each: each.version), route.target_port
+    return f"{_endpoint(row)}_{address}_{port}_{route.protocol}".removesuffix("_"), f"{address}:{port}"

@@ -14,7 +14,7 @@ from pathlib import Path
 from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
-from covey.io.waiting import cancel_and_wait, within
+from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model import conditions
 from covey.model.assignments import ProxyCertificates
 from covey.model.audit import Finding
@@ -23,8 +23,8 @@ from covey.model.tables import NetworkTable
 from covey.statemachine.backoff import Backoff
 from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteTraffic
 
-from .access import LOGINS
-from .config import ROUTES, configuration
+from .access import LOGINS, login_entries
+from .config import READY, ROUTES, configuration
 from .desired import ServedRoutes, reachable_tasks, served_routes
 from .io.haproxy_process import HaproxyProcess, ProxyFault, failed
 from .io.runtime_api import RuntimeApi
@@ -34,9 +34,9 @@ from .plan import (
     choose_backends,
     pem_digest,
     plan_certificates,
-    plan_logins,
     plan_ready,
     plan_routes,
+    plan_unready,
 )
 from .request_reader import RequestReader
 from .state import ProxyState, ServerPhase, route_entries
@@ -48,6 +48,7 @@ PROXY_RETRY_PAUSE_S_MAX = 5.0
 PROXY_CERTIFICATES_S = (
     0.5  # after this, a pass leaves certificates to the next, so that no task's drain waits for them
 )
+PROXY_LOGINS_PAUSE_S, PROXY_LOGINS_WAIT_S = 0.05, 5.0
 PROXY_START_PERIOD_S = 1.0  # at least, between two starts
 PROXY_REQUESTS_WAIT_S = (
     1.0  # how long a table's report waits for open requests; the task's own node waits longer
@@ -117,6 +118,17 @@ class NodeProxy:
     async def _wait(self, is_done: Callable[[], bool], most_s: float) -> None:
         async with asyncio.timeout(most_s), self._passed:
             await self._passed.wait_for(is_done)
+
+    async def wait_logins(self) -> None:
+        """See `Proxy`. HAProxy itself is asked: it may hang, or be one that the previous agent has left."""
+        poll = Poll(PROXY_LOGINS_PAUSE_S, PROXY_LOGINS_WAIT_S)
+        while self._api.is_listening():
+            loaded = await asyncio.to_thread(self._api.read_map, LOGINS)
+            sent = self._certificates.logins if self._certificates else {}
+            if loaded.keys() <= login_entries(sent.keys(), sent, {}).keys():
+                return
+            if not await poll.again():
+                raise Unavailable(self._fault.cause if self._fault else "HAProxy still has earlier passwords")
 
     def conditions(self) -> tuple[NodeCondition, ...]:
         """See `Proxy`."""
@@ -290,8 +302,8 @@ class NodeProxy:
         new = self._api.read_backends(
             set(backends.values()) - {each.backend for each in state.routes.values()}
         )
-        changes = plan_routes(served, state, backends, {name: counts for name, (counts, _) in new.items()})
-        changes += plan_logins(served, certificates, state)
+        counted = {name: each.counts for name, each in new.items()}
+        changes = plan_routes(served, state, backends, counted, certificates.logins if certificates else {})
         changes += [
             each for each in plan_certificates(served, certificates, state) if each.host not in self._refused
         ]
@@ -311,6 +323,8 @@ class NodeProxy:
         for number, change in enumerate(changes):
             if change.host and number and time.monotonic() > until_s:
                 break
+            if failures and change.place == READY:
+                continue
             try:
                 self._api.apply(change)
             except FailedPrecondition as error:
@@ -322,6 +336,9 @@ class NodeProxy:
                 else:
                     failures.append(f"HAProxy refuses a change of {change.place}: {error}")
         if failures:
+            for change in plan_unready(state):
+                with suppress(FailedPrecondition):  # the first refusal is reported
+                    self._api.apply(change)
             raise Unavailable(failures[0])
         if not changes:
             return state, False

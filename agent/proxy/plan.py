@@ -19,7 +19,7 @@ from .access import ALLOWED, LOGINS, allowed_entries, login_entries, owner_of
 from .client_address import PROXIED, TRUSTED
 from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, READY, ROUTES
 from .desired import ServedRoutes
-from .route_options import STICKY, options_field, sticky_entries
+from .route_options import SERVER_OPTIONS, STICKY, options_field, sticky_entries
 from .state import ProxyState, RequestCounts, RouteEntry, ServerPhase, certificate_name
 
 _THUMBPRINT = re.compile(r"[A-Za-z0-9_-]+")
@@ -67,13 +67,17 @@ def choose_backends(served: ServedRoutes, state: ProxyState) -> dict[str, str]:
 
     The search for a free one begins at a hash, so that a backend seldom has the response times of an earlier route.
     A route with limits takes no backend from another service, nor leaves it one: both would be reached for a moment.
+    A backend that has one of the route's tasks is its service's. It stays when limits come or go, as sticky clients need.
     """
     entries, chosen = state.routes, dict[str, str]()
-    taken = {each.backend for each in entries.values()}
-    taken |= {name.split("/")[0] for name, each in state.servers.items() if each.phase is ServerPhase.READY}
-    for key in served.routes:
+    ready = {name for name, each in state.servers.items() if each.phase is ServerPhase.READY}
+    taken = {each.backend for each in entries.values()} | {name.split("/")[0] for name in ready}
+    for key, wanted in served.routes.items():
         start = crc32(key.encode()) % len(BACKENDS)
-        if key in entries and owner_of(entries[key].access) == served.routes[key].access.owner:
+        if key in entries and (
+            owner_of(entries[key].access) == wanted.access.owner
+            or any(f"{entries[key].backend}/{name}" in ready for name in wanted.servers)
+        ):
             chosen[key] = entries[key].backend
         elif free := next((name for name in BACKENDS[start:] + BACKENDS[:start] if name not in taken), ""):
             chosen[key] = free
@@ -82,11 +86,18 @@ def choose_backends(served: ServedRoutes, state: ProxyState) -> dict[str, str]:
 
 
 def plan_routes(
-    served: ServedRoutes, state: ProxyState, backends: Mapping[str, str], counted: Mapping[str, RequestCounts]
+    served: ServedRoutes,
+    state: ProxyState,
+    backends: Mapping[str, str],
+    counted: Mapping[str, RequestCounts],
+    sent: Mapping[str, str] = {},
 ) -> list[ProxyChange]:
-    """Plan the routes and their servers. `counted` has the counts of the backends that get a new route."""
+    """Plan the routes, their servers, and whom they admit.
+
+    `counted` has the counts of the backends that get a new route, and `sent` the logins from the managers.
+    """
     servers = {
-        f"{backend}/{name}": address
+        f"{backend}/{name}": address + SERVER_OPTIONS[served.routes[key].route.protocol]
         for key, backend in backends.items()
         for name, address in served.routes[key].servers.items()
     }
@@ -98,10 +109,7 @@ def plan_routes(
         for key, backend in backends.items()
         for route, access in [(served.routes[key].route, served.routes[key].access)]
     }
-    allowed, loaded = (
-        allowed_entries(each.access for each in served.routes.values()),
-        state.maps.get(ALLOWED, {}),
-    )
+    admit, tidy = _plan_access(served, state, sent)
     sticky = {
         backend: served.routes[key].servers
         for key, backend in backends.items()
@@ -114,30 +122,49 @@ def plan_routes(
         *_add_servers(servers, state),
         *_replace_map(PROXIED, dict.fromkeys(proxy_protocol_subnets(served.settings), "1"), state),
         *_replace_map(TRUSTED, dict.fromkeys(served.settings.trusted_proxies, "1"), state),
-        *_replace_map(ALLOWED, {**loaded, **allowed}, state),  # a list is there as long as a route names it
+        *admit,
         *_replace_map(ROUTES, {FILLED: "1", **routes}, state),
-        *(_replace_map(ALLOWED, allowed, state) if loaded.keys() - allowed.keys() else ()),
+        *tidy,
         *_remove_servers(servers, state),
     ]
 
 
-def plan_logins(
-    served: ServedRoutes, certificates: ProxyCertificates | None, state: ProxyState
-) -> list[ProxyChange]:
-    """Plan who the users of logins are."""
-    routes, sent = (
-        (each.access for each in served.routes.values()),
-        certificates.logins if certificates else {},
+def _plan_access(
+    served: ServedRoutes, state: ProxyState, sent: Mapping[str, str]
+) -> tuple[list[ProxyChange], list[ProxyChange]]:
+    """Plan what comes before the routes change, and what after: a list or a login is there while a route names it."""
+    loaded = state.maps.get(LOGINS, {})
+    final = {
+        ALLOWED: allowed_entries(each.access for each in served.routes.values()),
+        LOGINS: login_entries(served.logins, sent, loaded),
+    }
+    both = {
+        ALLOWED: {**state.maps.get(ALLOWED, {}), **final[ALLOWED]},
+        LOGINS: login_entries(served.logins | set(loaded.values()), sent, loaded),
+    }
+    return (
+        [each for name in both for each in _replace_map(name, both[name], state)],
+        [each for name in final for each in _replace_map(name, final[name], ProxyState(both))],
     )
-    return list(_replace_map(LOGINS, login_entries(routes, sent, state.maps.get(LOGINS, {})), state))
 
 
 def plan_ready(
     served: ServedRoutes, certificates: ProxyCertificates | None, state: ProxyState
 ) -> list[ProxyChange]:
-    """Plan that health checks pass. This comes after all other changes."""
+    """Plan whether health checks pass. This comes after all other changes.
+
+    Only what this node lacks counts. What all lack, such as the key of a new host, would take them all out of service.
+    """
+    known = {*state.maps.get(LOGINS, {}).values(), *(certificates.logins if certificates else ())}
+    if not served.logins <= known:
+        return plan_unready(state)
     lacks_keys = certificates is None and served.https_hosts
     return [] if lacks_keys else list(_replace_map(READY, {FILLED: "1"}, state))
+
+
+def plan_unready(state: ProxyState) -> list[ProxyChange]:
+    """Plan that health checks fail."""
+    return list(_replace_map(READY, {}, state))
 
 
 def _replace_map(name: str, entries: Mapping[str, str], state: ProxyState) -> Iterator[ProxyChange]:

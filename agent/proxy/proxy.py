@@ -32,6 +32,10 @@ class Proxy(Protocol):
         """
         ...
 
+    async def wait_logins(self) -> None:
+        """Wait until the proxy takes no password but those last set. Raises `Unavailable` after a bounded time."""
+        ...
+
     def conditions(self) -> tuple[NodeCondition, ...]:
         """Why routes, or some of them, are not served."""
         ...

@@ -50,7 +50,7 @@ _CAUSES = {
     "sC": "no task accepted the connection in time",
     "SH": _NO_ANSWER,
     "sH": _TOO_LATE,
-    "PH": "the task's answer is not valid HTTP/1.1, or its headers are too large or too many",
+    "PH": "the task's answer is not valid in the route's protocol, or its headers are too large or too many",
     "PR": "the request is not valid HTTP, or its headers are too large or too many",
     "PD": "the body of the request or of the answer is not valid",
     "SD": "the task's connection ended during the transfer",
@@ -78,7 +78,7 @@ def parse_request(line: str, tasks: Mapping[str, str]) -> RouteRequest | None:
     except ValueError:
         return None
     server = "" if server.startswith("<") else server
-    found.task = tasks.get(endpoint_of(server)) or ":".join(server.split("_")[1:])
+    found.task = tasks.get(endpoint_of(server)) or ":".join(server.split("_")[1:3])
     found.cause = _cause(state, found.status, server)
     if found.cause == _CLIENT_LEFT and state[1] != "D":
         found.status = 0  # HAProxy names one that nobody got
@@ -100,6 +100,8 @@ def _cause(state: str, status: int, server: str) -> str:
         return _TOO_LATE if status == 504 else _NO_ANSWER
     if state == "SC" and not server:
         return "the route has no active task"
+    if state == "SC" and server.endswith("_https"):
+        return "no task accepted the connection with TLS"
     if state[0] == "C":
         return _CLIENT_LEFT
     return _CAUSES.get(state, f"HAProxy ended it in the state {state}")

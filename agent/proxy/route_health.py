@@ -1,11 +1,13 @@
 """Decides from the proxy's counters, and from probes of tasks, which routes fail. Pure.
 
-Only failed requests raise a suspicion, so the tasks of a route that works are never probed. A route whose tasks take no
-connections is then probed until they do, also without further requests.
+Only failed requests raise a suspicion, and those whose clients left before a task was connected. So the tasks of a route
+that works are never probed. A route whose tasks take no connections is then probed until they do, also without further
+requests.
 """
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from operator import sub
 
 from covey.model.objects import RouteFault
 from covey.model.route_faults import RouteFaultReason, first_faults
@@ -29,7 +31,7 @@ class RouteHealth:
     """Each check calls `count`, probes the `suspects`, and gives the results to `probed`."""
 
     def __init__(self) -> None:
-        self._counts: Mapping[str, tuple[int, int]] | None = None
+        self._counts: Mapping[str, tuple[int, int, int]] | None = None
         self._suspicions = dict[str, _Suspicion]()
 
     @property
@@ -39,12 +41,13 @@ class RouteHealth:
 
     def count(self, traffic: Iterable[RouteTraffic], now_ms: int) -> None:
         """Take a reading of the counters. Of the errors before the first one, it is not known how old they are."""
-        counts = {each.host + each.path: (each.requests, each.server_errors) for each in traffic}
-        for key, (requests, errors) in counts.items():
-            requests_before, errors_before = (self._counts or {}).get(key, (0, 0))
-            if requests >= requests_before and errors >= errors_before:  # else the proxy counts from 0 again
-                requests, errors = requests - requests_before, errors - errors_before
-            if errors and (2 * errors > requests or self._counts is None):
+        counts = {
+            each.host + each.path: (each.requests, each.server_errors, each.abandoned) for each in traffic
+        }
+        for key, now in counts.items():
+            since = tuple(map(sub, now, (self._counts or {}).get(key, (0, 0, 0))))
+            requests, errors, abandoned = since if min(since) >= 0 else now  # else it counts from 0 again
+            if (failed := errors + abandoned) and (2 * failed > requests or self._counts is None):
                 suspicion = self._suspicions.setdefault(key, _Suspicion(now_ms))
                 suspicion.last_error_ms = now_ms
                 suspicion.errors += 0 if self._counts is None else errors

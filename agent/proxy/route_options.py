@@ -13,6 +13,13 @@ from covey.model.specs import HttpRoute
 STICKY = "sticky.map"
 """For routes with a cookie: from `TOKEN@BACKEND` to the name of a server, and from that to its token."""
 
+SERVER_OPTIONS = {
+    "": "",
+    "h2c": " proto h2",
+    "https": " ssl verify none sni var(txn.host) alpn h2,http/1.1",
+}
+"""What follows the address of a server, by the protocol of its route."""
+
 _SECOND_NS = 1_000_000_000
 _VARIABLES = ("cookie", "cookie_path", "redirect", "hsts", "prefix", "timeout", "tunnel_timeout")
 

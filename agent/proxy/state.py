@@ -21,6 +21,14 @@ class RequestCounts(NamedTuple):
     server_errors: int = 0
 
 
+class BackendFigures(NamedTuple):
+    """`response_ms` is a mean. `abandoned` requests have no status: their clients left before a task was connected."""
+
+    counts: RequestCounts
+    response_ms: int
+    abandoned: int
+
+
 class RouteEntry(NamedTuple):
     """A value in the map of routes. `before` is what the backend had counted for earlier routes.
 
@@ -116,12 +124,13 @@ def parse_servers(answer: str) -> dict[str, ServerState]:
     }
 
 
-def parse_backends(answer: str) -> dict[str, tuple[RequestCounts, int]]:
-    """Parse `show stat` for backends: the counts of each, and its mean response time in milliseconds."""
+def parse_backends(answer: str) -> dict[str, BackendFigures]:
+    """Parse `show stat` for backends."""
     return {
-        row["pxname"]: (
+        row["pxname"]: BackendFigures(
             RequestCounts(int(row["req_tot"]), int(row["hrsp_4xx"]), int(row["hrsp_5xx"])),
             int(row["rtime"]),
+            int(row["hrsp_other"]),
         )
         for row in _rows(answer)
     }

@@ -6,15 +6,15 @@ from covey.metrics.family import MetricFamily, counter, gauge
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
 from .desired import ServedRoutes
-from .state import RequestCounts, RouteEntry
+from .state import BackendFigures, RequestCounts, RouteEntry
 
 
 def route_traffic(
-    served: ServedRoutes, entries: Mapping[str, RouteEntry], backends: Mapping[str, tuple[RequestCounts, int]]
+    served: ServedRoutes, entries: Mapping[str, RouteEntry], backends: Mapping[str, BackendFigures]
 ) -> Iterator[RouteTraffic]:
     """Return the figures of the routes that HAProxy has, from those of their backends."""
     for key in sorted(entries.keys() & served.routes.keys()):
-        each, (counts, response_ms) = served.routes[key], backends[entries[key].backend]
+        each, (counts, response_ms, abandoned) = served.routes[key], backends[entries[key].backend]
         own = RequestCounts(
             *(max(now - then, 0) for now, then in zip(counts, entries[key].before, strict=True))
         )
@@ -26,6 +26,7 @@ def route_traffic(
             client_errors=own.client_errors,
             server_errors=own.server_errors,
             response_ms=response_ms if own.requests else 0,
+            abandoned=abandoned,
         )
 
 

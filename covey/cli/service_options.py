@@ -311,7 +311,7 @@ REPEATED_OPTIONS = (
         "Serve a host name by HTTPS on every node, from a port of the container (80): shop.example.com=8080, or "
         "shop.example.com/api for a path prefix. With http:// in front, by plain HTTP only. *.example.com is for "
         "all names one level below. Options follow after commas: sticky=true, redirect=HOST, hsts=true, "
-        "strip-prefix=true, timeout=10m, acme=false.",
+        "strip-prefix=true, timeout=10m, acme=false, protocol=h2c (for gRPC) or protocol=https.",
         "HOST[/PATH]",
         "Remove a route.",
     ),

@@ -438,9 +438,12 @@ class ClusterClient:
         answer = await self._read(ControlService.explain_service, request)
         return from_message(answer, Explanation)
 
-    async def remove_service(self, service_id: str) -> None:
-        """Stop the tasks of a service and remove it."""
-        await self._change(ControlService.remove_service, pb.RemoveServiceRequest(service_id=service_id))
+    async def remove_service(
+        self, service_id: str, *, warn: Callable[[Sequence[str]], object] = lambda _warnings: None
+    ) -> None:
+        """Stop the tasks of a service and remove it. `warn` is told if one with fewer limits gets its requests."""
+        request = pb.RemoveServiceRequest(service_id=service_id)
+        warn(list((await self._change(ControlService.remove_service, request)).warnings))
 
     async def revisions(self, service_id: str) -> list[Revision]:
         """Return the stored revisions of a service, oldest first."""

@@ -5,7 +5,8 @@ them on the ingress network.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TypeVar
 
 from covey import limits
 
@@ -16,8 +17,12 @@ from .quantity import duration_text
 from .specs import EndpointSpec, HttpRoute, RouteSettings
 from .states import NodeState, PublishMode
 
+T = TypeVar("T")
+
 _USUAL_PORTS = {"http": 80, "https": 443}
 DEFAULT_COOKIE = "covey_task"
+TASK_PROTOCOLS = ("h2c", "https")
+"""What tasks can speak besides plain HTTP/1.1."""
 OPTION_EXAMPLES = {
     "sticky": "sticky=true",
     "redirect": "redirect=example.com",
@@ -25,6 +30,7 @@ OPTION_EXAMPLES = {
     "strip-prefix": "strip-prefix=true",
     "timeout": "timeout=10m",
     "acme": "acme=false",
+    "protocol": "protocol=h2c",
 }
 """By the names of the options of a route."""
 
@@ -67,6 +73,7 @@ def option_texts(route: HttpRoute) -> list[str]:
         "strip-prefix": "true" if route.strip_prefix else "",
         "timeout": duration_text(route.timeout_ns) if route.timeout_ns else "",
         "acme": "false" if route.no_acme else "",
+        "protocol": route.protocol,
     }
     return [f"{name}={value}" for name, value in values.items() if value]
 
@@ -89,7 +96,7 @@ def redirect_loops(routes: Iterable[HttpRoute]) -> dict[str, list[str]]:
         while route is not None and route.redirect_host and (route_key(route), path) not in followed:
             followed.add((route_key(route), path))
             passed.append(route)
-            route = _route_for(by_key, route.redirect_host, path)
+            route = next(matching_routes(by_key, route.redirect_host, path), None)
         loop = passed[passed.index(route) :] if route is not None and route in passed else []
         addresses = [each.redirect_host + path for each in loop]
         for at, each in enumerate(loop):
@@ -98,12 +105,12 @@ def redirect_loops(routes: Iterable[HttpRoute]) -> dict[str, list[str]]:
     return {key: loops[key] for key in by_key if key in loops}
 
 
-def _route_for(by_key: Mapping[str, HttpRoute], host: str, path: str) -> HttpRoute | None:
-    """Find a request's route as the proxy does: the longest prefix of its host, or else of the wildcard for that."""
+def matching_routes(by_key: Mapping[str, T], host: str, path: str) -> Iterator[T]:
+    """Yield a request's routes, of which the proxy takes the first: its host's by falling length, then its wildcard's."""
     segments = path.split("/")
     prefixes = ["/".join(segments[:count]) for count in range(len(segments), 0, -1)]
     keys = (name + prefix for name in (host, f"*.{host.partition('.')[2]}") for prefix in prefixes)
-    return next((by_key[key] for key in keys if key in by_key), None)
+    return (by_key[key] for key in dict.fromkeys(keys) if key in by_key)
 
 
 def route_url(route: HttpRoute, settings: RouteSettings) -> str:

@@ -508,8 +508,8 @@ def published_twice(ports: Iterable[PortConfig]) -> PortConfig | None:
     return None
 
 
-def _route_option(name: str) -> Option:
-    return Option(since=4, withholds=("routes",), label=f"the route option {name}")
+def _route_option(name: str, since: int = 4) -> Option:
+    return Option(since=since, withholds=("routes",), label=f"the route option {name}")
 
 
 class HttpRoute(Spec, frozen=True):
@@ -522,7 +522,7 @@ class HttpRoute(Spec, frozen=True):
     With `sticky_cookie`, a cookie of that name keeps a client at its task. With `redirect_host`, requests are redirected
     there, and reach no task. `hsts_ns` is the `max-age` of `Strict-Transport-Security`. With `strip_prefix`, tasks get
     the path without `path`. `timeout_ns` is how long a task may be silent; 0 for the default. With `no_acme`, no
-    certificate is ordered for the host.
+    certificate is ordered for the host. `protocol` is what tasks speak: `h2c`, `https`, or empty for plain HTTP/1.1.
     """
 
     host: str = ""
@@ -535,6 +535,7 @@ class HttpRoute(Spec, frozen=True):
     strip_prefix: Annotated[bool, _route_option("strip-prefix")] = False
     timeout_ns: Annotated[int, _route_option("timeout")] = 0
     no_acme: Annotated[bool, _route_option("acme")] = False
+    protocol: Annotated[str, _route_option("protocol", since=5)] = ""
 
 
 class EndpointSpec(Spec, frozen=True):

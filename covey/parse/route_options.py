@@ -43,6 +43,8 @@ def _field(name: str, value: str, host: Callable[[str], str]) -> dict[str, Any]:
             return {"strip_prefix": switch}
         case "acme":
             return {"no_acme": not switch}
+        case "protocol":
+            return {"protocol": "" if value.lower() == "http" else value.lower()}
         case _ if switch is False:
             return {}
         case "sticky":

@@ -31,7 +31,8 @@ _FAULTS: Mapping[str, tuple[str, str]] = {
     ),
     RouteFaultReason.ERRORS: (
         "most requests to port {port} of the tasks of {service} end with a status of 500 or more",
-        "read `covey service logs {service}`, and check that the program speaks HTTP without TLS on that port",
+        "read `covey service logs {service}`, and check that the route says what the program speaks on that port: "
+        "protocol=h2c for gRPC, protocol=https for TLS, neither for plain HTTP",
     ),
 }
 _OTHER_FAULT = "requests to port {port} of the tasks of {service} fail", "read `covey service logs {service}`"

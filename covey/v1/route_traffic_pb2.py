@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1c\x63ovey/v1/route_traffic.proto\x12\x08\x63ovey.v1\"\x12\n\x10ReadRouteTraffic\"I\n\x10RouteTrafficList\x12\r\n\x05\x61t_ns\x18\x01 \x01(\x03\x12&\n\x06routes\x18\x02 \x03(\x0b\x32\x16.covey.v1.RouteTraffic\"\x95\x01\n\x0cRouteTraffic\x12\x0c\n\x04host\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\x12\x14\n\x0cservice_name\x18\x03 \x01(\t\x12\x10\n\x08requests\x18\x04 \x01(\x03\x12\x15\n\rclient_errors\x18\x05 \x01(\x03\x12\x15\n\rserver_errors\x18\x06 \x01(\x03\x12\x13\n\x0bresponse_ms\x18\x07 \x01(\x03\"J\n\x0cReadRouteLog\x12\x0c\n\x04tail\x18\x01 \x01(\x03\x12\x0e\n\x06\x66ollow\x18\x02 \x01(\x08\x12\x0c\n\x04host\x18\x03 \x01(\t\x12\x0e\n\x06\x65rrors\x18\x04 \x01(\x08\"E\n\x08RouteLog\x12(\n\x08requests\x18\x01 \x03(\x0b\x32\x16.covey.v1.RouteRequest\x12\x0f\n\x07skipped\x18\x02 \x01(\x03\"\xa9\x01\n\x0cRouteRequest\x12\r\n\x05\x61t_ns\x18\x01 \x01(\x03\x12\x0e\n\x06\x63lient\x18\x02 \x01(\t\x12\x0e\n\x06method\x18\x03 \x01(\t\x12\x0c\n\x04host\x18\x04 \x01(\t\x12\x0c\n\x04path\x18\x05 \x01(\t\x12\x0e\n\x06status\x18\x06 \x01(\x03\x12\x0c\n\x04size\x18\x07 \x01(\x03\x12\x13\n\x0b\x64uration_ms\x18\x08 \x01(\x03\x12\x0c\n\x04task\x18\t \x01(\t\x12\r\n\x05\x63\x61use\x18\n \x01(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1c\x63ovey/v1/route_traffic.proto\x12\x08\x63ovey.v1\"*\n\x10ReadRouteTraffic\x12\x16\n\x0e\x63onfirm_logins\x18\x01 \x01(\x08\"I\n\x10RouteTrafficList\x12\r\n\x05\x61t_ns\x18\x01 \x01(\x03\x12&\n\x06routes\x18\x02 \x03(\x0b\x32\x16.covey.v1.RouteTraffic\"\xa8\x01\n\x0cRouteTraffic\x12\x0c\n\x04host\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\x12\x14\n\x0cservice_name\x18\x03 \x01(\t\x12\x10\n\x08requests\x18\x04 \x01(\x03\x12\x15\n\rclient_errors\x18\x05 \x01(\x03\x12\x15\n\rserver_errors\x18\x06 \x01(\x03\x12\x13\n\x0bresponse_ms\x18\x07 \x01(\x03\x12\x11\n\tabandoned\x18\x08 \x01(\x03\"J\n\x0cReadRouteLog\x12\x0c\n\x04tail\x18\x01 \x01(\x03\x12\x0e\n\x06\x66ollow\x18\x02 \x01(\x08\x12\x0c\n\x04host\x18\x03 \x01(\t\x12\x0e\n\x06\x65rrors\x18\x04 \x01(\x08\"E\n\x08RouteLog\x12(\n\x08requests\x18\x01 \x03(\x0b\x32\x16.covey.v1.RouteRequest\x12\x0f\n\x07skipped\x18\x02 \x01(\x03\"\xa9\x01\n\x0cRouteRequest\x12\r\n\x05\x61t_ns\x18\x01 \x01(\x03\x12\x0e\n\x06\x63lient\x18\x02 \x01(\t\x12\x0e\n\x06method\x18\x03 \x01(\t\x12\x0c\n\x04host\x18\x04 \x01(\t\x12\x0c\n\x04path\x18\x05 \x01(\t\x12\x0e\n\x06status\x18\x06 \x01(\x03\x12\x0c\n\x04size\x18\x07 \x01(\x03\x12\x13\n\x0b\x64uration_ms\x18\x08 \x01(\x03\x12\x0c\n\x04task\x18\t \x01(\t\x12\r\n\x05\x63\x61use\x18\n \x01(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,15 +32,15 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'covey.v1.route_traffic_pb2'
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_READROUTETRAFFIC']._serialized_start=42
-  _globals['_READROUTETRAFFIC']._serialized_end=60
-  _globals['_ROUTETRAFFICLIST']._serialized_start=62
-  _globals['_ROUTETRAFFICLIST']._serialized_end=135
-  _globals['_ROUTETRAFFIC']._serialized_start=138
-  _globals['_ROUTETRAFFIC']._serialized_end=287
-  _globals['_READROUTELOG']._serialized_start=289
-  _globals['_READROUTELOG']._serialized_end=363
-  _globals['_ROUTELOG']._serialized_start=365
-  _globals['_ROUTELOG']._serialized_end=434
-  _globals['_ROUTEREQUEST']._serialized_start=437
-  _globals['_ROUTEREQUEST']._serialized_end=606
+  _globals['_READROUTETRAFFIC']._serialized_end=84
+  _globals['_ROUTETRAFFICLIST']._serialized_start=86
+  _globals['_ROUTETRAFFICLIST']._serialized_end=159
+  _globals['_ROUTETRAFFIC']._serialized_start=162
+  _globals['_ROUTETRAFFIC']._serialized_end=330
+  _globals['_READROUTELOG']._serialized_start=332
+  _globals['_READROUTELOG']._serialized_end=406
+  _globals['_ROUTELOG']._serialized_start=408
+  _globals['_ROUTELOG']._serialized_end=477
+  _globals['_ROUTEREQUEST']._serialized_start=480
+  _globals['_ROUTEREQUEST']._serialized_end=649
 # @@protoc_insertion_point(module_scope)

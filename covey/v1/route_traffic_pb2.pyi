@@ -7,8 +7,10 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ReadRouteTraffic(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("confirm_logins",)
+    CONFIRM_LOGINS_FIELD_NUMBER: _ClassVar[int]
+    confirm_logins: bool
+    def __init__(self, confirm_logins: _Optional[bool] = ...) -> None: ...
 
 class RouteTrafficList(_message.Message):
     __slots__ = ("at_ns", "routes")
@@ -19,7 +21,7 @@ class RouteTrafficList(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ...) -> None: ...
 
 class RouteTraffic(_message.Message):
-    __slots__ = ("host", "path", "service_name", "requests", "client_errors", "server_errors", "response_ms")
+    __slots__ = ("host", "path", "service_name", "requests", "client_errors", "server_errors", "response_ms", "abandoned")
     HOST_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     SERVICE_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -27,6 +29,7 @@ class RouteTraffic(_message.Message):
     CLIENT_ERRORS_FIELD_NUMBER: _ClassVar[int]
     SERVER_ERRORS_FIELD_NUMBER: _ClassVar[int]
     RESPONSE_MS_FIELD_NUMBER: _ClassVar[int]
+    ABANDONED_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     service_name: str
@@ -34,7 +37,8 @@ class RouteTraffic(_message.Message):
     client_errors: int
     server_errors: int
     response_ms: int
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_name: _Optional[str] = ..., requests: _Optional[int] = ..., client_errors: _Optional[int] = ..., server_errors: _Optional[int] = ..., response_ms: _Optional[int] = ...) -> None: ...
+    abandoned: int
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_name: _Optional[str] = ..., requests: _Optional[int] = ..., client_errors: _Optional[int] = ..., server_errors: _Optional[int] = ..., response_ms: _Optional[int] = ..., abandoned: _Optional[int] = ...) -> None: ...
 
 class ReadRouteLog(_message.Message):
     __slots__ = ("tail", "follow", "host", "errors")

@@ -470,7 +470,7 @@ class EndpointSpec(_message.Message):
     def __init__(self, mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., drain_ns: _Optional[int] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., linger_ns: _Optional[int] = ..., routes: _Optional[_Iterable[_Union[HttpRoute, _Mapping]]] = ..., allow_from: _Optional[_Iterable[str]] = ..., route_login: _Optional[str] = ...) -> None: ...
 
 class HttpRoute(_message.Message):
-    __slots__ = ("host", "path", "target_port", "plain_http", "sticky_cookie", "redirect_host", "hsts_ns", "strip_prefix", "timeout_ns", "no_acme")
+    __slots__ = ("host", "path", "target_port", "plain_http", "sticky_cookie", "redirect_host", "hsts_ns", "strip_prefix", "timeout_ns", "no_acme", "protocol")
     HOST_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     TARGET_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -481,6 +481,7 @@ class HttpRoute(_message.Message):
     STRIP_PREFIX_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_NS_FIELD_NUMBER: _ClassVar[int]
     NO_ACME_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     target_port: int
@@ -491,7 +492,8 @@ class HttpRoute(_message.Message):
     strip_prefix: bool
     timeout_ns: int
     no_acme: bool
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., target_port: _Optional[int] = ..., plain_http: _Optional[bool] = ..., sticky_cookie: _Optional[str] = ..., redirect_host: _Optional[str] = ..., hsts_ns: _Optional[int] = ..., strip_prefix: _Optional[bool] = ..., timeout_ns: _Optional[int] = ..., no_acme: _Optional[bool] = ...) -> None: ...
+    protocol: str
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., target_port: _Optional[int] = ..., plain_http: _Optional[bool] = ..., sticky_cookie: _Optional[str] = ..., redirect_host: _Optional[str] = ..., hsts_ns: _Optional[int] = ..., strip_prefix: _Optional[bool] = ..., timeout_ns: _Optional[int] = ..., no_acme: _Optional[bool] = ..., protocol: _Optional[str] = ...) -> None: ...
 
 class RouteSettings(_message.Message):
     __slots__ = ("http_port", "https_port", "trusted_proxies", "proxy_protocol")

@@ -10,6 +10,7 @@ from covey.errors import InvalidArgument
 from covey.model.quantity import duration_text
 from covey.model.routes import (
     OPTION_EXAMPLES,
+    TASK_PROTOCOLS,
     is_wildcard,
     proxy_protocol_subnets,
     redirect_loops,
@@ -82,6 +83,11 @@ def _value_problem(route: HttpRoute) -> str:
             f"{route.sticky_cookie!r} is not the name of a cookie; use a letter and up to 63 letters, digits and . _ -, "
             "or sticky=true"
         )
+    if route.protocol and route.protocol not in TASK_PROTOCOLS:
+        return (
+            f"{route.protocol!r} is not a protocol of tasks; use h2c for gRPC or HTTP/2 without TLS, https for "
+            "anything with TLS, or http"
+        )
     if route.redirect_host and (problem := _host_problem(route.redirect_host, may_be_wildcard=False)):
         return f"the redirect to {route.redirect_host!r} {problem}"
     for name, ns, most in (
@@ -99,9 +105,9 @@ def _contradiction(route: HttpRoute) -> str:
         return "hsts and acme are for HTTPS; leave them out, or the http:// in front"
     if route.strip_prefix and not route.path:
         return "strip-prefix needs a path to strip; write one like shop.example.com/api"
-    for_tasks = route.sticky_cookie or route.strip_prefix or route.timeout_ns
+    for_tasks = route.sticky_cookie or route.strip_prefix or route.timeout_ns or route.protocol
     if route.redirect_host and (for_tasks or route.target_port != HttpRoute().target_port):
-        return "a redirect reaches no task; leave out the port, sticky, strip-prefix and timeout"
+        return "a redirect reaches no task; leave out the port, protocol, sticky, strip-prefix and timeout"
     if route.redirect_host == route.host:
         return "it redirects to itself, which is a loop; name another host"
     return ""

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from agent.proxy.desired import served_routes
 from agent.proxy.plan import ProxyCommand, ReplaceMap, choose_backends, plan_routes
-from agent.proxy.route_options import options_field
+from agent.proxy.route_options import SERVER_OPTIONS, options_field
 from agent.proxy.state import ProxyState, RequestCounts, route_entries
 from covey import limits
 from covey.errors import InvalidArgument
@@ -63,7 +63,8 @@ def check_commands(service: ServiceRow) -> dict[str, str]:
     for change in plan_routes(served, ProxyState(), backends, counts):
         for step in change.steps:
             if isinstance(step, ProxyCommand):
-                assert all(map(WORD.fullmatch, step.line.split(" "))), step
+                line = step.line.removesuffix(SERVER_OPTIONS["https"])
+                assert all(map(WORD.fullmatch, line.split(" "))), step
             elif isinstance(step, ReplaceMap):
                 assert all(map(WORD.fullmatch, (*step.entries, *step.entries.values()))), step
                 options |= {key: each.options for key, each in route_entries(step.entries).items()}
@@ -73,6 +74,7 @@ def check_commands(service: ServiceRow) -> dict[str, str]:
 
 SEEDS = (
     b"shop.example.com",
+    b"a.example,protocol=h2c b.example,protocol=https",
     b"shop.example.com\n/api\ncookie",
     b"https://Shop.example.com./api/=8080,sticky=true,strip-prefix=yes,timeout=1h30m,hsts=720h,acme=false",
     b"http://*.example.com/a.b=81,sticky=id a.example,redirect=b.example b.example,redirect=c.example,hsts=true",

@@ -10,8 +10,8 @@ from covey.errors import FailedPrecondition, Unavailable
 from ..config import BUFFER_BYTES, CERTIFICATES, MAPS
 from ..plan import AbortTransaction, ProxyChange, ProxyCommand, ReplaceMap
 from ..state import (
+    BackendFigures,
     ProxyState,
-    RequestCounts,
     ServerPhase,
     parse_backends,
     parse_info,
@@ -81,8 +81,8 @@ class RuntimeApi:
             parse_names(self.ask(f"show ssl crt-list {CERTIFICATES}")),
         )
 
-    def read_backends(self, names: Collection[str]) -> dict[str, tuple[RequestCounts, int]]:
-        """Return the counts of backends, and their mean response times in milliseconds."""
+    def read_backends(self, names: Collection[str]) -> dict[str, BackendFigures]:
+        """Return the figures of backends."""
         if len(names) > 100:  # each answer has a long head, so this is the shorter way
             found = parse_backends(self.ask("show stat -1 2 -1"))
         else:

@@ -42,7 +42,7 @@ from ..options import (
     quiet_ids,
     stale,
 )
-from ..revocation import Holder, check_gone, find_holders
+from ..revocation import Holder, check_gone, find_holders, old_passwords_text, was_login
 from ..show import files as show
 from ..show.docker_fields import FILE_HEADERS, file_fields
 from ..show.jsonable import json_array, jsonable
@@ -237,7 +237,8 @@ def _update(kind: FileKind, noun: str) -> click.Command:
         "--revoke",
         is_flag=True,
         help="Delete all earlier versions, because they have leaked. All tasks are replaced, without a trial of "
-        "canaries; it fails if some keep the old data. Rollbacks then use the newest version.",
+        "canaries; it fails if some keep the old data, or if a node may still take old passwords of a login. "
+        "Rollbacks then use the newest version.",
     )
     @click.option(
         "--plan",
@@ -264,10 +265,11 @@ def _update(kind: FileKind, noun: str) -> click.Command:
 
 
 class _Renewal(NamedTuple):
-    """The services to wait for after an update, and the tasks that have data which it has revoked."""
+    """The services to wait for after an update, the tasks that have data which it has revoked, and if proxies may."""
 
     waited: Sequence[WaitTarget] = ()
     holders: Sequence[Holder] = ()
+    is_login: bool = False
 
 
 def _update_and_wait(
@@ -279,21 +281,21 @@ def _update_and_wait(
 
     async def check(holders: Sequence[Holder]) -> None:
         async with connect(host) as cluster:
-            await check_gone(cluster, name, holders)
+            await check_gone(cluster, name, holders, is_login=is_login)
 
-    waited, holders = run(work)
+    waited, holders, is_login = run(work)
     if detach:
         replaced = {each.service_id for each in waited}
         waited, holders = (), [each for each in holders if each.task.service_id not in replaced]
     try:
         wait_for(host, waited, quiet)
     except CoveyError as error:
-        if not holders:
+        if not (holders or is_login):
             raise
         print_warnings([str(error)])
         run(lambda: check(holders))
         raise
-    if holders:
+    if holders or is_login:
         run(lambda: check(holders))
 
 
@@ -329,7 +331,10 @@ async def _renew(
     if data is not None and newest == before.versions[-1].number:
         print_notes([f"{before.spec.name} already has this data, so there is no new version"])
     print_warnings(show.variable_warnings(before.id, data or b"", details))
-    print_notes(show.logins_changed(change, details))
+    print_notes(logins := list(show.logins_changed(change, details)))
+    is_login = revoke and kind is FileKind.SECRET and await was_login(cluster, spec.name, details)
+    if (logins or is_login) and (planned or not revoke):
+        print_warnings(filter(None, [await old_passwords_text(cluster)]))
     if not only_labels and not revoke:
         print_notes(show.services_left(change, details))
     if planned:
@@ -342,7 +347,7 @@ async def _renew(
         if service.name in services or (service.id in holding and service.update_status.state.in_progress)
         if not (revoke and service.hold)  # a deploy keeps its old tasks, which are named at once
     ]
-    return _Renewal(waited, holders)
+    return _Renewal(waited, holders, is_login)
 
 
 def _rm(kind: FileKind, noun: str) -> click.Command:

@@ -109,7 +109,7 @@ def logins_changed(change: FileUpdate, details: Sequence[ServiceDetail]) -> Iter
     ]
     if names and spec.kind is FileKind.SECRET and change.newest != change.before.versions[-1].number:
         verb = "would take" if change.planned else "take"
-        yield f"the routes of {', '.join(sorted(names))} {verb} only the new passwords, at once"
+        yield f"the routes of {', '.join(sorted(names))} {verb} only the new passwords, on all nodes that answer"
 
 
 def _argument(reference: FileReference) -> str:

@@ -3,7 +3,8 @@
 * `changes` does this in a draft. Its functions are called again if what they read has changed in the meantime, so they
   must do nothing else.
 * `details` collects what people see of a service and its history; `notes` has the notes and warnings about it,
-  and `access_notes` and `backup_notes` those about its limits and its backups.
+  and `access_notes` and `backup_notes` those about its limits and its backups; `route_notes` has those about
+  requests that go to another service, or in another protocol.
 * `service_server` serves the requests. `spec_checker` checks specs and finds the image's digest before anything changes.
 
 Every change of a service's spec makes a new revision. Only autoscaling and the end of a trial change a stored one.

@@ -1,6 +1,6 @@
 """What people are told of the allow list and the login of a service, a sentence each. Pure."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from covey.derived.stable_revision import current_revision
 from covey.model import network_options
@@ -8,9 +8,10 @@ from covey.model.access import ALLOW_FROM_LABEL, ROUTE_LOGIN_LABEL, Access, acce
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Network, Node, Service
 from covey.model.routes import route_key, uses_ingress
-from covey.model.specs import ServiceSpec
-from covey.model.states import NodeState
+from covey.model.specs import ServiceSpec, StoredFileSpec
+from covey.model.states import FileKind, NodeState
 from manager.store.revisions import access_in_force
+from manager.store.route_logins import logins_in_use
 from manager.store.view import BY_NAME, View
 
 
@@ -45,34 +46,21 @@ def rollback_warnings(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
 
 def loosening_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
     """Say which limits a spec removes or widens."""
-    return [f"service {spec.name}: this {text}" for text in _loosenings(access_of(before), access_of(spec))]
+    return [f"service {spec.name}: this {text}" for text in loosenings(access_of(before), access_of(spec))]
 
 
-def takeover_warnings(spec: ServiceSpec, specs_before: Mapping[str, ServiceSpec]) -> list[str]:
-    """Warn if a deploy gives a service routes or ports of others, and it admits more clients than those did."""
-    gained, warnings = _entrances(spec) - _entrances(specs_before.get(spec.name, ServiceSpec())), list[str]()
-    for other in specs_before.values() if gained else ():
-        if moved := sorted(gained & _entrances(other)):
-            had = access_of(other)
-            if not any(route_key(each) in moved for each in other.endpoint.routes):
-                had = had._replace(route_login="")  # ports never ask for it
-            warnings += [
-                f"service {spec.name}: it takes {listed(moved)} from {other.name}; there, this {text}"
-                for text in _loosenings(had, access_of(spec))
-            ]
-    return warnings
+def login_renewal_warnings(view: View, spec: StoredFileSpec) -> list[str]:
+    """Name the nodes that cannot be told of the new version of a secret, if it is a login."""
+    if spec.kind is not FileKind.SECRET or spec.name.casefold() not in map(str.casefold, logins_in_use(view)):
+        return []
+    serving = (each for each in view.all(Node) if each.description.networking.serves_routes)
+    names = sorted(node_name(each) for each in serving if each.status.state is not NodeState.READY)
+    said = f"secret {spec.name}: nodes that are not ready may still take the old passwords: {listed(names)}"
+    return [said] if names else []
 
 
-def _entrances(spec: ServiceSpec) -> set[str]:
-    """Name the routes and the fixed ports of a service."""
-    ports = (each for each in spec.endpoint.ports if each.published_port)
-    return {
-        *map(route_key, spec.endpoint.routes),
-        *(f"port {each.published_port}/{each.protocol.name.lower()}" for each in ports),
-    }
-
-
-def _loosenings(had: Access, has: Access) -> list[str]:
+def loosenings(had: Access, has: Access) -> list[str]:
+    """Say which limits are removed or widened, each as what follows the word "this"."""
     found = list[str]()
     if had.allow_from and not has.allow_from:
         found.append(f"removes its allow list ({listed(had.allow_from)}), so everybody may connect")

@@ -37,6 +37,7 @@ from . import changes, details
 from .access_notes import rollback_warnings
 from .backup_notes import ended_backups_warnings
 from .notes import kept_replicas_warnings, port_warnings
+from .route_notes import route_warnings
 from .spec_checker import FindImageVolumes, RequireFeature, ResolveImage, SpecChecker
 
 WATCH_BATCH_MS = 50
@@ -177,7 +178,10 @@ class ServiceServer:
                 with_replicas=request.with_replicas,
                 automatic=request.automatic,
             )
-            warnings = chain.from_iterable(map(_rollback_warnings, specs(), before))
+            warnings = chain(
+                *map(_rollback_warnings, specs(), before),
+                route_warnings(draft, before, specs(), is_rollback=True),
+            )
             return pb.RollBackServiceResponse(revision=restored[0].number, warnings=warnings)
 
         return await self._store.update(roll_back)
@@ -215,7 +219,9 @@ class ServiceServer:
         before = result.before if result.before is not None else ServiceSpec()
         names = {network.id: network.spec.name for network in self._store.all(Network)}
         found = difference.changes(before, result.after, names) if request.service_id else []
-        warnings += _rollback_warnings(result.after, before) if request.roll_back else []
+        if request.roll_back:
+            warnings += _rollback_warnings(result.after, before)
+            warnings += route_warnings(self._store, [before], [result.after], is_rollback=True)
         return pb.PlanServiceResponse(
             steps=result.steps[: limits.plan_steps_max],
             changes=[to_message(change, pb.FieldChange) for change in found],
@@ -275,8 +281,10 @@ class ServiceServer:
     async def _remove_service(
         self, request: pb.RemoveServiceRequest, caller: Caller
     ) -> pb.RemoveServiceResponse:
+        service = self._store.get(Service, request.service_id)
+        before = [current_revision(self._store, service).spec] if service else []
         await self._store.update(lambda draft: changes.remove_service(draft, request.service_id))
-        return pb.RemoveServiceResponse()
+        return pb.RemoveServiceResponse(warnings=route_warnings(self._store, before, []))
 
     # --- reading ---
 

@@ -32,6 +32,7 @@ from .backup_notes import backup_warnings, has_new_backups
 from .last_image import last_image
 from .notes import dependency_warnings, volume_warnings
 from .older_clients import with_unknown_fields
+from .route_notes import route_warnings
 from .sidecars import sidecar_warnings
 
 RequireFeature = Callable[[int, str], None]
@@ -115,6 +116,7 @@ class SpecChecker:
             for label, meant in misspelled_labels(new_labels)
         ]
         warnings += misplaced_label_warnings(spec, own)
+        warnings += route_warnings(self._store, [own] if own else [], [spec])
         return spec, warnings + volume_warnings(spec, before) + access_warnings(self._store, spec, own)
 
     async def image_problem(self, message: specs_pb2.ServiceSpec, service_id: str) -> str:

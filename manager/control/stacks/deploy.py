@@ -31,7 +31,7 @@ from manager.control.files.changes import create_file, roll_services, update_fil
 from manager.control.files.references import variable_warnings
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
-from manager.control.services.access_notes import access_warnings, takeover_warnings
+from manager.control.services.access_notes import access_warnings, login_renewal_warnings
 from manager.control.services.backup_notes import backup_warnings
 from manager.control.services.changes import (
     claim_endpoint,
@@ -41,6 +41,7 @@ from manager.control.services.changes import (
     update_service,
 )
 from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings, volume_warnings
+from manager.control.services.route_notes import route_warnings
 from manager.control.services.sidecars import sidecar_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
@@ -159,13 +160,18 @@ class _StackWriter:
         mine = {service.id for service in present.values()}
         for renewed in self._renewed:  # services of other stacks can use them, too
             list(roll_services(self._draft, renewed, self._rng, self._author, without=mine))
+            self._warnings += login_renewal_warnings(self._draft, renewed.spec)
+        after = (
+            current_revision(self._draft, each)
+            for each in services_of(self._draft, self._stack.name).values()
+        )
+        self._warnings += route_warnings(self._draft, list(before.values()), [each.spec for each in after])
         for spec in self._stack.services:
             if spec.name not in present:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
             self._warnings += sidecar_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += access_warnings(self._draft, spec, before.get(spec.name))
-            self._warnings += takeover_warnings(spec, before)
             self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += self._backup_warnings(spec, before.get(spec.name))
             self._note_suspension(spec)

@@ -1,5 +1,7 @@
 """An allow list and a login on real nodes, for a client outside the cluster."""
 
+import os
+import signal
 import subprocess
 from base64 import b64encode
 from pathlib import Path
@@ -8,6 +10,8 @@ import pytest
 
 from covey.model.route_logins import login_digests
 from devcluster.paths import OUTSIDE, address_of
+from tests.e2e.routes.test_route_proxies import haproxies
+from tests.integration.proxy.test_route_access import as_user
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.routes.route_clients import RouteClient
 
@@ -22,9 +26,7 @@ def test_a_route_admits_only_its_addresses_and_users(dev: DevCluster, tmp_path: 
     clients = [RouteClient(dev.paths.netns(OUTSIDE), address_of(node), file) for node in dev.config.nodes]
 
     def until(status: int, credentials: str = "") -> None:
-        headers = (
-            {"Authorization": f"Basic {b64encode(credentials.encode()).decode()}"} if credentials else {}
-        )
+        headers = as_user(credentials) if credentials else {}
         dev.until(
             f"{status} on all nodes",
             lambda: all(each.get(SHOP, headers).status == status for each in clients),
@@ -41,8 +43,8 @@ def test_a_route_admits_only_its_addresses_and_users(dev: DevCluster, tmp_path: 
     until(401)
     until(200, first)
     file.write_text(second)
-    dev.covey("secret", "update", "staff", str(file))
-    until(401, first)
+    dev.covey("secret", "update", "--revoke", "staff", str(file))
+    assert {each.get(SHOP, as_user(first)).status for each in clients} == {401}
     until(200, second)
     assert dev.running("web") == tasks
     marks = (second, b64encode(second.encode()).decode(), *login_digests("staff", second.encode()))
@@ -51,5 +53,26 @@ def test_a_route_admits_only_its_addresses_and_users(dev: DevCluster, tmp_path: 
     assert not subprocess.run(
         [*command, *places], capture_output=True, text=True, check=False, timeout=120
     ).stdout
+    dev.covey("service", "rm", "web")
+    dev.covey("secret", "rm", "staff")
+
+
+@pytest.mark.campaign
+@pytest.mark.usefixtures("quick_commands")
+def test_a_revocation_names_a_ready_node_whose_proxy_hangs(dev: DevCluster, tmp_path: Path) -> None:
+    (file := tmp_path / "users").write_text("ada:first")
+    dev.covey("secret", "create", "staff", str(file))
+    dev.create("web", "--route", SHOP, "--route-login", "staff", f"{dev.web}:1")
+    client = RouteClient(dev.paths.netns(OUTSIDE), address_of("w1"), file)
+    dev.until("the login", lambda: client.get(SHOP, as_user("ada:first")).status == 200)
+    file.write_text("ada:second")
+    os.kill(pid := haproxies(dev)["w1"], signal.SIGSTOP)
+    try:
+        said = dev.refused("secret", "update", "--revoke", "staff", str(file))
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    assert "may still take the old passwords: w1 (" in said
+    dev.covey("secret", "update", "--revoke", "staff")
+    assert client.get(SHOP, as_user("ada:first")).status == 401
     dev.covey("service", "rm", "web")
     dev.covey("secret", "rm", "staff")

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, Node, NodeDescription, NodeStatus
+from covey.model.objects import Cluster, Node, NodeDescription, NodeNetworking, NodeStatus
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.v1 import control_pb2 as pb
@@ -207,3 +207,70 @@ def test_a_one_off_task_like_a_service_has_its_list_for_the_ports_that_it_publis
         # The simulated agents cannot start it, but it stays.
         covey(cluster, "run", "-d", "--name", name, "--like", "web", *flags, code=125)
         assert limits(cluster, name) == (wanted, "")
+
+
+def test_each_command_says_that_a_path_leaves_a_limit(cluster: FakeCluster) -> None:
+    def warns(*words: str) -> bool:
+        return "from web; there, this removes its allow list" in covey(cluster, *words)[1]
+
+    create = (
+        "service",
+        "create",
+        "-d",
+        "--name",
+        "api",
+        *SHORT_MONITOR,
+        "--route",
+        "b.test",
+        "--route",
+        "a.test/api",
+    )
+    covey(
+        cluster,
+        *CREATE,
+        *(f"--route={each}" for each in ("a.test", "b.test/admin", "c.test")),
+        "--allow-from",
+        OFFICE,
+        "web",
+    )
+    assert warns(*create, "web")
+    assert not warns(*UPDATE, "--route-rm", "a.test/api", "api")
+    assert warns("service", "rollback", "--plan", "api")
+    assert warns("service", "rollback", "-d", "api")
+    assert not warns(*UPDATE, "--route-rm", "c.test", "web")
+    assert warns(*UPDATE, "--route-add", "c.test", "api")
+    assert warns("service", "rm", "web")
+
+
+def test_a_revocation_fails_while_a_node_may_take_the_old_password(
+    cluster: FakeCluster, tmp_path: Path
+) -> None:
+    users, file = tmp_path / "users", tmp_path / "stack.yml"
+    file.write_text(
+        STACK.format(image="web", limits="x-route-login: staff", secrets="secrets: {staff: {file: users}}")
+    )
+    deploy, update = (
+        ("stack", "deploy", "-d", "-c", str(file), "shop"),
+        ("secret", "update", "shop_staff", str(users)),
+    )
+    covey(cluster, *deploy)
+    covey(cluster, "secret", "create", "other", str(users))
+    description = NodeDescription(
+        hostname="w9", feature_level=FEATURE_LEVEL, networking=NodeNetworking(serves_routes=True)
+    )
+    cluster.change(
+        lambda draft: draft.put(Node(id="away", description=description, status=NodeStatus(NodeState.DOWN)))
+    )
+    said = "may still take the old passwords: w9"
+    commands = (
+        (deploy, 0),
+        (update, 0),
+        ((*update, "--revoke", "--plan"), 0),
+        ((*update, "--revoke", "-d"), 1),
+    )
+    for number, (words, code) in enumerate(commands):
+        users.write_text(f"ada:{number}")
+        assert said in covey(cluster, *words, code=code)[1]
+    assert said not in covey(cluster, "secret", "update", "--revoke", "other", str(users))[1]
+    covey(cluster, *UPDATE, "--route-login", "other", "shop_web")
+    assert said in covey(cluster, "secret", "update", "--revoke", "shop_staff", code=1)[1]

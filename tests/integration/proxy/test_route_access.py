@@ -10,6 +10,9 @@ from dataclasses import replace as changed
 import pytest
 from msgspec.structs import replace
 
+from agent.proxy.io.runtime_api import RuntimeApi
+from agent.proxy.plan import ProxyChange
+from covey.errors import Unavailable
 from covey.model.route_logins import login_digests
 from covey.model.specs import RouteSettings
 from covey.model.tables import NetworkTable
@@ -137,6 +140,10 @@ def test_a_proxy_without_the_login_admits_nobody_and_one_that_has_it_keeps_it(be
     bed.apply(limited)
     assert status() == 503
     send(bed, staff="ada:pw")
+    with closing(bed.client.connect("http://plain.test")) as connection:
+        preflight = {"Origin": "https://other.test", "Access-Control-Request-Method": "POST"}
+        connection.request("OPTIONS", "/", headers=preflight)
+        assert connection.getresponse().status == 401
     bed.stop_agent()
     bed.start_agent()
     bed.apply(limited)
@@ -171,3 +178,74 @@ def test_the_proxy_of_an_earlier_release_gets_no_route_with_limits(bed: ProxyBed
     assert bed.pid == earlier
     bed.apply(table(route_login="staff"))
     assert (bed.client.get("http://plain.test").status, bed.pid != earlier) == (503, True)
+
+
+def plain_table(**limits: object) -> NetworkTable:
+    made = table_of({"shop": ([replace(route("plain.test", plain_http=True), sticky_cookie="id")], [1, 2])})
+    return replace(made, services=(replace(made.services[0], **limits),))
+
+
+def test_no_step_of_a_change_of_limits_moves_or_refuses_a_client_who_stays_admitted(
+    bed: ProxyBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    bed.start_tasks(1, 2)
+    bed.apply(plain_table())
+    send(bed, staff="ada:pw", other="ada:pw")
+    client, answers, apply = client_at(bed, "192.0.2.1"), list[tuple[int, str]](), RuntimeApi.apply
+    with closing(client.connect("http://plain.test")) as connection:
+        connection.request("GET", "/")
+        headers = {
+            "Cookie": connection.getresponse().headers["set-cookie"].split(";")[0],
+            **as_user("ada:pw"),
+        }
+    task = client.get("http://plain.test", headers).task
+
+    def apply_and_ask(api: RuntimeApi, change: ProxyChange) -> None:
+        apply(api, change)
+        replies = (client.get("http://plain.test", headers) for _ in range(2))
+        answers.extend((each.status, each.task) for each in replies)
+
+    monkeypatch.setattr(RuntimeApi, "apply", apply_and_ask)
+    for subnets, login in [(("192.0.2.0/24",), ""), ((), ""), ((), "staff"), ((), "other"), ((), "")]:
+        bed.apply(plain_table(allow_from=subnets, route_login=login))
+        assert not bed.wait(bed.proxy.audit).findings
+    assert set(answers) == {(200, task)}
+
+
+def test_a_proxy_is_unhealthy_while_it_lacks_a_login_or_refuses_a_change(bed: ProxyBed) -> None:
+    def health() -> int:
+        return bed.client.get("http://any/covey-health").status
+
+    bed.apply(plain_table(route_login="staff"))
+    assert health() == 503
+    send(bed, staff="ada:pw")
+    assert health() == 200
+    bed.stop_agent()
+    bed.start_agent()
+    bed.apply(plain_table(route_login="staff"))
+    assert health() == 200
+    bed.apply(plain_table(route_login="other"))
+    assert health() == 503
+    bed.apply(plain_table())
+    assert health() == 200
+    refused = plain_table(route_settings=RouteSettings(trusted_proxies=("192.0.2.0/99",)))
+    bed.set_table(refused)
+    wait_until("the condition", bed.proxy.conditions)
+    assert health() == 503
+    bed.apply(plain_table())
+    assert health() == 200
+
+
+def test_passwords_are_confirmed_only_once_haproxy_has_dropped_the_old_ones(
+    bed: ProxyBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("agent.proxy.node_proxy.PROXY_LOGINS_WAIT_S", 0.1)
+    bed.apply(plain_table(route_login="staff"))
+    send(bed, staff="ada:old")
+    bed.stop_agent()
+    bed.start_agent()
+    send(bed, staff="ada:new")  # an agent without a table changes nothing
+    with pytest.raises(Unavailable, match="earlier passwords"):
+        bed.wait(bed.proxy.wait_logins)
+    bed.apply(plain_table(route_login="staff"))
+    bed.wait(bed.proxy.wait_logins)

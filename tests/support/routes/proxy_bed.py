@@ -141,6 +141,10 @@ class ProxyBed:
 
         self.wait(apply)
 
+    def set_table(self, table: NetworkTable) -> None:
+        """Do not wait for it."""
+        self._loop.call_soon_threadsafe(self.proxy.set_table, NETWORK, table)
+
     def set_certificates(self, by_host: Mapping[str, bytes], thumbprint: str = "", **more: Any) -> None:
         certificates = ProxyCertificates(True, dict(by_host), thumbprint=thumbprint, **more)
         self._loop.call_soon_threadsafe(self.proxy.set_certificates, certificates)

@@ -15,7 +15,7 @@ _SCRIPT = Path(__file__).parent / "keepalive_server.py"
 _PYTHON = Path(sys.executable).resolve()
 _FLAGS = ("-I", "-S")
 _LOADED = (
-    "import json, sys; known = set(sys.modules); import heapq, os, selectors, signal, socket, time;"
+    "import json, sys; known = set(sys.modules); exec(sys.argv[1]);"
     "found = {name: getattr(module, '__file__', None) for name, module in sys.modules.items()};"
     "print(json.dumps([file for name, file in found.items() if file and not name.startswith('json')]))"
 )
@@ -41,12 +41,21 @@ def _image(version: str) -> oci_layout.Image:
         "StopSignal": "SIGTERM",
     }
     server = (oci_layout.LayerEntry("server.pyc", _compiled(_SCRIPT)),)
-    return oci_layout.Image((oci_layout.busybox_layer(), tuple(_python()), server), config)
+    return oci_layout.Image(
+        (
+            oci_layout.busybox_layer(),
+            tuple(python_layer("import heapq, os, selectors, signal, socket, time")),
+            server,
+        ),
+        config,
+    )
 
 
-def _python() -> list[oci_layout.LayerEntry]:
-    """The interpreter, the modules that the server imports, compiled, and the libraries of all."""
-    asked = subprocess.run([_PYTHON, *_FLAGS, "-c", _LOADED], capture_output=True, text=True, check=True)
+def python_layer(imports: str) -> list[oci_layout.LayerEntry]:
+    """The interpreter, the modules that this code imports, compiled, and the libraries of all."""
+    asked = subprocess.run(
+        [_PYTHON, *_FLAGS, "-c", _LOADED, imports], capture_output=True, text=True, check=True
+    )
     modules = sorted(set(map(Path, json.loads(asked.stdout))))  # some have two names
     binaries = [_PYTHON, *(each for each in modules if each.suffix == ".so")]
     listed = subprocess.run(["ldd", *map(str, binaries)], capture_output=True, text=True, check=True).stdout

@@ -85,7 +85,7 @@ services:
     image: web:1
     x-autoscale: max=3,cpu=50%,memory=50%
     x-route:
-      - http://shop.example.com/api=8080,sticky=true,strip-prefix=true,timeout=1m
+      - http://shop.example.com/api=8080,sticky=true,strip-prefix=true,timeout=1m,protocol=h2c
       - www.example.com,redirect=shop.example.com,hsts=true,acme=false
     x-allow-from: [192.0.2.0/24]
     x-route-login: staff

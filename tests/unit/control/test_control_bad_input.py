@@ -503,6 +503,7 @@ BAD: dict[str, object] = {
     "endpoint.routes[].sticky_cookie": "a;b",
     "endpoint.routes[].redirect_host": "a b",
     "endpoint.routes[].hsts_ns": -1,
+    "endpoint.routes[].protocol": "grpc",
     "endpoint.routes[].strip_prefix": True,  # without a path
     "endpoint.routes[].timeout_ns": -1,
     "endpoint.routes[].no_acme": None,  # both are possible

@@ -130,6 +130,12 @@ def test_an_option_waits_for_all_nodes_also_those_that_are_down(cluster: Planner
     write(cluster, spec("web", text))
 
 
+def test_a_protocol_waits_for_the_nodes_of_the_release_before(cluster: PlannerCluster) -> None:
+    join(cluster, "old", 4)
+    with pytest.raises(FailedPrecondition, match=r"the route option protocol .* upgrade or remove old first"):
+        write(cluster, spec("web", "a.test,protocol=h2c"))
+
+
 def test_an_older_node_that_joins_later_is_named_and_blocks_only_new_options(cluster: PlannerCluster) -> None:
     write(cluster, spec("web", "a.test,sticky=true b.test"))
     assert texts_of(older_nodes, cluster.tables) == []

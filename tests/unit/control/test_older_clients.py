@@ -32,7 +32,8 @@ SPEC = ServiceSpec(
     ),
     endpoint=EndpointSpec(
         routes=routes(
-            "a.test/api,sticky=true,hsts=true,strip-prefix=true,timeout=10m,acme=false b.test,redirect=a.test"
+            "a.test/api,sticky=true,hsts=true,strip-prefix=true,timeout=10m,acme=false,protocol=h2c "
+            "b.test,redirect=a.test"
         ),
         allow_from=("10.0.0.0/8",),
         route_login="users",

@@ -27,6 +27,7 @@ WRITTEN = {
     "c.test,redirect=BÜCHER.test.": HttpRoute("c.test", redirect_host="xn--bcher-kva.test"),
     "d.test,hsts=true,acme=off": HttpRoute("d.test", hsts_ns=limits.route_hsts_ns, no_acme=True),
     "e.test,hsts=0s": HttpRoute("e.test", hsts_ns=0),
+    "p.test,protocol=H2C": HttpRoute("p.test", protocol="h2c"),
     "f.test/api,strip-prefix=true": HttpRoute("f.test", "/api", strip_prefix=True),
     "g.test,timeout=1m30s": HttpRoute("g.test", timeout_ns=90 * SECOND_NS),
     "*.H.test": HttpRoute("*.h.test"),
@@ -42,11 +43,16 @@ def web(*routed: HttpRoute) -> ServiceSpec:
 def test_each_option_is_shown_as_it_is_written_and_needs_this_release(text: str, meant: HttpRoute) -> None:
     assert route(text) == route(route_text(meant)) == meant
     assert route_to_remove(text) == meant.host + meant.path
-    assert (needed_by_managers(web(meant)).level, needed_by_agents(web(meant)).level) == (4, 1)
+    assert (needed_by_managers(web(meant)).level, needed_by_agents(web(meant)).level) == (
+        5 if meant.protocol else 4,
+        1,
+    )
 
 
 def test_options_that_are_off_need_nothing() -> None:
-    assert route("a.test,sticky=off,hsts=false,acme=true,strip-prefix=no,timeout=none") == HttpRoute("a.test")
+    assert route(
+        "a.test,sticky=off,hsts=false,acme=true,strip-prefix=no,timeout=none,protocol=http"
+    ) == HttpRoute("a.test")
 
 
 def test_stack_files_and_the_label_mean_the_same_and_dockers_updates_keep_them() -> None:
@@ -102,6 +108,8 @@ def test_what_was_a_list_of_hosts_stays_one_with_a_warning() -> None:
         ("a.test/x,redirect=A.test", "loop"),
         ("a.test=81,redirect=b.test", "reaches no task"),
         ("a.test,redirect=b.test,sticky=true", "reaches no task"),
+        ("a.test,protocol=grpc", "use h2c for gRPC"),
+        ("a.test,protocol=https,redirect=b.test", "reaches no task"),
         ("a.test,strip-prefix=true", "needs a path"),
         ("http://a.test,hsts=true", "for HTTPS"),
         ("http://a.test,acme=false", "for HTTPS"),

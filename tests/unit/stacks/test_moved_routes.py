@@ -8,7 +8,7 @@ from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Node
 from covey.model.specs import EndpointSpec, ServiceSpec
 from covey.parse.routes import routes
-from manager.control.services.access_notes import takeover_warnings
+from manager.control.services.route_notes import route_warnings
 from manager.control.stacks.deploy import deploy_stack
 from manager.store.routes import current_routes
 from tests.unit.stacks.test_anonymous_volumes import Project
@@ -55,8 +55,8 @@ def test_a_redirect_turns_around_in_one_deploy_but_closes_no_loop() -> None:
     }
 
 
-def routed(name: str, allow_from: tuple[str, ...] = (), login: str = "") -> ServiceSpec:
-    endpoint = EndpointSpec(routes=routes("a.test"), allow_from=allow_from, route_login=login)
+def routed(name: str, allow_from: tuple[str, ...] = (), login: str = "", at: str = "a.test") -> ServiceSpec:
+    endpoint = EndpointSpec(routes=routes(at), allow_from=allow_from, route_login=login)
     return replace(service(name), endpoint=endpoint)
 
 
@@ -76,13 +76,50 @@ def test_a_deploy_says_that_a_route_leaves_its_limits_behind(others: tuple[Servi
     assert warnings(routed("b"), *others) == []
 
 
+def said(before: list[ServiceSpec], after: list[ServiceSpec]) -> list[str]:
+    return route_warnings(Shop({}).tables, before, after)
+
+
 def test_only_limits_that_held_for_what_moves_and_are_gone_are_named() -> None:
     office = ("192.0.2.0/24",)
     before = routed("a", office, "staff")
-    assert takeover_warnings(routed("b", office, "staff"), {before.name: before}) == []
-    (warning,) = takeover_warnings(routed("b", office), {before.name: before})
+    assert said([before], [routed("b", office, "staff")]) == []
+    (warning,) = said([before], [routed("b", office)])
     assert "removes its login (staff)" in warning
+    (warning,) = said([before], [routed("b", office, "guests")])
+    assert "asks for the login guests in place of staff" in warning
     port = service("b", port=8080)
     before = replace(before, endpoint=replace(before.endpoint, ports=port.endpoint.ports))
-    (warning,) = takeover_warnings(port, {before.name: before})
+    (warning,) = said([before], [port])
     assert "takes port 8080/tcp from shop_a; there, this removes its allow list" in warning
+
+
+@pytest.mark.parametrize(
+    ("limited", "other", "taken"),
+    [
+        ("a.test", "a.test/api", "a.test/api"),
+        ("a.test/api", "a.test/api/v1", "a.test/api/v1"),
+        ("*.a.test", "www.a.test", "www.a.test"),
+        ("*.a.test", "*.a.test/api", "*.a.test/api"),
+        ("*.a.test/admin", "www.a.test", "www.a.test/admin"),
+        ("*.a.test/admin www.a.test/admin", "www.a.test", ""),
+        ("a.test/api", "a.test a.test/apix b.test/api/v1", ""),
+        ("www.a.test", "*.a.test/api", ""),
+    ],
+)
+def test_a_path_below_a_limit_is_named_once_whichever_came_first(
+    limited: str, other: str, taken: str
+) -> None:
+    a, b = routed("a", login="staff", at=limited), routed("b", at=other)
+    wanted = [f"service shop_b: it takes {taken} from shop_a"] if taken else []
+    for before in ([], [a], [b], [routed("a", at=limited), b]):
+        assert [each.partition(";")[0] for each in said(before, [a, b])] == wanted
+    assert said([a, b], [a, b, routed("c", at="c.test")]) == []
+
+
+def test_a_protocol_that_changes_with_the_containers_gets_a_warning() -> None:
+    before, after = routed("a"), routed("a", at="a.test,protocol=h2c")
+    assert said([before], [after]) == []
+    task = replace(after.task, container=replace(after.task.container, image="other"))
+    (warning,) = said([before], [replace(after, task=task)])
+    assert "the protocol of a.test changes for all tasks at once" in warning

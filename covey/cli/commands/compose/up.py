@@ -12,7 +12,7 @@ import click
 from click import echo
 from msgspec.structs import replace
 
-from covey.cli.app import INTERRUPTED, SomeFailedError, as_usage_error, run
+from covey.cli.app import INTERRUPTED, SomeFailedError, as_usage_error, print_warnings, run
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
 from covey.cli.service_urls import print_routes, print_urls
@@ -275,7 +275,7 @@ def bring_up(
     async def work() -> list[StackStep]:
         async with connect(project.host) as cluster:
             for orphan in orphans(done, read) if removes and not prunes else ():
-                await cluster.remove_service(orphan.id)
+                await cluster.remove_service(orphan.id, warn=print_warnings)
                 echo(f"Removed service {orphan.name}", err=True)
             own = (step for step in done.steps if step.kind == "service" and step not in others)
             return [await retry_on_conflict(partial(_started, cluster, step, recreates)) for step in own]

@@ -6,7 +6,7 @@ from typing import Any
 import click
 from click import echo
 
-from covey.cli.app import for_each, run
+from covey.cli.app import for_each, print_warnings, run
 from covey.cli.cluster_warnings import warn_of_cluster
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import (
@@ -139,7 +139,9 @@ def rm(host: Host, services: tuple[str, ...]) -> None:
         async with connect(host) as cluster:
 
             async def remove(name: str) -> str:
-                await cluster.remove_service((await cluster.get_service(name)).service.id)
+                await cluster.remove_service(
+                    (await cluster.get_service(name)).service.id, warn=print_warnings
+                )
                 return name
 
             await for_each(services, remove)

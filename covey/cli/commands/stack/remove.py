@@ -6,12 +6,13 @@ from contextlib import aclosing, suppress
 from functools import partial
 
 from covey import limits
-from covey.cli.app import for_each, print_notes
+from covey.cli.app import for_each, print_notes, print_warnings
 from covey.cli.wait_for import stop_target
 from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound
 from covey.io.waiting import Poll
+from covey.model.access import access_of
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
 from covey.wording.text import enum_text
@@ -26,8 +27,11 @@ async def remove_stack(cluster: ClusterClient, name: str, *, wait: bool) -> bool
     """
     removals = dict[str, Callable[[], Awaitable[None]]]()
     services = [item for item in await cluster.services() if stack_of(item.revision.spec.labels) == name]
-    for item in sorted(services, key=lambda item: item.service.name):
-        removals[f"service {item.service.name}"] = partial(cluster.remove_service, item.service.id)
+    # Those with limits go last, so that none of the others gets their requests for a moment.
+    for item in sorted(services, key=lambda item: (any(access_of(item.revision.spec)), item.service.name)):
+        removals[f"service {item.service.name}"] = partial(
+            cluster.remove_service, item.service.id, warn=print_warnings
+        )
     for kind in FileKind:
         for file in await cluster.files(kind):
             if stack_of(file.spec.labels) == name:

@@ -1,6 +1,6 @@
 """Puts a stack back as it was before a deployment, for `stack deploy --rollback-on-failure`."""
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from click import echo
@@ -94,7 +94,7 @@ def restored_number(before: int, revisions: Sequence[Revision]) -> int:
     return max((each.number for each in revisions if each.number < before and not each.unpromoted), default=0)
 
 
-_REMOVALS = {
+_REMOVALS: dict[str, Callable[[ClusterClient, str], Awaitable[None]]] = {
     "service": ClusterClient.remove_service,
     "secret": ClusterClient.remove_file,
     "config": ClusterClient.remove_file,

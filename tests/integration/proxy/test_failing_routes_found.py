@@ -1,0 +1,25 @@
+"""A route that fails is found from the counters of a real HAProxy."""
+
+from contextlib import closing
+
+import pytest
+
+from agent.proxy.route_watcher import RouteWatcher
+from covey.model.objects import RouteFault
+from tests.support.routes.proxy_bed import PORT, ProxyBed, route, table_of
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.root
+
+
+def test_a_dead_route_is_named_although_its_clients_leave_before_the_answer(bed: ProxyBed) -> None:
+    table = table_of({"shop": ([route("plain.test", plain_http=True)], [1])})
+    bed.apply(table)
+    watcher = RouteWatcher(bed.proxy, lambda: [table])
+    assert bed.wait(watcher.check) == ()
+    with closing(bed.client.connect("http://plain.test")) as connection:
+        connection.request("GET", "/")
+        wait_until("the request to have a task", lambda: " srv=e1_" in bed.api.ask("show sess"))
+    assert wait_until("the fault", lambda: bed.wait(watcher.check)) == (
+        RouteFault("plain.test", PORT, "refused"),
+    )
