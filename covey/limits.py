@@ -54,9 +54,12 @@ wait_applied_timeout_s = 10.0  # how long a read waits for this manager to catch
 raft_tick_ms = 50
 raft_heartbeat_ticks = 2
 raft_election_ticks = 16  # 0.8 s without a heartbeat; each member then waits up to twice as long, at random
+raft_silence_ticks_max = 200  # on a slow link that grows to ten round trips, and 10 s at most
+raft_election_ticks_max = 400  # an election's own time grows with slow disks and failures, to 20 s at most
+raft_pace_memory_ticks = 600  # a long round trip or a slow write is forgotten after 30 s
 raft_uncommitted_bytes_max = 64 * 1024 * 1024  # above this, a leader refuses proposals
-raft_read_timeout_s = 5.0  # long enough for a linearizable read to survive an election
-raft_snapshot_timeout_s = 600.0
+raft_read_timeout_s = 5.0  # a linearizable read survives an election; slow links and disks add to it
+raft_snapshot_timeout_s = 600.0  # for each chunk of a snapshot; the whole may take longer
 raft_removed_ids_max = 256  # how many removed managers are remembered, so that their messages are ignored
 
 # --- the log in etcd ---------------------------------------------------------------------------------
@@ -72,6 +75,7 @@ bootstrap_port = 2378
 vxlan_port = 4789
 docker_port = 2376  # of Docker's API with TLS, as in Docker
 rpc_timeout_s = 30.0
+rpc_bytes_per_extra_s = 30_000  # a large request has longer: a config of 900 kB has a minute
 keepalive_period_ms = 10_000
 keepalive_timeout_ms = 10_000  # for the answer to a ping, so a frozen server is noticed after 20 s
 keepalive_behind_data_ms = 60_000  # the same for ports and uploads, whose pings may wait behind their data

@@ -334,7 +334,11 @@ class Reachability(IntEnum):
 
 
 class ManagerStatus(Part, frozen=True):
-    """One manager as another sees it. `behind_entries` counts log entries; -1 while unknown."""
+    """One manager as another sees it. `behind_entries` counts log entries; -1 while unknown.
+
+    `round_trip_us` is between it and the leader, and `election_timeout_ms` is how long the two wait for a sign of life
+    from each other. Both are 0 while unknown, and for the leader.
+    """
 
     node_id: str = ""
     hostname: str = ""
@@ -344,6 +348,8 @@ class ManagerStatus(Part, frozen=True):
     reachability: Reachability = Reachability.UNKNOWN
     behind_entries: int = 0
     raft_id: int = 0
+    round_trip_us: int = 0
+    election_timeout_ms: int = 0
 
 
 class ClusterStatus(Part, frozen=True):

@@ -18,6 +18,8 @@ class ManagerInfo(Struct, frozen=True):
     silent_ms: int = -1
     behind_entries: int = -1
     departs: bool = False
+    round_trip_us: int = 0
+    election_timeout_ms: int = 0
 
     def __str__(self) -> str:
         """Return its name and address, as people see them."""

@@ -358,7 +358,7 @@ class ClusterProblem(_message.Message):
     def __init__(self, key: _Optional[str] = ..., kind: _Optional[str] = ..., severity: _Optional[str] = ..., title: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., detail: _Optional[str] = ..., began_at_ns: _Optional[int] = ..., caused_by: _Optional[str] = ..., service: _Optional[str] = ..., network: _Optional[str] = ..., node_id: _Optional[str] = ..., task_id: _Optional[str] = ...) -> None: ...
 
 class ManagerStatus(_message.Message):
-    __slots__ = ("node_id", "hostname", "address", "leader", "voter", "reachability", "behind_entries", "raft_id", "silent_ms", "departs")
+    __slots__ = ("node_id", "hostname", "address", "leader", "voter", "reachability", "behind_entries", "raft_id", "silent_ms", "departs", "round_trip_us", "election_timeout_ms")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     HOSTNAME_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -369,6 +369,8 @@ class ManagerStatus(_message.Message):
     RAFT_ID_FIELD_NUMBER: _ClassVar[int]
     SILENT_MS_FIELD_NUMBER: _ClassVar[int]
     DEPARTS_FIELD_NUMBER: _ClassVar[int]
+    ROUND_TRIP_US_FIELD_NUMBER: _ClassVar[int]
+    ELECTION_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     hostname: str
     address: str
@@ -379,7 +381,9 @@ class ManagerStatus(_message.Message):
     raft_id: int
     silent_ms: int
     departs: bool
-    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., address: _Optional[str] = ..., leader: _Optional[bool] = ..., voter: _Optional[bool] = ..., reachability: _Optional[_Union[Reachability, str]] = ..., behind_entries: _Optional[int] = ..., raft_id: _Optional[int] = ..., silent_ms: _Optional[int] = ..., departs: _Optional[bool] = ...) -> None: ...
+    round_trip_us: int
+    election_timeout_ms: int
+    def __init__(self, node_id: _Optional[str] = ..., hostname: _Optional[str] = ..., address: _Optional[str] = ..., leader: _Optional[bool] = ..., voter: _Optional[bool] = ..., reachability: _Optional[_Union[Reachability, str]] = ..., behind_entries: _Optional[int] = ..., raft_id: _Optional[int] = ..., silent_ms: _Optional[int] = ..., departs: _Optional[bool] = ..., round_trip_us: _Optional[int] = ..., election_timeout_ms: _Optional[int] = ...) -> None: ...
 
 class BackupRequest(_message.Message):
     __slots__ = ()

@@ -6,15 +6,27 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class RaftFrame(_message.Message):
-    __slots__ = ("hello", "messages")
+    __slots__ = ("hello", "messages", "times")
     HELLO_FIELD_NUMBER: _ClassVar[int]
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
+    TIMES_FIELD_NUMBER: _ClassVar[int]
     hello: Hello
     messages: bytes
-    def __init__(self, hello: _Optional[_Union[Hello, _Mapping]] = ..., messages: _Optional[bytes] = ...) -> None: ...
+    times: RaftTimes
+    def __init__(self, hello: _Optional[_Union[Hello, _Mapping]] = ..., messages: _Optional[bytes] = ..., times: _Optional[_Union[RaftTimes, _Mapping]] = ...) -> None: ...
+
+class RaftTimes(_message.Message):
+    __slots__ = ("sent_us", "echo_us", "write_ms")
+    SENT_US_FIELD_NUMBER: _ClassVar[int]
+    ECHO_US_FIELD_NUMBER: _ClassVar[int]
+    WRITE_MS_FIELD_NUMBER: _ClassVar[int]
+    sent_us: int
+    echo_us: int
+    write_ms: int
+    def __init__(self, sent_us: _Optional[int] = ..., echo_us: _Optional[int] = ..., write_ms: _Optional[int] = ...) -> None: ...
 
 class Hello(_message.Message):
-    __slots__ = ("cluster_id", "sender", "receiver", "address", "format", "life", "removed")
+    __slots__ = ("cluster_id", "sender", "receiver", "address", "format", "life", "removed", "stream_id", "for_entries")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     SENDER_FIELD_NUMBER: _ClassVar[int]
     RECEIVER_FIELD_NUMBER: _ClassVar[int]
@@ -22,6 +34,8 @@ class Hello(_message.Message):
     FORMAT_FIELD_NUMBER: _ClassVar[int]
     LIFE_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    STREAM_ID_FIELD_NUMBER: _ClassVar[int]
+    FOR_ENTRIES_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     sender: int
     receiver: int
@@ -29,7 +43,9 @@ class Hello(_message.Message):
     format: int
     life: int
     removed: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., sender: _Optional[int] = ..., receiver: _Optional[int] = ..., address: _Optional[str] = ..., format: _Optional[int] = ..., life: _Optional[int] = ..., removed: _Optional[bool] = ...) -> None: ...
+    stream_id: int
+    for_entries: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., sender: _Optional[int] = ..., receiver: _Optional[int] = ..., address: _Optional[str] = ..., format: _Optional[int] = ..., life: _Optional[int] = ..., removed: _Optional[bool] = ..., stream_id: _Optional[int] = ..., for_entries: _Optional[bool] = ...) -> None: ...
 
 class SnapshotPiece(_message.Message):
     __slots__ = ("cluster_id", "sender", "receiver", "term", "mark", "data", "last", "format")

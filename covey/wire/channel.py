@@ -63,9 +63,12 @@ class Channel:
         self._channel.get_state(try_to_connect=True)
 
     async def call(
-        self, method: Unary[RequestT, ResponseT], request: RequestT, timeout_s: float = limits.rpc_timeout_s
+        self, method: Unary[RequestT, ResponseT], request: RequestT, timeout_s: float | None = None
     ) -> ResponseT:
-        """Send one request and return its response."""
+        """Send one request and return its response. By default a large one has more time, for slow links."""
+        if timeout_s is None:
+            extra_s = min(request.ByteSize(), limits.entry_bytes_max) // limits.rpc_bytes_per_extra_s
+            timeout_s = limits.rpc_timeout_s + extra_s
         stub = self._channel_for(request).unary_unary(*_shape(method))
         response: ResponseT = await self._one(stub(request, timeout=timeout_s, metadata=self._sent), None)
         return response

@@ -16,6 +16,7 @@ The core. It decides everything, and each idea has a file:
 * `replication`: what a leader sends, and what it may commit. `progress`: what it knows of each member. `follower`:
   how a follower handles that.
 * `membership`: members are changed one at a time. `transfer`: leadership transfer.
+* `pace`: the timeouts, which follow round trips and disk writes.
 * `reads`: linearizable reads without a log entry.
 * `member_state` is what a member knows in every role, `log` the entries, `outbox` the messages to send. `entry`,
   `messages` and `ready` are the data types. The simulation checks invariants after every step.
@@ -32,16 +33,16 @@ A running member is a `Replica` (`replica`). Events go to the core at once, also
 heartbeats do not wait for the disk, and a leader's entries are on their way to the others while it writes them
 itself. `interfaces` says what a member needs of disk and network; `io/` is the disk.
 
-Members talk over one gRPC stream per pair, between manager certificates (`grpc_transport`, `raft_server`):
+Members talk over two gRPC streams per pair, between manager certificates (`grpc_transport`, `raft_server`):
 
 * The member with the smaller id dials. The other one dials too if no connection came for a while: its address may
   have changed, or it may have been removed without knowing it.
 * Each side introduces itself first (`handshake`). A member of another cluster, another format, a member id that does
   not belong to the certificate, or that a copy of the same state uses, is refused with the reason.
-* Nothing waits for a stream: what does not fit is dropped (`send_queue`), and the core sends it again. Heartbeats
-  overtake entries. Snapshots have a connection of their own.
+* Nothing waits for a stream: what does not fit is dropped (`send_queue`), and the core sends it again. Entries
+  have the second stream, on a connection of its own, and so has each snapshot: no heartbeat waits behind them.
 * When a stream breaks, the other member may be dead, so an election starts at once; pre-vote protects a leader that
-  is alive. A silent stream, as after a cable was cut, is closed after `limits.raft_silence_ms_max` and opened again.
+  is alive. A silent stream, as after a cable was cut, is closed after `RAFT_SILENCE_TIMEOUT_MS` and opened again.
 
 `loop/` explains what happens when a disk is full or fails.
 """

@@ -13,12 +13,13 @@ from .messages import (
     AnyMessage,
     ReadRequest,
 )
-from .ready import Ready, SoftState, Status
+from .pace import RaftPace
+from .ready import ReadAnswer, Ready, SoftState, Status
 from .replication import Leadership
 from .roles import Roles
 from .validation import check_message
 
-RAFT_WRITE_TICKS_MAX = 60  # a leader whose disk takes longer to write hands leadership over to another member
+RAFT_WRITE_TICKS_MAX = 50  # a leader whose disk blocks it for longer hands over to one with a faster disk
 RAFT_COMMITTED_ENTRIES_MAX = 4096  # passed on to be applied at once
 
 
@@ -34,7 +35,6 @@ class Raft:
         self.state = state = MemberState(stored, rng)  # others only read this, and `leadership`
         self._roles = Roles(state)
         self._unfinished: Ready | None = None
-        self._write_ticks = 0
         self._reported = SoftState()
         empty = state.log.last_index == 0 and state.term == 0
         if bootstrap is not None and empty:
@@ -49,10 +49,10 @@ class Raft:
 
     def tick(self) -> None:
         """Note that `limits.raft_tick_ms` have passed."""
+        self.pace.tick()
         self._roles.tick()
-        self._write_ticks = self._write_ticks + 1 if self._unfinished is not None else 0
-        if self.leadership is not None and self._write_ticks >= RAFT_WRITE_TICKS_MAX:
-            self.leadership.transfer_to_best()  # a leader that cannot write cannot apply either, so others should lead
+        if self.leadership is not None and self.pace.blocked_ticks >= RAFT_WRITE_TICKS_MAX:
+            self.leadership.transfer_to_faster_disk()  # a leader that cannot write cannot apply either
 
     def step(self, message: AnyMessage) -> None:
         """Handle a message. Raises `PeerFault`, and changes nothing, if no correct member would send it."""
@@ -63,6 +63,7 @@ class Raft:
 
     def connection_lost(self, peer: int) -> None:
         """Note that the connection to a peer broke. It may be dead, but need not be."""
+        self.state.pace.connection_lost(peer)
         self._roles.connection_lost(peer)
 
     # --- requests ---
@@ -110,7 +111,7 @@ class Raft:
             raise errors.FailedPrecondition(f"the members were not changed: {error}") from error
 
     def transfer(self, to: int) -> None:
-        """Transfer leadership to a voter; given up after an election timeout. Raises `FailedPrecondition`."""
+        """Transfer leadership to a voter; given up if it takes too long. Raises `FailedPrecondition`."""
         leadership = self._require_leadership()
         if to == self.id:
             return
@@ -195,6 +196,8 @@ class Raft:
         # The commit index alone is not worth a write.
         due = state.hard_state_changed or bool(entries) or state.installing is not None
         hard_state = state.take_hard_state() if due else None
+        if due:
+            state.pace.write_began()
         soft_state = None
         if self._soft_state_changed():
             soft_state = self._reported = self.soft_state
@@ -216,6 +219,7 @@ class Raft:
         assert done is not None, "there is no Ready that could be done"
         self._unfinished = None
         state = self.state
+        state.pace.write_ended()
         state.written(done.snapshot)
         self._roles.written()
 
@@ -228,7 +232,16 @@ class Raft:
             self._roles.leadership.flush()
         return self.state.outbox.take_messages()
 
+    def take_reads(self) -> tuple[ReadAnswer, ...]:
+        """Take only `Ready.reads`, which need not wait for the disk either."""
+        return self.state.outbox.take_reads()
+
     # --- state, to read ---
+
+    @property
+    def pace(self) -> RaftPace:
+        """The timers. The caller passes in the round trips that it measures, as it passes in ticks."""
+        return self.state.pace
 
     @property
     def id(self) -> int:

@@ -23,7 +23,16 @@ RAFT_RETRY_TICKS_MAX = 6  # pause before the next attempt after a lost election 
 class Election:
     """The election timer, and the votes of the current election."""
 
-    __slots__ = ("_elapsed", "_own_vote_counts", "_state", "_timeout", "_trusts_leader", "_votes")
+    __slots__ = (
+        "_elapsed",
+        "_own_vote_counts",
+        "_rounds",
+        "_state",
+        "_term",
+        "_timeout",
+        "_trusts_leader",
+        "_votes",
+    )
 
     def __init__(self, state: MemberState) -> None:
         self._state = state
@@ -31,13 +40,16 @@ class Election:
         self._own_vote_counts = False
         self._trusts_leader = True  # until the connection to it breaks
         self._elapsed = 0
-        self._timeout = 0
+        self._timeout = 0  # at the quickest pace; a slower one stretches it
+        self._term = state.term
+        self._rounds = 0  # the terms that have begun since a leader was known
         self.reset_timer()
 
     # --- the timer ---
 
     def reset_timer(self) -> None:
         """Restart the timer with a random timeout, so that few members campaign at once (section 5.2)."""
+        self.count_rounds()
         self._elapsed = 0
         self._trusts_leader = True
         self._timeout = limits.raft_election_ticks + self._state.rng.randrange(limits.raft_election_ticks)
@@ -54,12 +66,44 @@ class Election:
 
     def tick(self) -> bool:
         """Note that a tick has passed; True once it is time to campaign."""
+        state = self._state
+        if state.leader == NOBODY:
+            self.count_rounds()
+            if not state.is_vote_persisted:
+                return (
+                    False  # nobody has heard of our vote yet, and another term would only need another write
+                )
         self._elapsed += 1
-        return self._elapsed >= self._timeout
+        if self._elapsed < self._timeout:
+            return False
+        return self._elapsed * limits.raft_election_ticks >= self._timeout * self._shortest_ticks()
+
+    def count_rounds(self) -> None:
+        """Take note of a new term, or of a leader."""
+        state = self._state
+        self._rounds = 0 if state.leader != NOBODY else self._rounds + (state.term != self._term)
+        self._term = state.term
+
+    def _shortest_ticks(self) -> int:
+        """The timeout without its random part, at the present pace."""
+        state, ticks = self._state, limits.raft_election_ticks
+        if state.leader != NOBODY:
+            return state.pace.silence_ticks(state.leader) if self._trusts_leader else ticks
+        if state.role is RaftRole.PRE_CANDIDATE or not self._rounds:
+            # A pre-vote disturbs nobody, so failures do not slow it: a majority that comes back is found at once.
+            ticks += state.pace.majority_ticks(state.memberships.voters, writes=0)
+        else:
+            # A voter may have to finish another write first. Doubling covers whatever was not measured.
+            ticks += state.pace.majority_ticks(state.memberships.voters, writes=2)
+            ticks = max(ticks, limits.raft_election_ticks << (self._rounds - 1))
+        return min(ticks, limits.raft_election_ticks_max)
 
     @property
     def hears_leader(self) -> bool:
-        """Whether a leader was heard within the shortest timeout: then no other is elected (thesis 4.2.3)."""
+        """Whether a leader was heard within the shortest timeout: then no other is elected (thesis 4.2.3).
+
+        This does not grow with the round trip, or a far member would hold up the election of a near one.
+        """
         if self._state.role is RaftRole.LEADER:
             return True
         heard = self._trusts_leader and self._elapsed < limits.raft_election_ticks

@@ -45,9 +45,10 @@ def reject(state: MemberState, message: AppendEntries) -> None:
 
 
 def handle_heartbeat(state: MemberState, message: RaftHeartbeat) -> None:
-    """Take over the commit index, and answer."""
+    """Take over the commit index, and answer. The answer says nothing about the log, so it waits for no snapshot."""
     state.log.commit_to(message.commit)
-    state.reply(HeartbeatReply(sender=state.id, to=message.sender, term=state.term, read=message.read))
+    reply = HeartbeatReply(sender=state.id, to=message.sender, term=state.term, read=message.read)
+    (state.outbox.send if state.is_vote_persisted else state.outbox.send_after_write)(reply)
 
 
 def handle_snapshot(state: MemberState, message: InstallSnapshot) -> None:

@@ -14,7 +14,7 @@ import msgspec
 from covey import errors, limits
 from covey.identity import NodeIdentity
 from covey.io import call_errors
-from covey.io.waiting import Broadcast, aligned_s
+from covey.io.waiting import Broadcast, aligned_s, cancel_and_wait
 from covey.statemachine.backoff import Backoff
 from covey.v1.raft_pb2 import Hello, RaftFrame, SnapshotPiece
 from covey.wire import services
@@ -27,13 +27,16 @@ from .interfaces import Inbox, SavedSnapshot
 from .messages import AnyMessage
 from .peer_stream import PeerStream
 
-RAFT_HELLO_TIMEOUT_MS = 3_000
+RAFT_HELLO_TIMEOUT_MS = 10_000  # a host that does not answer at all fails earlier, when connecting
 RAFT_LINGER_MS = 200  # for the last messages to be sent when a member stops
 RAFT_RECONNECT_MS_MIN = 100
 RAFT_RECONNECT_MS_MAX = 2_000
 RAFT_KEEPALIVE_MS = 1_000  # how often members send something if there is nothing to say
-RAFT_SILENCE_TIMEOUT_MS = 3_500  # without a message for this long, the connection is made anew
+RAFT_SILENCE_TIMEOUT_MS = (
+    3_500  # without a message for this long, the connection is made anew; more if it is slow
+)
 
+_UINT32_MAX = 2**32 - 1
 _log = logging.getLogger(__name__)
 _mark = msgspec.msgpack.Encoder()
 
@@ -125,17 +128,25 @@ class GrpcTransport:
             mark=_mark.encode(snapshot.mark),
             format=FORMAT,
         )
-        async with connect_control(peer.address, self._identity()) as channel:
-            pieces = _pieces(head, snapshot.chunks)
-            await channel.send(services.RaftService.send_snapshot, pieces, limits.raft_snapshot_timeout_s)
+        try:
+            async with (
+                connect_control(peer.address, self._identity()) as channel,
+                asyncio.timeout(limits.raft_snapshot_timeout_s) as stall,
+            ):
+                await channel.send(services.RaftService.send_snapshot, _pieces(head, snapshot.chunks, stall))
+        except TimeoutError as error:
+            raise errors.Unavailable(
+                f"{peer.address} took no piece of the snapshot for {limits.raft_snapshot_timeout_s:g} s"
+            ) from error
 
     async def close(self) -> None:
         """Close all streams, after a short wait for what is to be sent."""
-        for peer in self._peers.values():
-            for stream in peer.streams:
-                stream.wakeup.set()
+        streams = [stream for peer in self._peers.values() for stream in peer.streams]
+        streams += [stream.entries for stream in streams if stream.entries is not None]
+        for stream in streams:
+            stream.wakeup.set()
         for _ in range(20):
-            if not any(stream.has_pending for peer in self._peers.values() for stream in peer.streams):
+            if not any(stream.has_pending and not stream.closed for stream in streams):
                 break
             await asyncio.sleep(RAFT_LINGER_MS / 20_000)
         tasks = [peer.dialing for peer in self._peers.values()] + [self._keepalives]
@@ -164,17 +175,19 @@ class GrpcTransport:
             raise errors.Unavailable("this manager is stopping")
         return self._inbox
 
-    def hello(self, receiver: int) -> Hello:
+    def _hello(self, stream: PeerStream) -> Hello:
         """Introduce this member."""
         assert self.directory is not None, "started"
         own = self.directory.own
         return Hello(
             cluster_id=self._cluster_id,
             sender=own.id,
-            receiver=receiver,
+            receiver=stream.peer,
             address=own.address,
             format=FORMAT,
             life=self.incarnation,
+            stream_id=stream.id,
+            for_entries=stream.main is not None,
         )
 
     def accept(self, hello: Hello, node_id: str) -> PeerStream:
@@ -184,6 +197,11 @@ class GrpcTransport:
         introduction = PeerHello(hello.cluster_id, hello.sender, hello.receiver, node_id, hello.format)
         self.directory.check(introduction)
         peer = self._peers[hello.sender]
+        if hello.for_entries:
+            for stream in peer.streams:
+                if stream.id == hello.stream_id and stream.entries and stream.entries.reader is None:
+                    return stream.entries
+            raise errors.Unavailable("the stream that these entries belong to has ended")
         recently = self._loop.time() - RAFT_KEEPALIVE_MS * 1.5 / 1000
         if any(
             stream.incarnation != hello.life and stream.last_received_s > recently for stream in peer.streams
@@ -196,6 +214,8 @@ class GrpcTransport:
 
     def _add_stream(self, peer: _Peer, stream: PeerStream, hello: Hello) -> PeerStream:
         stream.incarnation = hello.life
+        if hello.stream_id:
+            stream.split(hello.stream_id)
         if hello.address != peer.address:
             _log.info("member %s is at %s now, no longer at %s", stream.peer, hello.address, peer.address)
             peer.own_address = hello.address if hello.address != peer.member.address else ""
@@ -220,19 +240,27 @@ class GrpcTransport:
 
     async def frames(self, stream: PeerStream) -> AsyncGenerator[RaftFrame, None]:
         """Give the frames to send on a stream: a hello first."""
-        yield RaftFrame(hello=self.hello(stream.peer))
+        if stream.closed:  # it no longer knows whether it was for entries
+            return
+        yield RaftFrame(hello=self._hello(stream))
         while not stream.closed:
             stream.wakeup.clear()
-            data = stream.take(self._loop.time())
+            now = self._loop.time()
+            data = stream.take(now)
             if data is None:
                 await stream.wakeup.wait()
+            elif (times := stream.take_times(now)) is not None:
+                times.write_ms = min(self.inbox.pace.write_ms, _UINT32_MAX)
+                yield RaftFrame(messages=data, times=times)
             else:
                 yield RaftFrame(messages=data)
 
     async def read(self, stream: PeerStream, frames: AsyncIterator[RaftFrame]) -> None:
         """Deliver what is received on a stream, until it ends."""
         async for frame in frames:
-            stream.last_received_s = self._loop.time()
+            now = (stream.main or stream).last_received_s = self._loop.time()
+            if frame.HasField("times") and (round_trip_ms := stream.note_times(frame.times, now)):
+                self.inbox.pace.measured(stream.peer, round_trip_ms, frame.times.write_ms)
             if not frame.messages:
                 continue
             try:
@@ -260,12 +288,9 @@ class GrpcTransport:
         while True:
             if self._is_ours_to_dial(peer):
                 began = self._loop.time()
-                try:
-                    await self._use_stream(peer)
-                except (errors.CoveyError, OSError) as error:
-                    self._log_failure(peer, error)
-                except Exception as error:  # noqa: BLE001 -- whatever it is, it is tried again
-                    call_errors.report(f"the connection to member {peer.member.id}", error)
+                stream = PeerStream(peer.member.id, 0, began)
+                stream.id = self._rng.getrandbits(62) + 1
+                await self._use_stream(peer, stream, peer.address)
                 if self._loop.time() - began > RAFT_SILENCE_TIMEOUT_MS / 1000:
                     backoff_ms.reset()
             if peer.streams:  # the peer has opened one
@@ -283,14 +308,17 @@ class GrpcTransport:
         missed_s = self._loop.time() - peer.unconnected_since
         return self.directory.own.id < peer.member.id or missed_s > RAFT_SILENCE_TIMEOUT_MS / 1000
 
-    async def _use_stream(self, peer: _Peer) -> None:
-        """Open a stream, and use it until it breaks."""
-        stream = PeerStream(peer.member.id, 0, self._loop.time())
-        async with connect_control(peer.address, self._identity()) as channel:
-            try:
+    async def _use_stream(self, peer: _Peer, stream: PeerStream, address: str) -> None:
+        """Open a stream on a new connection, use it until it breaks, and log why."""
+        try:
+            async with connect_control(address, self._identity()) as channel:
                 await self._exchange(channel, peer, stream)
-            finally:
-                self.stream_ended(stream)
+        except (errors.CoveyError, OSError) as error:
+            self._log_failure(peer, error)
+        except Exception as error:  # noqa: BLE001 -- whatever it is, it is tried again
+            call_errors.report(f"the connection to member {peer.member.id}", error)
+        finally:
+            self.stream_ended(stream)
 
     async def _exchange(self, channel: Channel, peer: _Peer, stream: PeerStream) -> None:
         async with aclosing(channel.exchange(services.RaftService.replicate, self.frames(stream))) as replies:
@@ -298,22 +326,29 @@ class GrpcTransport:
                 async with asyncio.timeout(RAFT_HELLO_TIMEOUT_MS / 1000):
                     first = await anext(replies, RaftFrame())
             except TimeoutError as error:
-                raise errors.Unavailable(f"{peer.address} does not answer") from error
+                raise errors.Unavailable(f"{channel.address} does not answer") from error
             if first.hello.removed:
-                own = self.hello(0)
+                own = self._hello(stream)
                 self.inbox.removed(
                     f"this manager (member {own.sender}) was removed from the cluster's managers, says {peer.address}"
                 )
                 return
             if first.hello.sender != stream.peer:
                 raise errors.PeerFault(f"{peer.address} is member {first.hello.sender}, not {stream.peer}")
-            self._add_stream(peer, stream, first.hello)
+            if stream.closed:
+                return
+            if stream.main is None:
+                self._add_stream(peer, stream, first.hello)
             stream.reader = asyncio.create_task(self.read(stream, replies), name="covey-raft-read")
+            tasks = [stream.reader]
+            if stream.entries is not None:
+                entries = self._use_stream(peer, stream.entries, channel.address)
+                tasks.append(asyncio.create_task(entries, name="covey-raft-entries"))
             try:
                 await asyncio.wait([stream.reader])
             finally:
                 stream.close()
-                await asyncio.wait([stream.reader])  # it reads `replies`, which cannot be closed before
+                await cancel_and_wait(*tasks)  # the reader has `replies`, which cannot be closed before
             if not stream.reader.cancelled() and (failure := stream.reader.exception()) is not None:
                 raise failure
 
@@ -329,7 +364,7 @@ class GrpcTransport:
             now = self._loop.time()
             for peer in self._peers.values():
                 for stream in peer.streams:
-                    if now - stream.last_received_s >= RAFT_SILENCE_TIMEOUT_MS / 1000:
+                    if now >= self._deadline_s(stream):
                         _log.warning("member %s does not respond; connecting again", stream.peer)
                         stream.close()
                     elif now - stream.last_sent_s > RAFT_KEEPALIVE_MS * 0.7 / 1000:
@@ -339,14 +374,23 @@ class GrpcTransport:
         """Twice in each period of keepalives, and as soon as a stream has been silent for too long."""
         streams = (stream for peer in self._peers.values() for stream in peer.streams if not stream.closed)
         now = self._loop.time()
-        heard = min((stream.last_received_s for stream in streams), default=now)
-        return min(aligned_s(RAFT_KEEPALIVE_MS / 2000), heard + RAFT_SILENCE_TIMEOUT_MS / 1000 - now)
+        return min([aligned_s(RAFT_KEEPALIVE_MS / 2000), *(self._deadline_s(each) - now for each in streams)])
+
+    def _deadline_s(self, stream: PeerStream) -> float:
+        """When a silent stream is closed: well after the longest election timeout, as entries in flight are lost."""
+        extra_ticks = self.inbox.pace.silence_ticks(stream.peer) - limits.raft_election_ticks
+        return (
+            stream.last_received_s + (RAFT_SILENCE_TIMEOUT_MS + 2 * extra_ticks * limits.raft_tick_ms) / 1000
+        )
 
 
-async def _pieces(head: SnapshotPiece, chunks: Iterable[bytes]) -> AsyncIterator[SnapshotPiece]:
-    """Give the messages of a snapshot; its chunks are read in another thread."""
+async def _pieces(
+    head: SnapshotPiece, chunks: Iterable[bytes], stall: asyncio.Timeout
+) -> AsyncIterator[SnapshotPiece]:
+    """Give the messages of a snapshot; its chunks are read in another thread. Each one postpones `stall`."""
     yield head
     reading: Any = iter(chunks)
     while (chunk := await asyncio.to_thread(next, reading, None)) is not None:
+        stall.reschedule(asyncio.get_running_loop().time() + limits.raft_snapshot_timeout_s)
         yield SnapshotPiece(data=chunk)
     yield SnapshotPiece(last=True)

@@ -9,6 +9,7 @@ from covey import errors
 
 from .entry import HardState, Member, PersistentState, RaftEntry, SnapshotMark
 from .messages import AnyMessage, InstallSnapshot
+from .pace import RaftPace
 
 
 class Removed(errors.FailedPrecondition):
@@ -66,6 +67,11 @@ class RaftDisk(Protocol):
 
 class Inbox(Protocol):
     """Who gets what a transport receives."""
+
+    @property
+    def pace(self) -> RaftPace:
+        """Takes the round trips that the transport measures, and says how long peers may be silent."""
+        ...
 
     def receive(self, message: AnyMessage) -> None:
         """Handle a message from a peer."""

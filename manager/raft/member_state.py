@@ -12,6 +12,7 @@ from .log import RaftLog
 from .membership import Memberships, decode_membership
 from .messages import AnyMessage
 from .outbox import RaftOutbox
+from .pace import RaftPace
 from .ready import RaftRole
 
 
@@ -27,6 +28,7 @@ class MemberState:
         "log",
         "memberships",
         "outbox",
+        "pace",
         "rng",
         "role",
         "snapshot",
@@ -39,6 +41,7 @@ class MemberState:
         self.id = stored.id
         self.rng = rng
         self.outbox = RaftOutbox()
+        self.pace = RaftPace(stored.id)
         self.role = RaftRole.FOLLOWER
         self.leader = NOBODY
         self.term = stored.hard_state.term
@@ -111,8 +114,12 @@ class MemberState:
     @property
     def is_persisted(self) -> bool:
         """Whether term and vote are on disk, and no snapshot is being installed."""
-        state = self._on_disk
-        return self.term == state.term and self.vote == state.vote and self.installing is None
+        return self.is_vote_persisted and self.installing is None
+
+    @property
+    def is_vote_persisted(self) -> bool:
+        """Whether term and vote are on disk."""
+        return self.term == self._on_disk.term and self.vote == self._on_disk.vote
 
     @property
     def hard_state_changed(self) -> bool:

@@ -28,6 +28,7 @@ class PeerProgress:
     """A member's progress: `match` and `next` are figure 2's matchIndex and nextIndex."""
 
     __slots__ = (
+        "_probe",
         "_sizes",
         "backoff_ticks",
         "confirmed_round",
@@ -53,6 +54,7 @@ class PeerProgress:
         # Whether nothing is sent before the member answers: a probe is in flight, or the member is unreachable.
         self.paused = False
         self.probe_sent = False  # a probe with entries was sent; if it must be repeated, then without them
+        self._probe = (0, 0)  # the last index and the size of its entries
         self.silent_ticks = 0
         self.sent_commit = 0
         self.confirmed_round = 0  # the latest read round that it has confirmed
@@ -75,6 +77,8 @@ class PeerProgress:
     def note_sent(self, last_index: int, size: int) -> None:
         """Note that entries up to `last_index` were sent."""
         if self.state is ProgressState.PROBE:
+            if not self.probe_sent:
+                self._probe = last_index, size
             self.paused = self.probe_sent = True
             return
         self.next = last_index + 1
@@ -93,8 +97,16 @@ class PeerProgress:
         self._change(ProgressState.PROBE, after + 1, paused)
 
     def replicate(self) -> None:
-        """Send message after message without waiting."""
+        """Send message after message without waiting.
+
+        A repeated probe is answered while the member still writes the entries of the first. Those stay in flight.
+        """
+        last_index, size = self._probe
+        in_flight = self.probe_sent and self.next == self.match + 1 <= last_index
         self._change(ProgressState.REPLICATE, self.match + 1, paused=False)
+        if in_flight:
+            self.note_sent(last_index, size)
+            self.sent_commit = 0  # so an empty message follows, which is rejected if they were lost
 
     def await_snapshot(self, index: int) -> None:
         """Send nothing until a snapshot of `index` has arrived, or failed."""

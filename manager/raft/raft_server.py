@@ -9,7 +9,7 @@ from typing import TypeVar
 
 import msgspec
 
-from covey import errors
+from covey import errors, limits
 from covey.v1.raft_pb2 import (
     Hello,
     JoinRaftRequest,
@@ -25,8 +25,6 @@ from .entry import SnapshotMark
 from .grpc_transport import RAFT_HELLO_TIMEOUT_MS, GrpcTransport
 from .handshake import PeerHello
 from .messages import InstallSnapshot
-
-RAFT_SNAPSHOT_IDLE_S = 10.0  # without receiving data
 
 FrameType = TypeVar("FrameType", RaftFrame, SnapshotPiece)
 JoinRaft = Callable[[JoinRaftRequest, Caller], Awaitable[JoinRaftResponse]]
@@ -97,16 +95,19 @@ async def _first(frames: AsyncIterator[FrameType]) -> FrameType:
 
 
 async def _chunks(pieces: AsyncIterator[SnapshotPiece]) -> AsyncIterator[bytes]:
-    """Give the chunks of a snapshot; raises `Unavailable` if it is cut off, or stalls."""
+    """Give the chunks of a snapshot; raises `Unavailable` if it is cut off, or stalls.
+
+    One chunk can take minutes on a thin link. A sender that has died is noticed earlier, by gRPC's keepalive.
+    """
     while True:
         try:
-            async with asyncio.timeout(RAFT_SNAPSHOT_IDLE_S):
+            async with asyncio.timeout(limits.raft_snapshot_timeout_s):
                 piece = await anext(pieces)
         except StopAsyncIteration:
             raise errors.Unavailable("the snapshot was cut off half way") from None
         except TimeoutError as error:
             raise errors.Unavailable(
-                f"no piece of the snapshot came for {RAFT_SNAPSHOT_IDLE_S:g} s"
+                f"no piece of the snapshot came for {limits.raft_snapshot_timeout_s:g} s"
             ) from error
         if piece.last:
             return

@@ -42,7 +42,9 @@ class Ready(Struct, frozen=True):
     3. Make `hard_state` and `entries` durable in one transaction. `entries` replace everything at and after
        the first one's index.
     4. Send `replies`: votes and acknowledgements, which rely on what was just written.
-    5. Apply `committed`, in order; answer `reads`.
+    5. Apply `committed`, in order; if `applies_early`, that may be done before the write.
+
+    `reads` may be answered at any time.
     """
 
     messages: tuple[AnyMessage, ...] = ()
@@ -54,6 +56,13 @@ class Ready(Struct, frozen=True):
     reads: tuple[ReadAnswer, ...] = ()
     soft_state: SoftState | None = None  # if it has changed
 
+    @property
+    def applies_early(self) -> bool:
+        """Whether there are entries to write, and `committed` has only earlier ones, which are on our disk."""
+        if self.snapshot is not None or not self.committed or not self.entries:
+            return False
+        return self.committed[-1].index < self.entries[0].index
+
 
 class PeerStatus(Struct, frozen=True):
     """What a leader knows of another member: it has the log up to `match`, and last answered `silent_ticks` ago."""
@@ -62,6 +71,8 @@ class PeerStatus(Struct, frozen=True):
     match: int
     silent_ticks: int
     snapshotting: bool = False
+    round_trip_ms: float | None = None
+    silent_ticks_max: int = 0  # how long the two wait for each other
 
 
 class Status(Struct, frozen=True):

@@ -153,8 +153,9 @@ class Replica:
         """
         if self._loop.disk_full is not None and self._leads_alone:
             return self.applied  # this member alone acknowledges entries, and only once they are applied
+        index, timeout_s = None, self._loop.stretched_s(limits.raft_read_timeout_s)
         try:
-            async with asyncio.timeout(limits.raft_read_timeout_s):
+            async with asyncio.timeout(timeout_s):
                 index = await self._loop.read_index()
                 while self.applied < index:
                     self._loop.refuse_if_ended()
@@ -166,8 +167,13 @@ class Replica:
                     f"this manager cannot write and so cannot lead ({self._loop.disk_full}); `--stale` reads its "
                     "own state"
                 ) from error
+            if index is not None:
+                raise errors.Unavailable(
+                    f"this manager is behind: it has not got the latest changes within {timeout_s:.0f} s; "
+                    "try again, ask another manager, or read its own state with `--stale`"
+                ) from error
             raise errors.Unavailable(
-                f"no majority of the managers answered within {limits.raft_read_timeout_s:g} s, or this one cannot "
+                f"no majority of the managers answered within {timeout_s:.0f} s, or this one cannot "
                 "reach the leader; `covey cluster status` says which, and `--stale` reads this manager's own state"
             ) from error
 
@@ -223,12 +229,13 @@ class Replica:
         """
         self._loop.refuse_if_ended()
         index = self._loop.raft.change(membership)
+        timeout_s = self._loop.stretched_s(RAFT_CHANGE_TIMEOUT_S)
         try:
-            async with asyncio.timeout(RAFT_CHANGE_TIMEOUT_S):
+            async with asyncio.timeout(timeout_s):
                 await self._loop.wait_committed(self._loop.raft.soft_state.term, range(index, index + 1))
         except TimeoutError as error:
             raise errors.Unavailable(
-                f"the change of managers was not committed within {RAFT_CHANGE_TIMEOUT_S:g} s, but may still "
+                f"the change of managers was not committed within {timeout_s:.0f} s, but may still "
                 "be; `covey cluster status` shows which managers are missing"
             ) from error
 
@@ -245,14 +252,13 @@ class Replica:
             raise NotLeader("this manager does not lead, so it cannot transfer leadership")
         self._loop.raft.transfer(to)
         self._loop.wake()
+        timeout_ms = RAFT_TRANSFER_MS + self._loop.pace.answer_ticks(to, writes=3) * limits.raft_tick_ms
         try:
-            async with asyncio.timeout(RAFT_TRANSFER_MS / 1000):
+            async with asyncio.timeout(timeout_ms / 1000):
                 while self.soft_state.role is RaftRole.LEADER:
                     await self.changed()
         except TimeoutError as error:
-            raise errors.Unavailable(
-                f"no other manager took the lead within {RAFT_TRANSFER_MS} ms"
-            ) from error
+            raise errors.Unavailable(f"no other manager took the lead within {timeout_ms} ms") from error
 
     # --- snapshots ---
 

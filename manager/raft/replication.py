@@ -80,16 +80,21 @@ class Leadership:
         for peer in self.peers.values():
             peer.silent_ticks += 1
             peer.backoff_ticks = max(peer.backoff_ticks - 1, 0)
-            if peer.silent_ticks < limits.raft_election_ticks:
-                heard += peer.id in voters
-            elif peer.state is ProgressState.REPLICATE:
-                peer.probe(paused=True)
+            heard += peer.id in voters and self._hears(peer)
         if heard < majority(len(voters)):
             return False
         self._ticks_to_heartbeat -= 1
         if self._ticks_to_heartbeat <= 0 and not self._start_reads():
             self._send_heartbeats()
         return True
+
+    def _hears(self, peer: PeerProgress) -> bool:
+        silent = peer.silent_ticks
+        return silent < limits.raft_election_ticks or silent < self._state.pace.silence_ticks(peer.id)
+
+    def _note_answer(self, peer: PeerProgress) -> None:
+        self.flush_due |= peer.silent_ticks >= limits.raft_election_ticks
+        peer.silent_ticks = 0
 
     def _send_heartbeats(self) -> None:
         state = self._state
@@ -110,7 +115,9 @@ class Leadership:
         self.flush_due = False
         self._start_reads()
         for peer in self.peers.values():
-            self._send_missing(peer)
+            # A silent member gets nothing more. What is in flight may still arrive, so it is not sent again either.
+            if self._hears(peer):
+                self._send_missing(peer)
 
     def _send_missing(self, peer: PeerProgress) -> None:
         log = self._state.log
@@ -162,7 +169,7 @@ class Leadership:
         peer = self.peers.get(message.sender)
         if peer is None:
             return False
-        peer.silent_ticks = 0
+        self._note_answer(peer)
         if message.rejected:
             agrees_at, _ = self._state.log.last_with_term(message.hint_index, message.hint_term)
             self.flush_due |= peer.rejected(message.index, agrees_at)
@@ -182,7 +189,7 @@ class Leadership:
         peer = self.peers.get(message.sender)
         if peer is None:
             return
-        peer.silent_ticks = 0
+        self._note_answer(peer)
         if peer.paused and peer.state is ProgressState.PROBE:
             peer.paused = peer.backoff_ticks > 0
             self.flush_due = True
@@ -288,22 +295,33 @@ class Leadership:
 
     def status(self) -> tuple[PeerStatus, ...]:
         """What we know of the others."""
+        pace = self._state.pace
         return tuple(
-            PeerStatus(peer.id, peer.match, peer.silent_ticks, peer.state is ProgressState.SNAPSHOT)
+            PeerStatus(
+                peer.id,
+                peer.match,
+                peer.silent_ticks,
+                peer.state is ProgressState.SNAPSHOT,
+                pace.round_trip_ms(peer.id),
+                pace.silence_ticks(peer.id),
+            )
             for peer in self.peers.values()
         )
 
     def transfer_target(self) -> PeerProgress | None:
         """Who should lead next: the voter that has most of the log, of those that were heard lately."""
-        voters = self._state.memberships.voters
-        alive = [p for p in self.peers.values() if p.silent_ticks < limits.raft_election_ticks]
-        return max((p for p in alive if p.id in voters), key=lambda peer: peer.match, default=None)
+        return max(self._heard_voters(), key=lambda peer: peer.match, default=None)
 
-    def transfer_to_best(self) -> None:
-        """Start transferring leadership to the best member, unless a transfer is in progress."""
-        target = self.transfer_target()
-        if target is not None and self.transfer.to == NOBODY:
-            self.transfer.begin(target)
+    def _heard_voters(self) -> list[PeerProgress]:
+        voters = self._state.memberships.voters
+        return [peer for peer in self.peers.values() if peer.id in voters and self._hears(peer)]
+
+    def transfer_to_faster_disk(self) -> None:
+        """Start a transfer to a member that has written what we still write, and quickly. If all are slow, we stay."""
+        log, pace = self._state.log, self._state.pace
+        faster = [p for p in self._heard_voters() if p.match >= log.persisting and pace.has_faster_disk(p.id)]
+        if faster and self.transfer.to == NOBODY:
+            self.transfer.begin(max(faster, key=lambda peer: peer.match))
 
     def send_timeout_now(self) -> None:
         """Have the best member campaign at once: we are about to stop leading."""

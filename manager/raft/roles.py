@@ -207,6 +207,7 @@ class Roles:
         state = self.state
         state.role = RaftRole.LEADER
         state.leader = state.id
+        self._election.count_rounds()
         self.leadership = Leadership(state)
 
     def _commit(self) -> None:

@@ -1,4 +1,4 @@
-"""The messages that wait to be sent to one peer: bounded, small ones before large ones."""
+"""The messages that wait to be sent to one peer: bounded, entries last."""
 
 from collections import deque
 from collections.abc import Iterable
@@ -16,8 +16,8 @@ MESSAGE_BYTES = 64  # about what a message takes beside its entries
 class RaftSendQueue:
     """Messages for one peer, until its stream takes them. If there are too many, new ones are dropped.
 
-    To the core, a dropped message is a lost one. Messages without entries overtake those with: a heartbeat must not
-    wait behind megabytes.
+    To the core, a dropped message is a lost one. `AppendEntries` keep their order, also empty ones: the peer would
+    reject one that comes early, and get all entries again. Other messages overtake them.
     """
 
     def __init__(self) -> None:
@@ -40,7 +40,7 @@ class RaftSendQueue:
                 self.dropped += 1
                 continue
             self._bytes += size
-            if entries and isinstance(message, AppendEntries):
+            if isinstance(message, AppendEntries):
                 self._large.append((size, message))
             else:
                 self._small.append(message)

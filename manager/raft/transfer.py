@@ -9,14 +9,14 @@ from .progress import PeerProgress
 
 
 class LeadershipTransfer:
-    """A leader's transfer to the member `to`, if it is not `NOBODY`; given up after an election timeout."""
+    """A leader's transfer to the member `to`, if it is not `NOBODY`; given up if it takes too long."""
 
-    __slots__ = ("_state", "_ticks", "to")
+    __slots__ = ("_extra_ticks", "_state", "_ticks", "to")
 
     def __init__(self, state: MemberState) -> None:
         self._state = state
         self.to = NOBODY
-        self._ticks = 0
+        self._ticks = self._extra_ticks = 0
 
     def begin(self, peer: PeerProgress) -> None:
         """Start a transfer. Meanwhile proposals are refused, so that the member can catch up."""
@@ -24,6 +24,8 @@ class LeadershipTransfer:
             return
         self.to = peer.id
         self._ticks = 0
+        # It ends its present write, writes the last entries, and then its vote.
+        self._extra_ticks = self._state.pace.answer_ticks(peer.id, writes=3)
         self.check_caught_up(peer)
 
     def check_caught_up(self, peer: PeerProgress) -> None:
@@ -40,5 +42,5 @@ class LeadershipTransfer:
     def tick(self) -> None:
         """Give up if it takes too long, and continue to lead."""
         self._ticks += 1
-        if self._ticks >= limits.raft_election_ticks:
+        if self._ticks >= limits.raft_election_ticks + self._extra_ticks:
             self.to = NOBODY

@@ -31,6 +31,10 @@ SECTIONS = {
         "Three managers",
         "The times after a power loss, here and above, mostly show each product's default timeouts.",
     ),
+    "test_large_configs.py": (
+        "Large configs on slow links",
+        "[Slow links and disks](../explanation/replication.md#slow-links-and-disks) says what the managers bear.",
+    ),
     _NOMAD_FILE: (
         "Nomad",
         "Nomad does less than the other two here: it has no overlay network and no DNS, and by default neither TLS nor "

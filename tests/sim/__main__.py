@@ -33,8 +33,9 @@ PROFILES = (
 
 
 def profile_of(seed: int) -> str:
-    """Choose the profile by the seed's last digit."""
-    return PROFILES[seed % 10]
+    """Choose the profile by the seed's last digit. Every other run of "raft" is "slow" instead."""
+    profile = PROFILES[seed % 10]
+    return "slow" if profile == "raft" and seed // 10 % 2 else profile
 
 
 def world_of(seed: int, profile: str = "") -> World:

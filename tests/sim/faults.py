@@ -10,7 +10,7 @@ from covey import errors
 from covey.model import conditions
 from covey.model.objects import NodeCondition, Task
 from manager.store.view import View
-from tests.sim.profiles import ORCHESTRATION, configure_operator, configure_orchestration
+from tests.sim.profiles import ORCHESTRATION, configure_operator, configure_orchestration, configure_slow
 from tests.sim.rollouts import is_healthy
 
 if TYPE_CHECKING:
@@ -59,6 +59,8 @@ class Faults:
             self.interval_ms, self.duration_ms = 1500, 20_000
             self.kinds = [self.crash, self.heal, self.isolate, self.transfer_leadership]
 
+        if world.profile == "slow":
+            configure_slow(self)
         if world.profile in ORCHESTRATION:
             configure_orchestration(self)
         if world.profile == "operator":
@@ -102,6 +104,7 @@ class Faults:
     def heal_all(self) -> None:
         """Undo all faults, and restart whatever is down."""
         self.heal()
+        self.world.network.distance_ms, self.world.network.bytes_per_ms = {}, None
         for manager in self.world.managers.values():
             manager.disk_ms, manager.full_until_ms = 1.0, 0.0
             if manager.core is None:
@@ -111,6 +114,14 @@ class Faults:
                 agent.boot()
             if self._has_conditions:
                 agent.feed(ConditionsChanged(()))
+
+    def leave_a_slow_majority(self) -> None:
+        """Undo all faults but slow links and disks, and then power a minority off, which may be empty."""
+        self.heal()
+        self.world.clock.run(self.world.clock.now_ms + 5_000)  # those that have crashed are back by then
+        for _ in range(self.rng.randint(0, self.managers // 2)):
+            if (manager := self._victim()).core is not None:
+                manager.power_off()
 
     def _victim(self) -> "Manager":
         leader = self.world.leader()
@@ -255,6 +266,16 @@ class Faults:
     def slow_disk(self) -> None:
         """Change the latency of a manager's disk."""
         self._victim().disk_ms = self.rng.choice((1.0, 50.0, 400.0))
+
+    def use_cheap_hosts(self) -> None:
+        """Give one manager or all of them a slow disk, the same for a far link, and all links a bandwidth."""
+        rng, network, everyone = self.rng, self.world.network, list(self.world.managers.values())
+        disk_ms, distance_ms = rng.choice((1.0, 700.0, 3000.0, 3000.0)), rng.choice((0.0, 37.5, 250.0))
+        for manager in rng.choice((everyone, everyone, [self._victim()])):
+            manager.disk_ms = disk_ms
+        for manager in rng.choice((everyone, [self._victim()])):
+            network.distance_ms[manager.name] = distance_ms
+        network.bytes_per_ms = rng.choice((20.0, 250.0))
 
     def full_disk(self) -> None:
         """Make a manager's disk full for a while."""

@@ -14,8 +14,9 @@ from msgspec.structs import replace
 from covey import errors, limits
 from manager.raft.core import Raft
 from manager.raft.entry import EntryKind, RaftEntry, RaftMembership
-from manager.raft.messages import AnyMessage, InstallSnapshot
-from manager.raft.ready import RaftRole, Ready
+from manager.raft.messages import AnyMessage, AppendEntries, InstallSnapshot
+from manager.raft.ready import RaftRole, ReadAnswer, Ready
+from manager.raft.send_queue import MESSAGE_BYTES
 from manager.store import entry as entries
 from manager.store import snapshot
 from manager.store.draft import Draft
@@ -33,6 +34,7 @@ from manager.raft.loop.raft_loop import RAFT_FULL_DISK_PAUSE_MS
 Outcome = Callable[[Commit | Exception], None]
 UNKNOWN = errors.Unavailable("the outcome of the write is unknown")
 PROPOSAL_TIMEOUT_MS = 3_000
+MEASURE_PERIOD_MS = 500
 
 
 class Manager:
@@ -45,7 +47,7 @@ class Manager:
         self.incarnation = 0
         self.disk = MemoryDisk(world.new_member_id(), syncs=world.faults.disks_sync)
         self.disk_ms = 1.0
-        self.full_until_ms = self.stalled_until_ms = 0.0
+        self.full_until_ms = self.stalled_until_ms = self._measures_at_ms = 0.0
         self.clock_skew_ms = 0.0  # the offset of its wall clock from the true time
         self.core: Raft | None = None
         self.boot(first)
@@ -80,7 +82,7 @@ class Manager:
         self.applied = stored.snapshot.index
         self.writing: Ready | None = None
         self.has_staged = False  # a snapshot that the core has yet to see; `RaftLoop` refuses another then
-        self.applied_early: Ready | None = None  # applied before it was written, as the disk is full
+        self.applied_early: Ready | None = None  # applied before it was written
         self.waiting: dict[int, Outcome] = {}
         self.reads: dict[int, Callable[[int | None], None]] = {}
         self.last_read_key = 0
@@ -118,12 +120,25 @@ class Manager:
             return
         now = self.world.clock.now_ms
         if now >= self.stalled_until_ms:
+            self._measure(self.core)
             self.core.tick()
             self._check_invariants()
             self.work()
         self.world.clock.after(
             limits.raft_tick_ms * self.world.rng.uniform(0.97, 1.03), lambda: self._tick(incarnation)
         )
+
+    def _measure(self, core: Raft) -> None:
+        """Tell the core the round trips and the others' write times, as the transport does."""
+        network, now_ms = self.world.network, self.world.clock.now_ms
+        if now_ms < self._measures_at_ms:
+            return
+        self._measures_at_ms = now_ms + MEASURE_PERIOD_MS
+        for name, other in self.world.managers.items():
+            connected = network.is_up(name, self.name) and network.is_up(self.name, name)
+            if other is not self and other.core is not None and connected:
+                round_trip_ms = 2 * network.way_ms(self.name, name) + sum(network.delay_ms)
+                core.pace.measured(other.id, round_trip_ms, other.core.pace.write_ms)
 
     def receive(self, message: AnyMessage) -> None:
         """Handle a message from a peer."""
@@ -163,12 +178,17 @@ class Manager:
             return
         if self.writing is not None:
             self._send(core.take_messages())
+            self._answer(core.take_reads())
             return
         while core.has_ready() and self.writing is None:
             ready = core.ready()
             self._send(ready.messages)
             if ready.snapshot is not None or ready.hard_state is not None or ready.entries:
                 self._write(ready)
+                if ready.applies_early and self.applied_early is not ready:
+                    self._apply_all(ready)
+                    self.applied_early = ready
+                self._answer(ready.reads)
             else:
                 self._finish(ready)
         self._update_leadership()
@@ -200,8 +220,9 @@ class Manager:
         if ready.snapshot is None and self.applied_early is not ready:
             self._apply_all(ready)
             self.applied_early = ready
-        if core.leadership is not None:
-            core.leadership.transfer_to_best()
+        core.pace.write_began()
+        if to := core.transfer_target():
+            core.transfer(to)
         self._send(core.take_messages())
 
     def _written(self, incarnation: int) -> None:
@@ -218,18 +239,24 @@ class Manager:
         assert self.core is not None
         self._send(ready.replies)
         self._apply_all(ready)
-        for answer in ready.reads:
-            if (callback := self.reads.pop(answer.key, None)) is not None:
-                callback(answer.index)
+        self._answer(ready.reads)
         self.core.advance()
         self._check_invariants()
         self._snapshot_if_due()
+
+    def _answer(self, reads: Sequence[ReadAnswer]) -> None:
+        for answer in reads:
+            if (callback := self.reads.pop(answer.key, None)) is not None:
+                callback(answer.index)
 
     def _send(self, messages: Sequence[AnyMessage]) -> None:
         for message in messages:
             target = self.world.by_id(message.to)
             if isinstance(message, InstallSnapshot):
                 self._send_snapshot(message, target)
+            elif target is not None and isinstance(message, AppendEntries):
+                size = MESSAGE_BYTES + sum(len(entry.data) for entry in message.entries)
+                self.world.network.send_data(self.name, target.name, size, partial(target.receive, message))
             elif target is not None:
                 self.world.network.send_unreliable(self.name, target.name, partial(target.receive, message))
 
@@ -256,7 +283,9 @@ class Manager:
                 self.core.snapshot_sent(message.to, ok)
                 self.work()
 
-        self.world.clock.after(self.world.rng.uniform(5, 60), arrive)
+        size = sum(map(len, found.chunks))
+        transfer_ms = self.world.network.transfer_ms(self.name, target.name, size) if target else 0.0
+        self.world.clock.after(self.world.rng.uniform(5, 60) + transfer_ms, arrive)
 
     def _load_snapshot(self, ready: Ready) -> None:
         assert ready.snapshot is not None
@@ -370,7 +399,7 @@ class Manager:
             elif self.applied >= index:
                 callback(self.tables)
             else:
-                self.world.clock.after(1.0, lambda: wait(index))
+                self.world.clock.after(max(1.0, self.disk_ms / 20), lambda: wait(index))
 
         self.reads[key] = wait
         self.core.read(key)

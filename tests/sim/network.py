@@ -1,5 +1,6 @@
-"""The simulated network between managers, agents and clients, with delays, loss and partitions."""
+"""The simulated network between managers, agents and clients, with delays, bandwidth, loss and partitions."""
 
+from collections import Counter
 from collections.abc import Callable
 from random import Random
 
@@ -15,6 +16,10 @@ class Network:
         self.loss = self.duplication = 0.0
         self.delay_ms = (0.3, 2.0)
         self.stream_delay_ms_max = 1e9
+        self.distance_ms: dict[str, float] = {}  # added for each end of a message between managers
+        self.bytes_per_ms: float | None = None  # of each way between two managers
+        self.bytes_sent = Counter[tuple[str, str]]()
+        self._busy_until_ms: dict[tuple[str, str], float] = {}
 
     def is_up(self, source: str, target: str, via: str = "") -> bool:
         """Whether the link from source to target is up, or both links by way of a third host."""
@@ -27,7 +32,30 @@ class Network:
         if not self.is_up(source, target) or self._rng.random() < self.loss:
             return
         for _ in range(2 if self._rng.random() < self.duplication else 1):
-            self._clock.after(self._delay(), lambda: self._arrive(source, target, deliver))
+            delay_ms = self._delay() + self.way_ms(source, target)
+            self._clock.after(delay_ms, lambda: self._arrive(source, target, deliver))
+
+    def send_data(self, source: str, target: str, size: int, deliver: Callable[[], None]) -> None:
+        """Send entries. With a bandwidth they queue in order, and other messages pass them, as on two connections."""
+        if self.bytes_per_ms is None:
+            self.send_unreliable(source, target, deliver)
+        elif self.is_up(source, target):
+            self.bytes_sent[source, target] += size
+            self._clock.after(
+                self.transfer_ms(source, target, size), lambda: self._arrive(source, target, deliver)
+            )
+
+    def transfer_ms(self, source: str, target: str, size: int) -> float:
+        """Occupy a link for so many bytes, and return the time until they have arrived."""
+        if self.bytes_per_ms is None:
+            return 0.0
+        now_ms, way = self._clock.now_ms, (source, target)
+        self._busy_until_ms[way] = max(self._busy_until_ms.get(way, 0), now_ms) + size / self.bytes_per_ms
+        return self._busy_until_ms[way] - now_ms + self.way_ms(source, target)
+
+    def way_ms(self, source: str, target: str) -> float:
+        """The part of a message's delay that comes from the distance."""
+        return self.distance_ms.get(source, 0.0) + self.distance_ms.get(target, 0.0)
 
     def _arrive(self, source: str, target: str, deliver: Callable[[], None]) -> None:
         if self.is_up(source, target):

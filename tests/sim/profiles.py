@@ -132,3 +132,16 @@ def configure_operator(faults: "Faults") -> None:
     faults.world.network.stream_delay_ms_max = 300.0
     faults.kinds = [faults.crash] * 3 + [faults.crash_node] * 2
     faults.kinds += [faults.restart_agent, faults.partition_agent, faults.transfer_leadership]
+
+
+def configure_slow(faults: "Faults") -> None:
+    """Configure a run of the profile "slow": it is long, with few faults and requests."""
+    faults.role_change_weight, faults.duration_ms, faults.interval_ms = 0, 40_000, 5_000
+    faults.request_interval_ms = (200.0, 3_000.0)
+    faults.kinds = [
+        faults.crash,
+        faults.isolate,
+        faults.heal,
+        faults.transfer_leadership,
+        faults.use_cheap_hosts,
+    ]

@@ -1,15 +1,18 @@
 """Tests of the simulation itself: it must detect each of these bugs when it is planted in the Raft core.
 
 A member votes twice in a term; an entry of an old term is committed by counting replicas; the disk acknowledges writes
-that it has not synced; applied entries are truncated; a leader answers reads without asking a majority.
+that it has not synced; applied entries are truncated; a leader answers reads without asking a majority. Elections
+ignore slow disks; leaders hand over to disks that are as slow; timers never shrink.
 """
 
 import pytest
 
+from covey import limits
 from manager.raft.election import Election
 from manager.raft.entry import NOBODY
 from manager.raft.log import RaftLog
 from manager.raft.messages import RequestVote
+from manager.raft.pace import RaftPace
 from manager.raft.reads import ReadRound
 from manager.raft.ready import RaftRole
 from manager.raft.replication import Leadership
@@ -59,7 +62,23 @@ def read_without_a_majority(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("manager.raft.reads.Reads.confirmed", confirmed)
 
 
+def elect_at_a_fixed_pace(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(limits, "raft_election_ticks_max", limits.raft_election_ticks)
+    patch.setattr(limits, "raft_silence_ticks_max", limits.raft_election_ticks)
+
+
+def hand_over_to_any_disk(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(RaftPace, "has_faster_disk", lambda self, peer: True)
+
+
+def never_forget_a_round_trip(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(limits, "raft_pace_memory_ticks", 10**9)
+
+
 PLANTS = [
+    (elect_at_a_fixed_pace, "slow", "no leader stays"),
+    (hand_over_to_any_disk, "slow", "no leader stays"),
+    (never_forget_a_round_trip, "slow", "still long"),
     (vote_twice, "elections", "both lead"),
     (commit_an_old_term_by_counting, "elections", LOST_ENTRY),
     (acknowledge_without_a_sync, "raft", LOST_ENTRY),

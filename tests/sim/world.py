@@ -4,7 +4,8 @@
     world.run()            # raises InvariantViolation, or an assertion of the product
 
 Profiles with managers and clients only: "raft" has all kinds of faults, "elections" crashes leaders soon after their
-election, and "members" adds and removes managers all the time. "cluster" adds agents and services.
+election, and "members" adds and removes managers all the time. "slow" has far and thin links, and slow disks.
+"cluster" adds agents and services.
 
 Orchestration profiles: "rollout" updates services while nodes crash, "drain" drains and labels nodes during partitions,
 "jobs" runs jobs while leaders crash, "secrets" updates the secrets that services use, and "data" does all sorts of
@@ -49,6 +50,7 @@ from tests.sim.profiles import ORCHESTRATION, WITH_AGENTS, requests_of
 from tests.sim.rebalancing import AFTER_NS, RebalanceChecker
 from tests.sim.rollouts import RolloutChecker
 from tests.sim.schedules import ScheduleChecker
+from tests.sim.stable_leader import check_leader_stays, check_timers_return
 from tests.sim.volumes import VolumeChecker
 
 
@@ -147,6 +149,8 @@ class World:
 
     def _run(self) -> None:
         self.start()
+        if self.profile == "slow":
+            self.faults.use_cheap_hosts()
         self.faults.inject()
         if self.profile == "automatic":
             self.autoscaling.sample()
@@ -154,7 +158,12 @@ class World:
             Client(self, f"client{number}")
         self.clock.run(6_000 + self.faults.duration_ms)
         self.faults_stopped = True
+        if self.profile == "slow":
+            self.faults.leave_a_slow_majority()
+            check_leader_stays(self)
         self.faults.heal_all()
+        if self.profile == "slow":
+            check_timers_return(self)
         if self.profile == "automatic":
             self.rebalancing.faults_stopped_ms = self.clock.now_ms
             self.clock.after(5_000, self.canaries.promote_all)

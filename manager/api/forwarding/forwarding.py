@@ -8,7 +8,6 @@ from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, I
 from contextlib import aclosing
 from typing import Any
 
-from covey import limits
 from covey.errors import Bug, Interrupted, NotLeader, Unavailable, Unreachable
 from covey.wire.metadata import AGE_MS, INDEX
 from covey.wire.method import Binding, Caller, ClientStream, ServedBy, ServerStream, Unary
@@ -124,9 +123,7 @@ class Forwarding:
                             check_rate(caller)
                             check_rate = None
                         await self._check(request)
-                        return await self._leader.wait_for_answer(
-                            channel.call(method, request, limits.rpc_timeout_s)
-                        )
+                        return await self._leader.wait_for_answer(channel.call(method, request))
                     except (NotLeader, Unreachable) as error:
                         await _wait_for_next_leader(deadline, caller, error)
                     except Interrupted as error:

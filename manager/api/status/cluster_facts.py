@@ -74,6 +74,8 @@ def _member(view: View, group: GroupState, leader: LeaderStatus, own_id: str, me
         reachability=Reachability.REACHABLE if answers else Reachability.UNREACHABLE,
         silent_ms=peer.silent_ticks * limits.raft_tick_ms,
         behind_entries=max(group.status.last_index - peer.match, 0),
+        round_trip_us=round((peer.round_trip_ms or 0) * 1000),
+        election_timeout_ms=peer.silent_ticks_max * limits.raft_tick_ms,
     )
 
 

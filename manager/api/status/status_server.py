@@ -196,6 +196,8 @@ def _message(manager: ManagerInfo) -> pb.ManagerStatus:
         raft_id=manager.raft_id,
         silent_ms=manager.silent_ms,
         departs=manager.departs,
+        round_trip_us=manager.round_trip_us,
+        election_timeout_ms=manager.election_timeout_ms,
     )
 
 
@@ -211,4 +213,6 @@ def _manager(message: pb.ManagerStatus) -> ManagerInfo:
         message.silent_ms,
         message.behind_entries,
         message.departs,
+        round_trip_us=message.round_trip_us,
+        election_timeout_ms=message.election_timeout_ms,
     )

@@ -18,10 +18,11 @@ def present(status: Status) -> frozenset[int]:
     For removals: one is in force as soon as it is in the log, and cannot be undone if the rest turns out to have no
     majority. So only members count that answer right now.
     """
-    return reachable(status, PRESENT_TICKS_MAX)
+    late = {peer.id for peer in status.peers if peer.silent_ticks > PRESENT_TICKS_MAX}
+    return reachable(status) - late
 
 
-def reachable(status: Status, silent_ticks_max: int = SILENT_TICKS_MAX) -> frozenset[int]:
+def reachable(status: Status) -> frozenset[int]:
     """The members that the leader has heard lately, and the leader itself.
 
     For a new leader nobody has been silent yet, so only members count that have confirmed an entry.
@@ -29,7 +30,8 @@ def reachable(status: Status, silent_ticks_max: int = SILENT_TICKS_MAX) -> froze
     answering = {
         peer.id
         for peer in status.peers
-        if peer.silent_ticks <= silent_ticks_max and (peer.match or peer.snapshotting)
+        if peer.silent_ticks <= max(SILENT_TICKS_MAX, peer.silent_ticks_max)
+        and (peer.match or peer.snapshotting)
     }
     return frozenset({status.id} | answering)
 

@@ -16,7 +16,8 @@ from ..core import Raft
 from ..entry import NOBODY, EntryKind, Member, RaftEntry, RaftMembership, SnapshotMark
 from ..interfaces import RaftDisk, Removed, Transport
 from ..messages import AnyMessage, InstallSnapshot
-from ..ready import RaftRole, Ready, SoftState
+from ..pace import RaftPace
+from ..ready import RaftRole, ReadAnswer, Ready, SoftState
 from .pending_reads import PendingReads, ReadFuture
 from .proposals import ProposalOutcome, Proposals
 
@@ -125,12 +126,22 @@ class RaftLoop:
             if answered:  # there is no leader
                 await asyncio.sleep(limits.raft_tick_ms / 1000)
 
+    def stretched_s(self, timeout_s: float) -> float:
+        """Add to a timeout what slow links and disks need: a write in progress, the change's own, and a vote."""
+        ticks = self.raft.pace.majority_ticks(self.raft.state.memberships.voters, writes=3)
+        return timeout_s + ticks * limits.raft_tick_ms / 1000
+
     def refuse_if_ended(self) -> None:
         """Raise why the member stopped, if it has."""
         if self.ended or self._stopping:
             raise self.failure or LogFailed("the log is closed: the manager is stopping")
 
     # --- from the transport ---
+
+    @property
+    def pace(self) -> RaftPace:
+        """The core's timers."""
+        return self.raft.pace
 
     def receive(self, message: AnyMessage) -> None:
         """Handle a message from a peer."""
@@ -194,6 +205,7 @@ class RaftLoop:
                 self._report_changes()
                 self._reads.close_batch()
                 self._send(self.raft.take_messages())
+                self._answer(self.raft.take_reads())
             except Exception as error:  # noqa: BLE001 -- the event loop can do nothing about it
                 self._fail(error)
 
@@ -236,6 +248,9 @@ class RaftLoop:
         """Carry out one `Ready`, in the order that its docstring gives."""
         self._send(ready.messages)
         self._to_apply = ready.committed if ready.snapshot is None else ()
+        if ready.applies_early:
+            self._apply()
+        self._answer(ready.reads)
         self._writing = True
         try:
             state = ready.hard_state
@@ -254,7 +269,9 @@ class RaftLoop:
             self._note_installed(ready.snapshot)
             self._to_apply = ready.committed
         self._apply()
-        for answer in ready.reads:
+
+    def _answer(self, reads: Iterable[ReadAnswer]) -> None:
+        for answer in reads:
             self._reads.answer(answer.key, answer.index)
 
     def _send(self, messages: Sequence[AnyMessage]) -> None:
@@ -285,6 +302,7 @@ class RaftLoop:
             if self._stopping:
                 raise LogFailed("the log is closed: the manager is stopping, with a full disk")
             await asyncio.sleep(RAFT_FULL_DISK_PAUSE_MS / 1000)
+            self.pace.write_began()  # a full disk is not a slow one
         if self.disk_full is not None:
             _log.info("the disk can be written again; changes are accepted")
             self.disk_full = None
@@ -332,7 +350,8 @@ class RaftLoop:
         led, leads = self.soft_state.role is RaftRole.LEADER, soft_state.role is RaftRole.LEADER
         leader_before, self.soft_state = self.soft_state.leader, soft_state
         if led and not leads:
-            self._proposals.set_deadline(self._now_ms() + RAFT_PROPOSAL_OUTCOME_MS)
+            wait_s = self.stretched_s(RAFT_PROPOSAL_OUTCOME_MS / 1000)
+            self._proposals.set_deadline(self._now_ms() + round(wait_s * 1000))
         elif leads and self.disk_full is None:
             self._proposals.clear_deadline()
         if leads or led:

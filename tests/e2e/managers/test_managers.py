@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import signal
 import time
 from collections.abc import Iterator
@@ -17,9 +18,11 @@ from covey.model.states import NodeRole, NodeState
 from devcluster import members, nodes, queries
 from devcluster.fabric import Fabric
 from devcluster.paths import address_of
+from devcluster.slow_links import SlowLink
 from tests.support.clusters import traces
 from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
 from tests.support.faults.ledger import Writer, numbers
+from tests.support.faults.links import slowed
 from tests.support.runs.campaign import in_campaign
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
@@ -58,6 +61,18 @@ def test_node_ls_and_status_show_the_leader_and_unreachable_managers(dev: Severa
     dev.until("a manager to be missed", lambda: " Unreachable " in dev.covey("node", "ls", node=leader))
     assert dev.status(leader)["has_quorum"]
     assert dev.status(leader)["advice"]
+
+
+def test_a_far_manager_gets_more_time_and_the_status_shows_its_round_trip(dev: SeveralManagers) -> None:
+    far = dev.followers()[0]
+
+    def is_shown() -> bool:
+        shown = re.findall(r"Reachable +\d+ +(\d+)ms", dev.covey("cluster", "status"))
+        timeouts_ms = [each.election_timeout_ms for each in dev.managers().values()]
+        return any(int(ms) >= 145 for ms in shown) and any(ms >= 1_450 for ms in timeouts_ms)
+
+    with slowed(dev.paths, [far], SlowLink(delay_ms=75)):
+        dev.until("the round trip to be shown", is_shown)
 
 
 def test_a_worker_is_promoted_and_demoted_while_its_containers_run_on(dev: SeveralManagers) -> None:

@@ -235,6 +235,7 @@ def test_a_member_removed_while_it_was_away_is_told_when_it_comes_back() -> None
         ({"receiver": 77}, "not 77"),
         ({"sender": 55}, "not known here"),
         ({"sender": 3}, "the certificate belongs to node"),
+        ({"for_entries": True, "stream_id": 5}, "belong to has ended"),
         ({"life": 4711}, "another manager is connected as member 2"),
     ],
 )
@@ -260,6 +261,22 @@ def test_a_stranger_is_refused_with_a_sentence(change: dict[str, object], senten
             async with connect_control(first.address, second.identity) as channel:
                 with pytest.raises(errors.CoveyError, match=sentence):
                     await anext(channel.exchange(services.RaftService.replicate, frames(), 5))
+
+    run(test())
+
+
+@pytest.mark.parametrize("id", [1, 2])
+def test_a_broken_stream_of_entries_is_opened_again(id: int) -> None:
+    async def test() -> None:
+        async with ring() as made:
+            await made.form(1, 2)
+            transport = made.members[id].transport
+            assert transport is not None
+            streams = transport._peers[3 - id].streams
+            assert streams[0].entries is not None
+            streams[0].entries.close()
+            await wait_until_async("a new one", lambda: any(s.entries and s.entries.reader for s in streams))
+            assert len(streams) == 1
 
     run(test())
 

@@ -5,12 +5,14 @@ from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, I
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
 import pytest
+from msgspec.structs import replace
 
 from covey import errors
 from covey.model.states import NodeRole
 from manager.raft.entry import Member, RaftEntry, RaftMembership, SnapshotMark
 from manager.raft.interfaces import SavedSnapshot, Transport
 from manager.raft.messages import AnyMessage, AppendEntries, InstallSnapshot, RaftHeartbeat
+from manager.raft.pace import RaftPace
 from tests.fakes.loopback import LoopbackNetwork, LoopbackTransport
 from tests.support.hosts.pki import Authority
 from tests.support.store.raft_wire import Wired
@@ -28,6 +30,7 @@ class Noted:
         self.told: list[str] = []
         self.snapshots: list[tuple[InstallSnapshot, list[bytes]]] = []
         self.full = False
+        self.pace = RaftPace(0)
 
     def receive(self, message: AnyMessage) -> None:
         self.received.append(message)
@@ -229,5 +232,18 @@ def test_a_removed_member_is_told(make: Make) -> None:
 
             await wait_until_async("the report of the removal", told)
             assert "member 1" in party.inboxes[0].told[0]
+
+    run(test())
+
+
+def test_an_empty_append_does_not_overtake_entries(make: Make) -> None:
+    async def test() -> None:
+        async with make() as party:
+            await party.meet()
+            empty = AppendEntries(sender=1, to=2, term=1, previous_index=0, previous_term=0, commit=0)
+            sent = [replace(empty, entries=(RaftEntry(1, 1, data=bytes(3_000_000)),)), empty]
+            party.transports[0].send(sent)
+            await wait_until_async("the messages", lambda: len(party.inboxes[1].received) == 2)
+            assert party.inboxes[1].received.index(empty) == 1
 
     run(test())

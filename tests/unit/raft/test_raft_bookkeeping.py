@@ -187,7 +187,7 @@ def test_what_says_little_new_waits_for_other_messages() -> None:
 
         assert not is_sent(notice)
         assert is_sent(taken)
-        assert stream.take(1.0) == encode([notice, taken])
+        assert stream.take(1.0) == encode([taken, notice])
         assert not is_sent(taken), "the leader knows that"
         assert is_sent(AppendReply(sender=1, to=2, term=3, index=8))
         assert stream.take(2.0)

@@ -24,7 +24,7 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.backups import policy_text
 from covey.model.objects import AuditSummary, Cluster
 from covey.model.pause import pause_words
-from covey.model.quantity import age, duration_ns, duration_text, wait_text
+from covey.model.quantity import age, duration_ns, duration_text, elapsed_text, wait_text
 from covey.model.routes import proxy_protocol_subnets, route_settings
 from covey.model.specs import BackupPolicy, ClusterSpec, DataWait, ProxyProtocol, RouteSettings
 from covey.parse.backup import backup_policy
@@ -292,9 +292,16 @@ def _status_text(status: ClusterStatus) -> str:
         *_audit(status.audit),
         "",
         text.table(
-            ("ID", "HOSTNAME", "ADDRESS", "MANAGER STATUS", "BEHIND"),
+            ("ID", "HOSTNAME", "ADDRESS", "MANAGER STATUS", "BEHIND", "ROUND TRIP"),
             [
-                (each.node_id, each.hostname, each.address, manager_word(each), _behind(each))
+                (
+                    each.node_id,
+                    each.hostname,
+                    each.address,
+                    manager_word(each),
+                    _behind(each),
+                    _round_trip(each),
+                )
                 for each in status.managers
             ],
         ),
@@ -326,3 +333,7 @@ def _silence(status: ClusterStatus, leader: ManagerStatus | None) -> str:
 
 def _behind(manager: ManagerStatus) -> str:
     return "" if manager.behind_entries < 0 else str(manager.behind_entries)
+
+
+def _round_trip(manager: ManagerStatus) -> str:
+    return elapsed_text(max(round(manager.round_trip_us / 1000), 1)) if manager.round_trip_us else ""
