@@ -1,4 +1,4 @@
-"""A download behind wg-quick and wireguard-go. Its server is also reachable directly, and counts what comes that way."""
+"""A download behind wg-quick and wireguard-go. Its server is also reachable directly; the hosts' switch counts packets."""
 
 import os
 import re
@@ -6,27 +6,30 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from devcluster import namespaces
 from devcluster.images import oci_layout
-from devcluster.paths import OUTSIDE, address_of
+from devcluster.paths import FABRIC, OUTSIDE, address_of
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data.database_image import programs, push
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(900)]
 
 SERVER, LINK = address_of(OUTSIDE), f"vpn{os.getpid()}"
 COUNTERS = f"""
-table inet vpn {{
+table bridge vpn {{
     counter direct {{}}
     counter tunnelled {{}}
     chain seen {{
         type filter hook prerouting priority -300
-        meta l4proto {{ tcp, udp }} th dport {{ 53, 8099 }} iifname != {LINK} counter name direct
-        tcp dport 8099 iifname {LINK} counter name tunnelled
+        ip daddr {SERVER} udp dport 8098 counter name tunnelled return
+        ip daddr {SERVER} tcp sport {{ 8481, 8482 }} return
+        ip daddr {SERVER} meta l4proto {{ tcp, udp }} counter name direct
     }}
 }}
 """
@@ -36,7 +39,7 @@ table inet own {
         type filter hook output priority 0; policy drop
         oifname { lo, wg0 } accept
         ct direction reply accept
-        udp dport 51820 accept
+        udp dport 8098 accept
     }
 }
 """
@@ -46,7 +49,7 @@ PrivateKey = {key}
 Address = 10.99.0.2/24
 [Peer]
 PublicKey = {server_key}
-Endpoint = {server}:51820
+Endpoint = {server}:8098
 AllowedIPs = 0.0.0.0/0
 """
 STACK = """
@@ -72,6 +75,10 @@ services:
 FETCH = "timeout 2 wget -qO /dev/null http://{}:8099/file"
 
 
+def on_switch(dev: DevCluster, *words: str) -> str:
+    return subprocess.check_output(namespaces.command(dev.paths.netns(FABRIC), ["nft", *words]), text=True)
+
+
 def key_pair() -> tuple[str, str]:
     key = subprocess.check_output(["wg", "genkey"], text=True)
     return key.strip(), subprocess.check_output(["wg", "pubkey"], text=True, input=key).strip()
@@ -92,10 +99,10 @@ def client_settings(dev: DevCluster, tmp_path: Path) -> Iterator[str]:
         ):
             stack.callback(stack.enter_context(subprocess.Popen([*enter, *command.split()])).terminate)
         dev.until("wireguard-go", lambda: dev.exec(OUTSIDE, "wg", "show", LINK))
-        stack.callback(dev.exec, OUTSIDE, "nft", "delete table inet vpn")
+        on_switch(dev, "-f", f"{tmp_path}/counters")
+        stack.callback(on_switch, dev, "delete table bridge vpn")
         for command in (
-            f"nft -f {tmp_path}/counters",
-            f"wg set {LINK} listen-port 51820 private-key {tmp_path}/key peer {client_public} allowed-ips 10.99.0.2/32",
+            f"wg set {LINK} listen-port 8098 private-key {tmp_path}/key peer {client_public} allowed-ips 10.99.0.2/32",
             f"ip addr add 10.99.0.1/24 dev {LINK}",
             f"ip link set {LINK} up",
         ):
@@ -120,13 +127,14 @@ def test_nothing_leaves_outside_the_tunnel_whatever_is_killed(
     dev: DevCluster, client_settings: str, tmp_path: Path
 ) -> None:
     def packets(way: str) -> int:
-        return int(re.search(r"packets (\d+)", dev.exec(OUTSIDE, "nft", f"list counter inet vpn {way}"))[1])
+        return int(re.search(r"packets (\d+)", on_switch(dev, f"list counter bridge vpn {way}"))[1])
 
     def working(but: str = "") -> str:
         """Wait until another task than this one downloads by name, and the ports answer. Returns that task."""
         (task,) = dev.until("a download", lambda: [t for t in dev.running("s_download") if t.id != but], 120)
         before = packets("tunnelled")
-        dev.until("its file", lambda: "got" in dev.covey("service", "logs", "--raw", task.id))
+        output = partial(dev.covey, "service", "logs", "--raw", "--tail", "9", task.id)
+        wait_until("its file", lambda: "got" in output(), details=output)
         dev.until("more packets", lambda: packets("tunnelled") > before + 20)
         dev.until("the ports", lambda: dev.answers("m1", 8481) and dev.answers("w1", 8482))
         assert packets("direct") == 0
