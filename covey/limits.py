@@ -552,6 +552,7 @@ acme_dns_change_timeout_s = 120  # for a DNS provider to add or remove a record
 acme_dns_timeout_s = 300  # for a record to reach all name servers, unless its zone has a `timeout`
 acme_dns_timeout_s_max = 2_400
 acme_dns_delay_s_max = 900  # of a zone's `delay`
+acme_dns_removals_awaited = 3  # after so many have failed, the record is a problem, and its secret may go
 acme_dns_removals_max = 175  # attempts to remove a record, which take a week
 acme_orders_burst = 100  # of the whole cluster
 acme_order_interval_s = 60  # between orders, once the burst is used up

@@ -5,12 +5,13 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.derived.stable_revision import stable_revision
 from covey.model.access import access_in_force
 from covey.model.canaries import settings_revision_id
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import trouble_name
-from covey.model.objects import Network, Node, RouteCertificate, RouteFault, Service
+from covey.model.objects import Network, Node, RouteAuthority, RouteCertificate, RouteFault, Service
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.route_certificates import minute_text
 from covey.model.route_faults import RouteFaultReason
@@ -84,7 +85,8 @@ def _failing(service: Service, seen: Sequence[tuple[Node, RouteFault]], caused_b
 
 
 def certificates(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the hosts that lack the certificate that they should have, or soon will."""
+    """Find the hosts that lack the certificate that they should have, or soon will, and records left in DNS."""
+    yield from _left_records(facts)
     for each in facts.view.all(RouteCertificate):
         if each.problem is not None and not each.unused:
             ends_ns = each.served.expires_at_ns
@@ -98,6 +100,23 @@ def certificates(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 each.problem.remedy,
                 each.problem.detail,
                 began_at_ns=ends_ns if has_ended else each.meta.updated_at_ns,
+            )
+
+
+def _left_records(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    for each in (record for authority in facts.view.all(RouteAuthority) for record in authority.records):
+        # If its addition has failed, the host's certificate has the problem, and the record hardly exists.
+        least = limits.acme_dns_removals_awaited * (1 if each.added_at_ns else 4)
+        if each.failures >= least:
+            yield ClusterProblem(
+                f"dns-record:{each.name}:{each.value}",
+                ProblemKind.ROUTE_CERTIFICATE,
+                ProblemSeverity.WARNING,
+                f"Record {each.name} is left in DNS",
+                f"the record {each.name} TXT {each.value} cannot be removed",
+                "remove it by hand, or mend the secret of --dns; after a week the leader no longer tries",
+                each.detail,
+                began_at_ns=each.ordered_at_ns,
             )
 
 

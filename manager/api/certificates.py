@@ -13,6 +13,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import Conflict, FailedPrecondition, ResourceExhausted
 from covey.feature_level import DNS_CHALLENGES, ROUTE_CERTIFICATES
 from covey.io.waiting import within
@@ -128,7 +129,9 @@ class IssuingLoop:
             log.info("got a certificate for %s, until %s", call.host, minute_text(answer.keyed.expires_at_ns))
         elif isinstance(answer, CallFailed) and isinstance(call, RemoveRecord):
             left, why = call.record, problems.one_line(answer.detail)
-            log.warning("the record %s TXT %s is not removed yet: %s", left.name, left.value, why)
+            is_last = left.failures + 1 >= limits.acme_dns_removals_max
+            state = "is given up; remove it by hand" if is_last else "is not removed yet"
+            log.warning("the record %s TXT %s %s: %s", left.name, left.value, state, why)
         elif isinstance(answer, CallFailed):
             what = "hint on renewal" if isinstance(call, AskForHint) else "certificate"
             log.warning(

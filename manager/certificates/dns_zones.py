@@ -4,7 +4,6 @@ Errors name lines, zones and Covey's own keys, never a value: any of them may be
 """
 
 import configparser
-import ipaddress
 import re
 from collections.abc import Iterable
 
@@ -16,6 +15,7 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.objects import ChallengeRecord, Cluster, FileContent, RouteAuthority, StoredFile, content_id
 from covey.model.quantity import duration_ns
 from covey.model.specs import StoredFileSpec
+from covey.validation.errors import is_address
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import View
@@ -23,7 +23,6 @@ from manager.store.view import View
 RFC_2136 = "rfc2136"
 CNAME = "cname"
 """In place of a provider: the zone is only read, and its CNAME records lead into another one."""
-REMOVALS_AWAITED = 3  # after so many have failed, a record no longer keeps its secret from being removed
 
 _NAME = re.compile(r"(?=.{1,253}$)[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*")
 _KEY_OPTIONS = ("server", "key_name", "key_secret")
@@ -151,15 +150,6 @@ def _check_provider(provider: str, options: dict[str, str]) -> None:
             )
 
 
-def is_address(text: str) -> bool:
-    """Tell an IP address from a name."""
-    try:
-        ipaddress.ip_address(text)
-    except ValueError:
-        return False
-    return True
-
-
 def split_server(text: str) -> tuple[str, int]:
     """Return the name or address of a name server, and its port."""
     found = re.fullmatch(r"(\[.+\]|[^:]+):([0-9]{1,5})", text)
@@ -231,7 +221,11 @@ def check_dns_removal(view: View, file: StoredFile) -> None:
 
 def _check_records(view: View, file_id: str, name: str, kept_zones: list[str]) -> None:
     for each in challenge_records(view):
-        if each.secret_id == file_id and each.zone not in kept_zones and each.failures < REMOVALS_AWAITED:
+        if (
+            each.secret_id == file_id
+            and each.zone not in kept_zones
+            and each.failures < limits.acme_dns_removals_awaited
+        ):
             raise FailedPrecondition(
                 f"zone {each.zone} of secret {name} is needed to remove the record {each.name}; try again when "
                 "`covey route acme show` no longer lists it"

@@ -13,7 +13,7 @@ from covey.model.objects import Revision, Service, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind
 from covey.model.volumes import is_shared, mounted_type
-from manager.store.view import BY_NAME, BY_SERVICE, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_OWNER, BY_SERVICE, BY_VOLUME, View
 
 _TIME_ZONE = ("/etc/localtime", "/etc/timezone")
 
@@ -25,18 +25,25 @@ def specs_in_force(view: View, service: Service) -> list[ServiceSpec]:
 
 def access_to_node(view: View, service: Service) -> str:
     """Name the first such setting of a service; nothing if it has none."""
-    for spec in _with_owners(view, service):
+    for spec in _with_partners(view, service):
         if found := next(_settings(spec), ""):
-            return found if spec.name == service.name else f"as a sidecar of {spec.name}"
+            return found if spec.name == service.name else f"through {spec.name}, whose network it shares"
     return ""
 
 
-def _with_owners(view: View, service: Service) -> list[ServiceSpec]:
-    """A sidecar reaches the loopback and the sockets of its owner, so it counts as having the owner's access."""
-    own = specs_in_force(view, service)
-    names = {spec.task.network_of for spec in own} - {""}
-    owners = (each for name in sorted(names) for each in view.find(Service, BY_NAME, name))
-    return [*own, *(spec for owner in owners for spec in specs_in_force(view, owner))]
+def network_partners(view: View, service: Service) -> list[Service]:
+    """Return a service with its owner, and the sidecars of either. They reach each other's loopback and sockets."""
+    owners = sorted({spec.task.network_of or spec.name for spec in specs_in_force(view, service)})
+    found = [service, *(each for name in owners for each in view.find(Service, BY_NAME, name))]
+    for revision in (each for name in owners for each in view.find(Revision, BY_OWNER, name)):
+        sidecar = view.get(Service, revision.service_id)
+        if sidecar is not None and revision.id in revision_ids_in_force(sidecar):
+            found.append(sidecar)
+    return list({each.id: each for each in found}.values())
+
+
+def _with_partners(view: View, service: Service) -> list[ServiceSpec]:
+    return [spec for each in network_partners(view, service) for spec in specs_in_force(view, each)]
 
 
 def _settings(spec: ServiceSpec) -> Iterator[str]:
@@ -65,7 +72,7 @@ def is_of_node(options: Mapping[str, str]) -> bool:
 def volume_copies(view: View, service: Service) -> list[VolumeLocation]:
     """List the volumes that a service has or may get. Only their nodes know with which options they were made."""
     found = list[VolumeLocation]()
-    for spec in _with_owners(view, service):
+    for spec in _with_partners(view, service):
         found += view.find(VolumeLocation, BY_SERVICE, spec.name)  # also those whose names are templates
         for mount in spec.task.container.mounts:
             if mount.kind is MountKind.VOLUME:

@@ -16,7 +16,7 @@ from manager.control.services.changes import with_image
 from manager.control.services.details import without_credentials
 from manager.store.view import BY_SERVICE, View
 
-from .access_to_node import access_to_node, specs_in_force
+from .access_to_node import access_to_node, network_partners, specs_in_force
 
 
 class StackScope:
@@ -53,9 +53,16 @@ class StackScope:
         revisions = (each for id in ids for each in self.view.find(Revision, BY_SERVICE, id))
         return [each.spec for each in revisions if stack_of(each.spec.labels) == self.stack]
 
+    def _has_with_partners(self, service: Service) -> bool:
+        return self.has(service.id) and all(
+            self.has(each.id) for each in network_partners(self.view, service)
+        )
+
     def require_changeable(self, service_id: str, version: int) -> Service:
         """Return a service that the pipeline may change. The `version` ties the change to what is checked here."""
         service = self.require(service_id)
+        if not self._has_with_partners(service):
+            raise only_operators(f"service {service.name} shares its network with one outside the stack")
         if access := access_to_node(self.view, service):
             raise has_access(service, access)
         if service.hold:
@@ -79,7 +86,11 @@ class StackScope:
 
     @cached_property
     def _used_by_others(self) -> set[str]:
-        others = (s for s in self.view.all(Service) if not self.has(s.id) or access_to_node(self.view, s))
+        others = (
+            s
+            for s in self.view.all(Service)
+            if not self._has_with_partners(s) or access_to_node(self.view, s)
+        )
         return {
             _repository(spec.task.container.image) for s in others for spec in specs_in_force(self.view, s)
         }
@@ -109,6 +120,9 @@ class StackScope:
 
     def require_usable(self, image: str) -> None:
         """Refuse an image that may be somebody else's: the cluster's logins would pull it."""
+        digest = parse(image).digest
+        if self.view.get(ClusterImage, digest) is not None and not self.has_image(digest):
+            raise self.lacks("image", image)
         if _repository(image) not in self._used and self.why_not_loadable(image):
             raise only_operators(
                 f"stack {self.stack} has not used an image called {_repository(image)} so far"

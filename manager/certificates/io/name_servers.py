@@ -19,7 +19,8 @@ import dns.tsig
 import dns.update
 
 from covey.errors import Unavailable
-from manager.certificates.dns_zones import CNAME, DnsZone, is_address, split_server, zone_of
+from covey.validation.errors import is_address
+from manager.certificates.dns_zones import CNAME, DnsZone, split_server, zone_of
 
 QUERY_TIMEOUT_S = 4.0
 UPDATE_TIMEOUT_S = 10.0

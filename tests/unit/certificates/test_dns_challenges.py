@@ -10,6 +10,7 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.objects import StoredFile
 from covey.model.specs import StoredFileSpec
 from covey.model.states import CertificateIssuer
+from covey.problems.routes import certificates
 from manager.certificates.authority import renew_now
 from manager.certificates.calls import (
     AddRecord,
@@ -26,6 +27,7 @@ from manager.certificates.calls import (
 from manager.certificates.dns_records import record_texts
 from manager.certificates.dns_zones import challenge_records, set_dns_secret
 from manager.store.lookup import get_cluster
+from tests.support.planners.problems import texts_of
 from tests.support.routes.certificate_cluster import CertificateCluster
 
 SECRET = StoredFileSpec(name="zones")
@@ -163,6 +165,7 @@ def test_a_removal_is_repeated_and_keeps_its_secret() -> None:
     cluster.run(3_600)
     assert "could not be removed yet: HTTP status 503" in next(record_texts(cluster.tables))
     assert sum(isinstance(call, RemoveRecord) for _, call in cluster.calls) == 9
+    assert "TXT for-order/1 cannot be removed" in str(texts_of(certificates, cluster.tables))
     cluster.faults.clear()
     cluster.run(3_600)
     assert not cluster.in_dns

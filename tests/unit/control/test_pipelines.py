@@ -188,11 +188,22 @@ def test_it_decides_only_about_images() -> None:
             cluster.ask(kind, service)
 
 
-def test_a_sidecar_has_the_access_of_its_owner() -> None:
+@pytest.mark.parametrize("changed", ["vpn", "a"])
+@pytest.mark.parametrize("change", [{"privileged": True}, {"stack": "bank"}])
+def test_services_in_one_network_namespace_count_together(changed: str, change: dict[str, Any]) -> None:
+    cluster, tasks = Stacks(), {"vpn": {}, "a": {"network_of": "vpn"}, "b": {"network_of": "vpn"}}
+    made = [cluster.put(name, f"shop/{name}", task=task) for name, task in tasks.items()]
+    for each in made:
+        cluster.ask(pb.UpdateServiceImageRequest, each, image="shop/new")
+    cluster.put(changed, "x", task=tasks[changed], **change)
+    for each in (each for each in made if each.name != changed):
+        with pytest.raises(PermissionDenied, match="shares"):
+            cluster.ask(pb.UpdateServiceImageRequest, each, image="shop/new")
+        assert cluster.scope.why_not_loadable(f"shop/{each.name}")
+
+
+def test_its_own_name_does_not_lead_to_the_digest_of_another_stack() -> None:
     cluster = Stacks()
-    cluster.put("vpn", "vpn:1", "other")
-    sidecar = cluster.put("web", "shop/web", task={"network_of": "vpn"})
-    cluster.ask(pb.UpdateServiceImageRequest, sidecar, image="shop/web:2")
-    cluster.put("vpn", "vpn:1", "other", capability_add=("NET_ADMIN",))
-    with pytest.raises(PermissionDenied, match="as a sidecar of vpn"):
-        cluster.ask(pb.UpdateServiceImageRequest, sidecar, image="shop/web:2")
+    cluster.write(lambda draft: draft.put(ClusterImage(id=DIGEST, names=("bank/web:1",))))
+    with pytest.raises(NotFound):
+        cluster.ask(pb.UpdateServiceImageRequest, cluster.put("web", "shop/web"), image=f"shop/web@{DIGEST}")
