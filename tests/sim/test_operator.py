@@ -139,6 +139,11 @@ def name_series_by_slot(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("manager.backups.planner.series_name", lambda cluster_id, source: slot_name(source))
 
 
+def start_without_addresses(patch: pytest.MonkeyPatch) -> None:
+    """An agent starts a task whose endpoint is on standby."""
+    patch.setattr("agent.tasks.fixed_addresses.fixed_numbers", lambda spec: {})
+
+
 def take_addresses_from_silent_lans(patch: pytest.MonkeyPatch) -> None:
     """A fixed address leaves a silent node at once, also on a LAN."""
     patch.setattr("manager.orchestrator.silent_addresses.LAN_DRIVERS", ())
@@ -158,7 +163,8 @@ def take_addresses_from_silent_lans(patch: pytest.MonkeyPatch) -> None:
         *(
             pytest.param(*each, marks=pytest.mark.campaign)
             for each in (
-                (take_addresses_from_silent_lans, "starts, and its address"),
+                (take_addresses_from_silent_lans, "loses its address on the LAN"),
+                (start_without_addresses, "starts, and its address"),
                 (save_during_a_drill, "while the cluster is paused"),
                 (count_all_backups_together, "has lost the good backups"),
                 (overlook_restores, "its last backup before a restore"),

@@ -85,8 +85,8 @@ def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
         network = facts.latest(attachment.network)
         if is_lan(network) and macvlan.parent_interface(attachment) not in facts.host.interfaces:
             continue  # the interface went while the task was running; its other networks go on
-        link, standby = _link(facts, task, attachment, interface), attachment.endpoint.standby
-        links.append(replace(link, up=False) if standby and is_lan(network) else link)
+        end, standby = _link(facts, task, attachment, interface), attachment.endpoint.standby
+        links.append(replace(end, up=False) if standby and is_lan(network) else end)
         for _, own in () if standby else usable_addresses(attachment, facts.host):
             addresses.append(Address(interface, f"{own}/{subnet(network, own).prefixlen}"))
     link_names, families = {link.name for link in links if link.up}, facts.families(sandbox)

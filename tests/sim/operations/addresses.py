@@ -2,16 +2,31 @@
 
 from collections import Counter
 from collections.abc import Iterator
+from functools import partial
+from random import Random
 
-from covey.model.objects import Endpoint, Node
-from covey.model.specs import ServiceSpec
-from covey.model.states import NodeState
+from msgspec.structs import replace
+
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Endpoint, Network, Node, Task
+from covey.model.specs import IpamConfig, NetworkSpec, ServiceSpec
+from manager.store.draft import Draft
 from manager.store.transaction import Commit
+from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
 from tests.sim.operations.promise import Promise
-from tests.sim.operations.stack import LAN
+from tests.sim.operations.stack import LAN, SUBNETS
 from tests.sim.operations.told import Told
+
+
+def prepare(draft: Draft) -> None:
+    """Create the networks. The managers' agents are not simulated, so their nodes would count as not upgraded."""
+    for id, subnet in SUBNETS.items():
+        kind = {"driver": "macvlan", "options": {"parent": "eth0"}} if id == LAN else {}
+        draft.put(Network(id=id, spec=NetworkSpec(name=id, ipam=(IpamConfig(subnet),), **kind)))
+    for node in list(draft.all(Node)):
+        draft.put(replace(node, description=replace(node.description, feature_level=FEATURE_LEVEL)))
 
 
 def _fixed(spec: ServiceSpec) -> set[tuple[str, str]]:
@@ -19,11 +34,20 @@ def _fixed(spec: ServiceSpec) -> set[tuple[str, str]]:
 
 
 class OneTaskHasAnAddress(Promise):
-    """A task starts with its fixed address, and nodes send only to it. On a LAN, no other task has that address then."""
+    """A task starts with its fixed address, and nodes send only to it. On a LAN, no other task has that address then.
+
+    It also silences the nodes of such tasks, which the usual faults seldom do for long enough.
+    """
 
     def __init__(self, world) -> None:
         super().__init__(world)
         self._excused = set[str]()  # tasks
+        self._rng = Random(f"{world.seed} silences")
+
+    def _silence(self, agent: Agent) -> None:
+        if agent.running and not self.world.faults_stopped:
+            agent.crash()
+            self.world.clock.after(self._rng.uniform(5_000, 20_000), lambda: agent.running or agent.boot())
 
     def on_restore(self) -> None:
         # A restored cluster cannot know what its nodes have run since the backup.
@@ -31,10 +55,13 @@ class OneTaskHasAnAddress(Promise):
 
     def on_commit(self, commit: Commit) -> None:
         tables = self.world.tables
-        for each in (change.after for change in commit.changes if isinstance(change.after, Endpoint)):
-            node = tables.get(Node, each.node_id)
-            if each.standby and each.network_id != LAN and node and node.status.state is NodeState.DOWN:
-                self._excused.add(each.task_id)  # an overlay's address leaves a silent node at once
+        for before, now in ((each.before, each.after) for each in commit.changes if each.kind is Endpoint):
+            if before is None or before.standby or now is None or not now.standby:
+                continue
+            # Services wait for ever here, unless the operator gives their data up.
+            if now.network_id == LAN and tables.get(Task, now.task_id).missing_data is None:
+                raise InvariantViolation(f"{now.task_id} loses its address on the LAN before it has ended")
+            self._excused.add(now.task_id)  # its node is silent, and cannot know
 
     def on_start(self, container: RunningContainer) -> None:
         id = container.task.id
@@ -44,6 +71,9 @@ class OneTaskHasAnAddress(Promise):
             }
             if id not in self._excused and users - self._excused != {id}:
                 raise InvariantViolation(f"{id} starts, and its address {address} is used by {sorted(users)}")
+            if self._rng.random() < 0.3:
+                agent = self.world.agent(container.node)
+                self.world.clock.after(self._rng.uniform(0, 8_000), partial(self._silence, agent))
 
     def _uses(self, container: RunningContainer, address: str) -> bool:
         sandbox = self.world.agent(container.node).host.sandboxes.get(container.task.id)

@@ -82,6 +82,10 @@ def _ways(ports: tuple, routes: tuple) -> list[str]:
     ]
 
 
+def _has_address(spec: ServiceSpec) -> bool:
+    return any(each.ipv4_address for each in spec.task.networks)
+
+
 class SameDeployChangesNothing(Promise):
     """Deploying the files of the last deploy changes no service that nothing has changed since."""
 
@@ -107,6 +111,10 @@ class SameDeployChangesNothing(Promise):
                 continue  # a job that has failed may run again
             if not spec.autoscale and spec.mode != told.asked.mode:
                 continue  # the autoscaler of the stable revision has set the number, as `scale` would
+            if _has_address(spec) and not _has_address(
+                self.world.history.revisions[change.before.revision_id].spec
+            ):
+                continue  # the last deploy has warned that the address was in use
             if number != told.revision or (change.before.trial is None) != (change.after.trial is None):
                 raise InvariantViolation(f"the same deploy again changes {name}")
 

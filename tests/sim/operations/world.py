@@ -22,7 +22,7 @@ from covey.model.objects import (
     Service,
     Task,
 )
-from covey.model.specs import DataWait, IpamConfig, NetworkSpec, StoredFileSpec
+from covey.model.specs import DataWait, NetworkSpec, StoredFileSpec
 from covey.model.states import Availability, NodeRole, NodeState, ServiceModeKind
 from manager.control.files.changes import create_file
 from manager.control.nodes import remove_node
@@ -52,7 +52,7 @@ from tests.sim.operations import (
 from tests.sim.operations.destination import ADDRESS, Destination, Snapshot
 from tests.sim.operations.operator import Operator
 from tests.sim.operations.promise import Promise
-from tests.sim.operations.stack import LAN, LOGINS, NETWORKS, SECRET, SUBNETS, image_of, is_bad, volume_of
+from tests.sim.operations.stack import LOGINS, NETWORKS, SECRET, image_of, is_bad, volume_of
 from tests.sim.operations.told import AUTOMATIC, Told, Typed, after, find_service, secret_named, wanted_tasks
 from tests.sim.world import World
 
@@ -180,9 +180,8 @@ class OperatorWorld(World):
         settings = BackupSettings(destination.id, ADDRESS)
         draft.put(replace(cluster, spec=replace(cluster.spec, data_wait=DataWait()), backups=settings))
         draft.put(Network(id=NETWORKS[1], spec=NetworkSpec(name="b")))
-        for id, subnet in SUBNETS.items() if self.operator.fixes_addresses else ():
-            kind = {"driver": "macvlan", "options": {"parent": "eth0"}} if id == LAN else {}
-            draft.put(Network(id=id, spec=NetworkSpec(name=id, ipam=(IpamConfig(subnet),), **kind)))
+        if self.operator.fixes_addresses:
+            addresses.prepare(draft)
         create_file(draft, StoredFileSpec(name=SECRET), f"{SECRET} 1".encode(), self.rng, 1)
         for name in LOGINS:
             create_file(draft, StoredFileSpec(name=name), b"ada:first", self.rng, 1)
