@@ -1,4 +1,4 @@
-"""A worker on a bad link keeps its tasks, and gets large data."""
+"""A worker on a bad link stays ready, and gets large data."""
 
 import hashlib
 import os
@@ -15,18 +15,16 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 ON_W1 = ("--constraint", "node.hostname==w1")
 
 
-def test_a_worker_keeps_its_task_through_an_outage_of_two_seconds(dev: DevCluster) -> None:
-    dev.create("web", *ON_W1, f"{dev.web}:1")
-    (task,) = dev.running("web")
+def test_a_worker_stays_ready_through_an_outage_of_two_seconds(dev: DevCluster) -> None:
+    before = dev.times_down("w1")
     outage(dev.paths, "w1", 2.0)
-    dev.scale("web", 2)  # so the leader has heard it since
-    assert task.id in {each.id for each in dev.running("web")}
+    dev.create("web", *ON_W1, f"{dev.web}:1")  # so the leader has heard it since
+    assert dev.times_down("w1") == before
 
 
 @pytest.mark.campaign
 def test_a_large_config_and_spec_reach_a_worker_over_a_thin_link(dev: DevCluster, tmp_path: Path) -> None:
-    dev.create("web", *ON_W1, f"{dev.web}:1")
-    (task,) = dev.running("web")
+    before = dev.times_down("w1")
     (file := tmp_path / "large").write_bytes(os.urandom(900_000))
     (variables := tmp_path / "env").write_text("".join(f"V{n}={'x' * 4_000}\n" for n in range(100)))
     dev.covey("config", "create", "large", str(file))
@@ -35,4 +33,4 @@ def test_a_large_config_and_spec_reach_a_worker_over_a_thin_link(dev: DevCluster
     assert hashlib.sha256(file.read_bytes()).hexdigest() in dev.covey(
         "exec", "large", "busybox", "sha256sum", "/large"
     )
-    assert [each.id for each in dev.running("web")] == [task.id]
+    assert dev.times_down("w1") == before

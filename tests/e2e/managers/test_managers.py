@@ -338,29 +338,29 @@ def test_a_worker_that_is_cut_from_the_leader_alone_is_relayed(dev: SeveralManag
         "-c",
         "echo here; sleep 999",
     )
-    before, leader = dev.processes("web"), dev.leader()
+    before, leader = dev.times_down("w1"), dev.leader()
     Fabric(dev.paths).block("w1", leader)
     _until_problem(dev, leader, f"w1 to {leader}: it cannot reach the leader")
     assert "inside" in dev.covey("exec", "web", "echo", "inside", node=leader)
     assert "here" in dev.covey("service", "logs", "web", node=leader)
     Fabric(dev.paths).unblock()
     dev.until("the direct way", lambda: "leader-unreachable" not in str(dev.status(leader)))
-    assert dev.processes("web") == before
+    assert dev.times_down("w1") == before
 
 
 @pytest.mark.campaign
 def test_a_relayed_node_outlives_its_relay_and_is_down_when_it_dies(dev: SeveralManagers) -> None:
-    dev.create("web", "--constraint", "node.hostname==w1", f"{dev.web}:1")
-    before, leader, (relay, other) = dev.processes("web"), dev.leader(), dev.followers()
+    before, leader, (relay, other) = dev.times_down("w1"), dev.leader(), dev.followers()
     Fabric(dev.paths).block("w1", leader)
     if f"{address_of(other)}:2377 relays" in _until_problem(dev, leader, "relays its session"):
         relay, other = other, relay
     Fabric(dev.paths).cut(relay)
     nodes.power_loss(dev.paths, relay)
     _until_problem(dev, leader, f"{address_of(other)}:2377 relays")
-    assert dev.processes("web") == before
+    assert dev.times_down("w1") == before
     Fabric(dev.paths).cut("w1")
     _until_problem(dev, leader, "Node w1 is down")
+    dev.until("the line in the log", lambda: dev.times_down("w1") == before + 1)
 
 
 @pytest.mark.campaign

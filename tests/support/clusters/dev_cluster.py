@@ -213,6 +213,11 @@ class DevCluster:
         """The processes, mounts, files and links that tasks have on the nodes."""
         return [f"{node}: {each}" for node in self.config.nodes for each in traces.remains(self.paths, node)]
 
+    def times_down(self, node: str) -> int:
+        """How often leaders have marked a node down. A task that can run nowhere else would not show it."""
+        logs = "".join(self.paths.log(each).read_text(errors="replace") for each in self.config.nodes)
+        return len(re.findall(rf"node {node} \(\w+\) is down", logs))
+
     def log_tails(self) -> str:
         """The end of each node's log."""
         return "\n".join(
