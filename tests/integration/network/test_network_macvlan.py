@@ -144,3 +144,22 @@ def test_both_families_are_there(bed: Bed) -> None:
     ping(bed.outside, own)
     ping(path, "fd00:8::1")  # by the gateway
     assert host.ask("audit") == ""
+
+
+def test_a_task_announces_its_addresses_when_its_standby_ends(bed: Bed) -> None:
+    host, own = bed.hosts[0], ("192.0.2.101", "fd00:7::c000:265")
+    both = replace(LAN, subnets=(*LAN.subnets, Subnet(cidr="fd00:7::/64", gateway="fd00:7::1")))
+    endpoint = replace(bed.endpoint(both, host, "t1", own[0]), addresses=own)
+    waiting = Sandbox("t1", (Attachment(both, replace(endpoint, standby=True)),))
+    for each in own:
+        run_in(
+            bed.outside, *f"ip neighbour replace {each} lladdr 02:00:00:00:00:01 dev eth0 nud stale".split()
+        )
+    path = Path(host.ask("attach", sandbox=waiting))
+    assert (addresses(path), host.ask("audit")) == ({}, "")
+    host.ask("attach", sandbox=Sandbox("t1", (Attachment(both, endpoint),)))
+    wait_until(
+        "both to be learned", lambda: run_in(bed.outside, "ip", "neighbour").count("02:42:c0:00:02:65") == 2
+    )
+    host.ask("attach", sandbox=waiting)
+    assert (addresses(path), host.ask("audit")) == ({}, "")
