@@ -47,13 +47,18 @@ def signature_requirements(policy: bytes) -> list[Requirement]:
 
 
 def inability(said: str) -> tuple[str, str] | None:
-    """Return cause and remedy if skopeo's refusal of an image says that it lacks a feature."""
+    """Return cause and remedy if skopeo's refusal of an image says that it could accept none."""
     if "sigstore disabled" in said:  # Debian 12's
         return "the node's skopeo cannot check signatures by cosign", NEWER_SKOPEO
     if "openpgp: unsupported feature" in said:  # one that is built without GnuPG
         return (
             "the node's skopeo cannot check signatures by the policy's kind of GPG key",
             "use an RSA key, or cosign",
+        )
+    if "parsing public key" in said or "No public keys imported" in said:
+        return (
+            "a key in the signature policy is no public key of its kind",
+            "name cosign.pub, or the file of `gpg --export`",
         )
     return None
 
@@ -69,7 +74,8 @@ def refusal_remedy(said: str, requirements: Sequence[Requirement]) -> str:
         return 'sign it under this name; cosign signs no tag, so the policy needs the signedIdentity "matchRepository"'
     if "no signature exists" in said:
         return (
-            f"{remedy}; cosign 3 needs --new-bundle-format=false, and registries.d use-sigstore-attachments"
+            f"{remedy}; cosign 3 needs --new-bundle-format=false --recursive, "
+            "and registries.d use-sigstore-attachments"
         )
     return remedy
 

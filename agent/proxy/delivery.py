@@ -7,7 +7,8 @@ A client sends a request again, unasked, if it is told that nobody has read it: 
 * in 2.6.12, Debian 12's, also if a new one does. There a script answers in the task's place. It must not run in later
   versions, which do not need it: with 3.0 it makes HAProxy loop for ever on an invalid answer;
 * before 3.0, if a task ends while the body is still being sent to it. No rule runs then. But a stream that has had an
-  interim answer is not called refused, so those requests get one.
+  interim answer is not called refused, so those requests get one. gRPC's clients fail on an interim answer, so their
+  calls, which state no length, get none and may be repeated.
 """
 
 from covey import limits

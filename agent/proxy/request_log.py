@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.model.quantity import counted, duration_text
+from covey.model.routes import TASK_PROTOCOLS
 from covey.v1.route_traffic_pb2 import RouteRequest
 from covey.wording.route_requests import request_text
 
@@ -102,6 +103,8 @@ def _cause(state: str, status: int, server: str) -> str:
         return "the route has no active task"
     if state == "SC" and server.endswith("_https"):
         return "no task accepted the connection with TLS"
+    if state == "SD" and server.endswith(TASK_PROTOCOLS):  # HAProxy does not tell these apart
+        return "the task ended the call while the client was still sending, or its connection ended"
     if state[0] == "C":
         return _CLIENT_LEFT
     return _CAUSES.get(state, f"HAProxy ended it in the state {state}")

@@ -168,11 +168,12 @@ _BY_WORD: Final = {
 """The names of the options, and other words that people take for them."""
 
 _WORDS_FOR_LIMITS: Final = {
-    r"(route|ip)?(allow(ed)?|allowlist|whitelist|sourcerange)"
-    r"(from|ip|cidr|subnet|address|addresse|source|client)?s?": ALLOW_FROM,
-    r"(route|http)?(basic)?(auth|authbasic|authentication|logins?|htpasswd)|routepassword": ROUTE_LOGIN,
+    r"(route|ip)?(allow|deny|whitelist|blacklist|blocklist|restrict|sourcerange).*"
+    r"|ipfilter|(only|accept|permit)from": ALLOW_FROM,
+    r"(route|http)?(basic)?(auth|authbasic|authentication|login|htpasswd|password)s?"
+    r"|route(user|login|auth|cred).*": ROUTE_LOGIN,
 }
-"""What other tools call these, without hyphens. They must match exactly, because `logging` is nearly `login`."""
+"""What people and other tools call these, without hyphens. Similarity would not do: `logging` is nearly `login`."""
 
 _SIMILARITY_MIN = 0.8  # a letter too many or too few, or two that are swapped
 _OWN_LABEL = re.compile(r"(?:x-)?covey[._-](.*)", re.IGNORECASE)

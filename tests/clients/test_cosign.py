@@ -49,6 +49,12 @@ def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
 
     def pushed(tag: str, script: str) -> str:
         digest = server.push(image(tag), f"shop/web:{tag}")
+        if tag == "platforms":
+            server.push_list(
+                {"s390x": image("other"), "amd64": image(tag), "arm64": image(tag)}, f"shop/web:{tag}"
+            )
+            inspect = ("skopeo", "inspect", "--tls-verify=false", "--format={{.Digest}}")
+            digest = keys.run(*inspect, f"docker://{server.address}/shop/web:{tag}").decode().strip()
         variables = {"PATH": os.environ["PATH"], "HOME": str(folder), "COSIGN_PASSWORD": "", "DIGEST": digest}
         subprocess.run(["sh", "-ec", script], cwd=folder, env=variables, check=True, timeout=120)
         return f"{server.address}/shop/web:{tag}@{digest}"
@@ -64,6 +70,7 @@ def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
     (folder / "skopeo").symlink_to(program("skopeo-current"))
     assert causes(watcher) == ""
     assert runs(images, signed) == runs(images, signed.partition("@")[0]) == "signed"
+    assert runs(images, pushed("platforms", sign)) == "platforms"
     refuses(pushed("unsigned", "true"), "no signature exists")
     refuses(
         pushed("bundle", sign.replace("--new-bundle-format=false", "")), "needs --new-bundle-format=false"
@@ -73,6 +80,9 @@ def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
     )
     keys.policy.write_text(policy.replace("matchRepository", "matchRepoDigestOrExact"))
     refuses(signed, 'needs the signedIdentity "matchRepository"')
+    keys.policy.write_text(policy.replace("cosign.pub", "cosign.key"))
+    assert "no public key" in causes(watcher)
+    refuses(signed, "name cosign.pub")
 
     keys.demand({}, keys.signed_by)
     assert "kind of GPG key" in causes(watcher)

@@ -55,7 +55,7 @@ def route_warnings(
     found.update(_moved(old, new), _moved_earlier(view, old, new), _moved_ports(before, after))
     # With previews, routes and tasks change together.
     rolling = (each for each in after if is_rollback or each.canary is None or not each.canary.preview)
-    return [*_texts(found), *_protocol_warnings(before, rolling)]
+    return [*_texts(found), *_protocol_warnings(before, rolling), *_grpc_warnings(before, after)]
 
 
 def _exposure(specs: Iterable[ServiceSpec]) -> dict[str, object]:
@@ -163,3 +163,16 @@ def _protocol_warnings(before: Iterable[ServiceSpec], after: Iterable[ServiceSpe
                 f"service {spec.name}: the protocol of {listed(keys)} changes for all tasks at once, so requests fail "
                 "at those that speak only the other one; first let the program speak both, or use previews"
             )
+
+
+def _grpc_warnings(before: Iterable[ServiceSpec], after: Iterable[ServiceSpec]) -> Iterator[str]:
+    """Warn once for each service. Managers do not know which HAProxy the nodes have."""
+    had, has = (
+        {spec.name for spec in specs if any(each.protocol == "h2c" for each in spec.endpoint.routes)}
+        for specs in (before, after)
+    )
+    for name in sorted(has - had):
+        yield (
+            f"service {name}: on nodes with HAProxy 2.6 (Debian 12), a gRPC call that the task ends while the client "
+            "still sends loses its answer, and may be repeated; for such calls use HAProxy 3.0, or a published port"
+        )

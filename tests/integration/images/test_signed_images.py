@@ -116,6 +116,8 @@ def test_a_policy_that_skopeo_cannot_apply_is_a_condition(tmp_path: Path, keys: 
     assert ("cannot check signatures by cosign" in causes(watcher)) is lacks_sigstore()
     keys.demand({"a.test": [{**by_cosign, "ofLaterVersions": 1}]})
     assert causes(watcher).endswith('cannot read the signature policy: Unknown key "ofLaterVersions"')
+    keys.demand({"a.test": [{**keys.signed_by[0], "keyPath": str(keys.policy)}]})
+    assert "no public key" in causes(watcher)
     keys.policy.write_text("{")
     assert "cannot be read" in causes(watcher)
     keys.demand({"a.test": keys.signed_by})

@@ -51,6 +51,8 @@ def test_all_kinds_of_calls_pass_the_limits_and_outlast_a_drain(bed: ProxyBed, p
         bed.apply(table(protocol, 1))
         assert (client.unary(), client.unary(b"fail")) == ("1", "NOT_FOUND")
         client.check_streams()
+        keeps_status = {client.refused_stream() for _ in range(20)} == {"UNIMPLEMENTED"}
+        assert keeps_status is (bed.version >= (3, 0)), "serve-https.md says which versions do"
         with grpc_client(bed.client, "http://plain.test") as plain:
             plain.check_streams()
 

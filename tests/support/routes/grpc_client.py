@@ -33,6 +33,13 @@ class GrpcClient:
         except grpc.RpcError as error:
             return error.code().name
 
+    def refused_stream(self) -> str:
+        """The code of a call that the task ends with `UNIMPLEMENTED` while this side is open."""
+        sent = queue.SimpleQueue[bytes | None]()
+        code = self._channel.stream_stream("/test.Task/Unknown")(iter(sent.get, None), TIMEOUT_S).code()
+        sent.put(None)
+        return str(code.name)
+
     def check_streams(self) -> None:
         """Make each of the three kinds of calls with streams."""
         parts = [b"a", b"b" * 1_000_000, b"c"]

@@ -6,6 +6,7 @@ from tests.support.stacks.stack_files import load
 from tests.unit.compose.test_compose_ignored_settings import web
 
 KEYS = "x-allow-from x-route-login x-allow x-allowed-ips x-login x-basic-auth x-alow-from x-ip_whitelist"
+KEYS += " x-allow-only x-allowed-networks x-only-from x-deny-from x-ip-filter x-route-users x-password"
 PLACES = (
     "KEY: a\n" + web(""),
     "x-unused: &unused {KEY: a}\n" + web(""),

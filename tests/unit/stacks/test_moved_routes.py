@@ -118,8 +118,15 @@ def test_a_path_below_a_limit_is_named_once_whichever_came_first(
 
 
 def test_a_protocol_that_changes_with_the_containers_gets_a_warning() -> None:
-    before, after = routed("a"), routed("a", at="a.test,protocol=h2c")
+    before, after = routed("a"), routed("a", at="a.test,protocol=https")
     assert said([before], [after]) == []
     task = replace(after.task, container=replace(after.task.container, image="other"))
     (warning,) = said([before], [replace(after, task=task)])
     assert "the protocol of a.test changes for all tasks at once" in warning
+
+
+def test_the_first_route_for_grpc_says_what_an_older_haproxy_cannot_do() -> None:
+    first = routed("a", at="a.test,protocol=h2c")
+    (warning,) = said([], [first])
+    assert "use HAProxy 3.0, or a published port" in warning
+    assert said([first], [routed("a", at="b.test,protocol=h2c")]) == []
