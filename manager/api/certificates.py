@@ -218,9 +218,9 @@ class CertificateServer:
         account = replace(registered, settings=settings)
 
         def enable(draft: Draft) -> None:
-            set_account(draft, account, KEYS, time.time_ns())
             if wanted.dns_secret is not None:
                 set_dns_secret(draft, _dns_secret(draft, wanted))
+            set_account(draft, account, KEYS, time.time_ns())
 
         await self._store.update(enable)
         return pb.EnableAcmeResponse(settings=to_message(settings, objects_pb2.AcmeSettings))

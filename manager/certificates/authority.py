@@ -23,7 +23,7 @@ from covey.model.states import CertificateIssuer
 from manager.store.draft import Draft
 from manager.store.view import View
 
-from .dns_zones import set_dns_secret
+from .dns_zones import dns_secret_id, set_dns_secret
 from .pem import certificates_pem, read_certificates
 
 AUTHORITY_ID = "routes"
@@ -116,16 +116,17 @@ def _check_directory(url: str) -> None:
 
 
 def set_account(draft: Draft, account: AcmeAccount | None, keys: KeyMaker, now_ns: int) -> None:
-    """Turn ACME on, change its settings, or turn it off. Forgets failures, and the orders of another account."""
+    """Turn ACME on, change its settings, or turn it off. Forgets failures, and orders of another account or secret."""
     authority = ensure_authority(draft, keys, now_ns)
     before = authority.account
     is_same = before is not None and account is not None and before.url == account.url
     draft.put(replace(authority, account=account))
     if account is None:
         set_dns_secret(draft, None)
+    moved = {each.host for each in authority.records if each.secret_id != dns_secret_id(draft)}
     for each in list(draft.all(RouteCertificate)):
         if each.issuer is not CertificateIssuer.SECRET or each.stand_in:
-            order = each.order if is_same else None
+            order = each.order if is_same and each.id not in moved else None
             draft.put(replace(each, order=order, failures=0, problem=None, retry_at_ns=now_ns + DELIVERY_NS))
 
 
@@ -156,6 +157,6 @@ def renew_now(draft: Draft, host: str) -> None:
         )
     if certificate.issuer is CertificateIssuer.ACME and not is_ordered:
         raise FailedPrecondition(
-            f"the certificate of {host} is from an ACME CA, and needs DNS; name its zone: covey route acme enable --dns"
+            f"the certificate of {host} is from an ACME CA, and needs DNS; add --dns to your `covey route acme enable`"
         )
     draft.put(replace(certificate, renew_at_ns=0, hint_at_ns=0, retry_at_ns=0))

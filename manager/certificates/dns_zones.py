@@ -25,6 +25,7 @@ CNAME = "cname"
 """In place of a provider: the zone is only read, and its CNAME records lead into another one."""
 
 _NAME = re.compile(r"(?=.{1,253}$)[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*")
+_LOGIN_KEY = re.compile("key|token|secret|pass|user")
 _KEY_OPTIONS = ("server", "key_name", "key_secret")
 # These run programs or write files on the leader; `ddns` takes a refused update for a success.
 _UNFIT_PROVIDERS = ("auto", "localzone", "ddns")
@@ -205,15 +206,23 @@ def is_dns_secret(view: View, file_id: str) -> bool:
 def check_dns_change(view: View, file_id: str, spec: StoredFileSpec, data: bytes) -> None:
     """Refuse a change after which the secret could not be read, or a record not be removed."""
     if is_dns_secret(view, file_id):
-        kept = [zone.name for zone in read_zones(spec, data) if zone.provider != CNAME]
+        zones = read_zones(spec, data)
+        kept = [old.name for old in zones_in(view, file_id) if any(_is_same_place(old, new) for new in zones)]
         _check_records(view, file_id, spec.name, kept)
+
+
+def _is_same_place(old: DnsZone, new: DnsZone) -> bool:
+    """Tell whether new settings reach the old records. Another login with other name servers is another account."""
+    changed = {key for key, _ in old.options.items() ^ new.options.items()}
+    is_new_login = old.name_servers == new.name_servers and all(map(_LOGIN_KEY.search, changed))
+    return (old.name, old.provider) == (new.name, new.provider) and (not changed or is_new_login)
 
 
 def check_dns_removal(view: View, file: StoredFile) -> None:
     """Refuse to remove the secret while it is needed."""
     if file.id == dns_secret_id(view):
         raise FailedPrecondition(
-            f"secret {file.spec.name} has the zones for DNS challenges; first run `covey route acme enable` again, "
+            f"secret {file.spec.name} has the zones for DNS challenges; first repeat your whole `covey route acme enable`, "
             "with another secret or with --dns none"
         )
     _check_records(view, file.id, file.spec.name, [])
@@ -227,6 +236,7 @@ def _check_records(view: View, file_id: str, name: str, kept_zones: list[str]) -
             and each.failures < limits.acme_dns_removals_awaited
         ):
             raise FailedPrecondition(
-                f"zone {each.zone} of secret {name} is needed to remove the record {each.name}; try again when "
-                "`covey route acme show` no longer lists it"
+                f"zone {each.zone} of secret {name} is needed to remove the record {each.name}, and may only get a new "
+                "login; try again when "
+                "`covey route acme show` no longer lists that, or give `enable --dns` another secret"
             )

@@ -155,7 +155,7 @@ def ending(has_ended: bool, remedy: str) -> CertificateProblem:
 WILDCARD = CertificateProblem(
     "wildcard",
     "ACME issues no wildcard by HTTP",
-    "name its zone with `covey route acme enable --dns`, "
+    "repeat your `covey route acme enable` with --dns for its zone, "
     "add a certificate of your own as a secret with the label covey.route-certificate, or give the route acme=false",
 )
 

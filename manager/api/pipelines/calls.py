@@ -53,7 +53,6 @@ _AS_THEY_ARE = (
     ),
     *(images.BeginImageLoadResponse, images.TagImageResponse, images.ReadImageBlobResponse),
 )
-CHANGES = (pb.UpdateServiceImageRequest, pb.RollBackServiceRequest, pb.PromoteServiceRequest)
 
 
 def check_request(scope: StackScope, request: Message) -> None:
@@ -91,6 +90,19 @@ def check_request(scope: StackScope, request: Message) -> None:
             _check_about_images(scope, request)
         case _:
             pass
+
+
+def affected_services(scope: StackScope, request: Message) -> list[Service]:
+    """List the services whose image a request chooses: now, or by its name for their next deploy."""
+    match request:
+        case pb.UpdateServiceImageRequest() | pb.RollBackServiceRequest() | pb.PromoteServiceRequest():
+            return [scope.require(request.service_id)]
+        case images.FinishImageLoadRequest():
+            return scope.users_of(request.names)
+        case images.TagImageRequest():
+            return scope.users_of([request.name])
+        case _:
+            return []
 
 
 def _check_about_images(scope: StackScope, request: Message) -> None:

@@ -18,7 +18,7 @@ from manager.api.backup.attempts import CallNode
 from manager.store.store import Store
 
 from .access_to_node import is_of_node, volume_copies
-from .calls import CHANGES, check_request, check_stream, narrowed
+from .calls import affected_services, check_request, check_stream, narrowed
 from .stack_scope import StackScope, has_access
 
 NODES_AT_ONCE = 16
@@ -50,8 +50,8 @@ class StackConfinement:
         if binding.method.served_by is ServedBy.LEADER:
             await self._store.barrier()
         check_request(self._scope(caller), request)
-        if isinstance(request, CHANGES):
-            await self._check_volumes(self._scope(caller).require(request.service_id))
+        for service in affected_services(self._scope(caller), request):
+            await self._check_volumes(service)
         response = await binding.handler(request, caller)
         return narrowed(self._scope(caller), response)
 

@@ -1,5 +1,6 @@
 """What belongs to the stack of a pipeline, and what the pipeline may change of that. Refusals name nothing outside."""
 
+from collections.abc import Iterable
 from contextlib import suppress
 from functools import cached_property
 
@@ -117,6 +118,18 @@ class StackScope:
                 f"the pipeline of stack {self.stack} may not load {name}: {why}; "
                 f"choose another name, like {self.stack.lower()}/NAME"
             )
+
+    def users_of(self, names: Iterable[str]) -> list[Service]:
+        """List the stack's services that have one of these names as their image, with any tag."""
+        wanted = set(map(_repository, names))
+        return [
+            each
+            for each in self.view.all(Service)
+            if self.has(each.id)
+            and any(
+                _repository(spec.task.container.image) in wanted for spec in specs_in_force(self.view, each)
+            )
+        ]
 
     def require_usable(self, image: str) -> None:
         """Refuse an image that may be somebody else's: the cluster's logins would pull it."""

@@ -57,6 +57,19 @@ def test_the_documented_workflow_updates_the_service(runner: Elsewhere, dev: Dev
     done = runner.run(*env, "bash", "-ec", secrets + step["run"], certificate="none")
     assert done.returncode == 0, done.stdout + done.stderr
     assert dev.covey("exec", "shop_web", "/busybox", "cat", "/index.html").strip() == "pushed"
+    bind = ("--opt=type=none", "--opt=o=bind", f"--opt=device={sources}")
+    dev.covey("volume", "create", "--node=m1", *bind, "bound")
+    dev.create(
+        "shop_db", IN_SHOP, "--constraint=node.hostname==m1", "--mount=src=bound,dst=/d", "shop/web:main"
+    )
+    covey(runner, f"image save -o {sources}.tar shop/web:main")
+    for command in (
+        f"image load -i {sources}.tar",
+        "image tag shop/web:main shop/web:2",
+        "service update --image shop/web:main shop_db",
+    ):
+        assert "volume bound is a folder" in covey(runner, command, fails=True)
+    assert "Server: connected" in covey(runner, "version")
     assert "certificate ci" in dev.covey("service", "history", "shop_web")
     assert re.search(
         r"pipeline ci at .*: UpdateServiceImage .*shop/web:main", dev.paths.log("m1").read_text()
@@ -93,21 +106,6 @@ def test_every_door_is_tried(runner: Elsewhere, dev: DevCluster) -> None:
     covey(runner, f"service update --image {dev.web}:2 shop_web")
     covey(runner, "service promote shop_web")
     covey(runner, "service rollback shop_web")
-    dev.covey(
-        "volume",
-        "create",
-        "--node=m1",
-        "--opt=type=none",
-        "--opt=o=bind",
-        f"--opt=device={runner.directory}",
-        "bound",
-    )
-    dev.create(
-        "shop_db", IN_SHOP, "--constraint=node.hostname==m1", "--mount=src=bound,dst=/d", f"{dev.web}:1"
-    )
-    assert "volume bound is a folder" in covey(
-        runner, f"service update --image {dev.web}:2 shop_db", fails=True
-    )
 
     settings = (dev.paths.home("m1") / "coveyd.toml").read_text()
     dev.restart_with("m1", f'{settings}docker-address = "0.0.0.0"\n')

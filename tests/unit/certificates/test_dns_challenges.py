@@ -212,3 +212,22 @@ def test_bad_zones_are_refused_without_quoting_values(text: str, words: str) -> 
     with pytest.raises(InvalidArgument, match=words) as caught:
         DnsCluster().put_secret(SECRET, text.encode())
     assert "hunter2" not in str(caught.value)
+
+
+def test_a_record_is_removed_where_it_was_added() -> None:
+    cluster, renewed = DnsCluster(), ZONE.replace("hunter2", "new")
+    cluster.route(WILDCARD)
+    cluster.run(10)
+    for moved in (ZONE.replace("any", "other"), ZONE + "server = b", renewed + "name_servers = b"):
+        with pytest.raises(FailedPrecondition, match="needed to remove the record"):
+            cluster.put_secret(SECRET, moved.encode())
+    for same in (renewed, renewed + "name_servers = b"):
+        cluster.put_secret(SECRET, same.encode())
+    cluster.put_secret(StoredFileSpec(name="next"), ZONE.replace("any", "other").encode())
+    cluster.write(
+        lambda draft: set_dns_secret(draft, *(f for f in draft.all(StoredFile) if f.spec != SECRET))
+    )
+    cluster.acme()
+    cluster.run(60)
+    changes = [call.zone for _, call in cluster.calls if isinstance(call, AddRecord | RemoveRecord)]
+    assert [zone and zone.provider for zone in changes] == ["any", "any", "other", "other"]

@@ -17,7 +17,7 @@ from covey.client.cluster import connect
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.client.node_info import node_info
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, PermissionDenied, Unavailable
 from covey.gotemplate import Template
 from covey.model.address import tell_manager_command
 from covey.model.addressing import ipv6_pools
@@ -255,6 +255,8 @@ def version(host: Host, form: str | Template) -> None:
                 raise problem or fault from None
         elif form == "json":
             echo(json_array([{"client": VERSION, "server": server or None}]))
+        elif isinstance(problem, PermissionDenied) and host.remote is not None and host.remote.is_tcp:
+            echo(f"Client: {VERSION}\nServer: connected; this certificate may not read its version")
         else:
             echo(f"Client: {VERSION}\nServer: {server or f'cannot connect ({problem})'}")
 
