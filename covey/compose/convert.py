@@ -34,7 +34,7 @@ from covey.parse.labelled_options import ROUTE_LOGIN
 from .check import check_services, check_spec_names
 from .container_specs import container_spec, full_name, number_or
 from .files import ReadFile
-from .fixed_addresses import without_shared_addresses
+from .fixed_addresses import keeping_free, without_shared_addresses
 from .grants import needed_grants, with_grants
 from .literal_variables import with_literal_variables
 from .load import LoadedStack
@@ -81,8 +81,9 @@ def convert(loaded: LoadedStack, name: str, read: ReadFile, grants: Collection[s
     check_as_managers(services, networks, problems)
     warn_of_ungated_access(services, problems)
     problems.check()
+    in_files = (*stack.services.values(), *loaded.unchosen.values())
     return StackSpecs(
-        networks=tuple(networks.values()),
+        networks=tuple(keeping_free(each, key, in_files) for key, each in networks.items()),
         files=files,
         services=tuple(services.values()),
         external_networks=tuple(

@@ -4,15 +4,16 @@ Release 0.4.0 took any value of them. So one that cannot be honoured has no effe
 Managers do the same with what only they can know (`manager.control.stacks.fixed_addresses`).
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from ipaddress import ip_address
 
 from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import InvalidArgument
-from covey.model.fixed_addresses import without_address
-from covey.model.specs import ServiceSpec
+from covey.model.fixed_addresses import KEPT_FREE_LABEL, without_address
+from covey.model.specs import NetworkSpec, ServiceSpec
 from covey.parse.addresses import gateway_priority
 from covey.validation.fixed_addresses import address_fault, overlap_fault
 
@@ -58,3 +59,12 @@ def without_shared_addresses(
                 at = ("services", key, "networks", name, field)
                 problems.warn(problems.place_of(at), at, f"{_NO_EFFECT}: {text!r} {fault}")
     return replace(spec, task=replace(spec.task, networks=tuple(map(without_address, spec.task.networks))))
+
+
+def keeping_free(network: NetworkSpec, key: str, services: Iterable[ComposeService]) -> NetworkSpec:
+    """Return a network that keeps the fixed addresses of these services free, whichever of them is deployed first."""
+    wanted = (each.networks[key] for each in services if key in each.networks)
+    text = " ".join(sorted({each.ipv4_address or each.ipv6_address for each in wanted} - {""}))
+    if not 0 < len(text) <= limits.label_length_bytes_max - len(KEPT_FREE_LABEL):
+        return network
+    return replace(network, labels={**network.labels, KEPT_FREE_LABEL: text})

@@ -4,13 +4,26 @@ Each task of such a spec has an endpoint with that address, but only one of them
 they are in no table, and their interfaces lack the address. So a task is prepared while the one before it still runs.
 """
 
+from collections.abc import Iterator
+from contextlib import suppress
+
 from msgspec.structs import replace
 
 from .addressing import number_of
-from .specs import NetworkAttachmentSpec, ServiceSpec
+from .specs import NetworkAttachmentSpec, NetworkSpec, ServiceSpec
 
 AddressKey = tuple[str, int]
 """The id of a network, and the number of an endpoint there."""
+
+KEPT_FREE_LABEL = "covey.fixed-addresses"
+"""On a stack's network: the addresses that its files fix, also for services that do not exist yet."""
+
+
+def kept_free(network: NetworkSpec) -> Iterator[int]:
+    """Yield the numbers of the addresses in that label."""
+    for word in network.labels.get(KEPT_FREE_LABEL, "").split():
+        with suppress(ValueError):  # anybody can write a label
+            yield number_of(word)
 
 
 def fixed_address(attachment: NetworkAttachmentSpec) -> str:

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from covey.model.addressing import number_of
-from covey.model.fixed_addresses import AddressKey, fixed_numbers
+from covey.model.fixed_addresses import AddressKey, fixed_numbers, kept_free
 from covey.model.objects import Endpoint, Network, Node, Revision, Service, Subnet
 
 from .pool import Pool, pools_of
@@ -22,8 +22,8 @@ class AddressPools:
         self._pools: dict[str, list[Pool]] = {}
         self._held: dict[str, tuple[AddressKey, ...]] = {}
         self._holders: dict[str, set[str]] = {}  # by network
-        self._fixed_by_revision: dict[str, tuple[AddressKey, ...]] = {}
-        self._fixed = Counter[AddressKey]()  # how many revisions have it; automatic addresses leave it out
+        self._fixed_by: dict[str, tuple[AddressKey, ...]] = {}  # a revision or a network
+        self._fixed = Counter[AddressKey]()  # how many name it; automatic addresses leave it out
         self._newest: dict[str, tuple[int, int]] = {}
         self._nodes: dict[str, Node] = {}
         # The nodes' own IPv4 addresses as numbers; computed lazily, because only macvlan networks need them.
@@ -31,6 +31,7 @@ class AddressPools:
 
     def observe_network(self, id: str, network: Network | None) -> None:
         """Take note of a network's subnets. They never change once they are allocated."""
+        self._set_fixed(id, () if network is None else tuple((id, each) for each in kept_free(network.spec)))
         subnets = network.subnets if network is not None else ()
         if self._subnets.get(id, ()) == subnets:
             return
@@ -70,15 +71,18 @@ class AddressPools:
 
     def observe_revision(self, id: str, revision: Revision | None) -> tuple[AddressKey, ...]:
         """Take note of a revision's fixed addresses, and return them. Those of old ones stay free for a rollback."""
-        if before := self._fixed_by_revision.pop(id, ()):
+        return self._set_fixed(id, () if revision is None else tuple(fixed_numbers(revision.spec).items()))
+
+    def _set_fixed(self, id: str, fixed: tuple[AddressKey, ...]) -> tuple[AddressKey, ...]:
+        if before := self._fixed_by.pop(id, ()):
             self._fixed -= Counter(before)
-        if fixed := () if revision is None else tuple(fixed_numbers(revision.spec).items()):
-            self._fixed_by_revision[id] = fixed
+        if fixed:
+            self._fixed_by[id] = fixed
             self._fixed.update(fixed)
         return fixed
 
     def is_fixed(self, key: AddressKey) -> bool:
-        """Tell whether a revision has this as a fixed address."""
+        """Tell whether a revision or its network names this as a fixed address."""
         return key in self._fixed
 
     def holders_of(self, key: AddressKey) -> list[str]:

@@ -136,7 +136,9 @@ class _StackWriter:
         self._author = author
         self._warnings = list[str]()
         self._refusals = list[Refused]()
-        self._unwritten = set(stack.members)
+        self._unwritten = dict.fromkeys(stack.members, ServiceSpec()) | {
+            each.name: each for each in stack.services
+        }
         self._renewed = list[StoredFile]()
         self._order = DeployOrder(draft, services_of(draft, stack.name), rng, now_ns)
 
@@ -295,7 +297,7 @@ class _StackWriter:
         had = None if service is None else current_revision(self._draft, service).spec
         spec, warnings = with_possible_addresses(self._draft, spec, had, self._unwritten)
         self._warnings += warnings
-        self._unwritten.discard(spec.name)
+        self._unwritten.pop(spec.name, None)
         return self._write_service(spec, service)
 
     def _write_service(self, spec: ServiceSpec, service: Service | None) -> DeployedPart:

@@ -4,7 +4,7 @@ Release 0.4.0 ignored these keys, so its files must still deploy. But a service 
 is past that: it does not lose it by a mistyped one, which is refused as a flag is.
 """
 
-from collections.abc import Container
+from collections.abc import Mapping
 
 from msgspec.structs import replace
 
@@ -23,9 +23,9 @@ from manager.store.lookup import find_network
 
 
 def with_possible_addresses(
-    draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, unwritten: Container[str]
+    draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, unwritten: Mapping[str, ServiceSpec]
 ) -> tuple[ServiceSpec, list[str]]:
-    """Return the spec to deploy, and warnings. The services that are still `unwritten` may give their addresses up."""
+    """Return the spec to deploy, and warnings. `unwritten` has what the deploy will make of further services."""
     if older := older_nodes(draft, spec, before):
         return with_plain_networks(spec), [not_upgraded_text(spec.name, older)]
     warnings = list[str]()
@@ -34,10 +34,15 @@ def with_possible_addresses(
         if not fixed_address(wanted):
             return wanted
         network = find_network(draft, wanted.target, in_spec=True)
+        giving_up = {
+            name
+            for name, other in unwritten.items()
+            if fixed_address(wanted) not in map(fixed_address, other.task.networks)
+        }
         try:
             check_in_network(draft, wanted, network)
             claim_addresses(
-                draft, replace(spec, task=replace(spec.task, networks=(wanted,))), before, unwritten
+                draft, replace(spec, task=replace(spec.task, networks=(wanted,))), before, giving_up
             )
         except (InvalidArgument, FailedPrecondition) as error:
             field = error.field if isinstance(error, InvalidArgument) else ""

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from covey.compose import convert
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
 from covey.model import one_offs
@@ -32,6 +33,7 @@ from manager.control.services import changes
 from manager.control.services.older_clients import with_unknown_fields
 from tests.support.planners.planner_cluster import PlannerCluster
 from tests.support.planners.stack_file import StackFile
+from tests.support.stacks.stack_files import load, reader
 
 OVERLAY, LAN = "10.5.0.2", "10.6.0.53"
 ON_OVERLAY, ON_LAN = f"name=net-back,ip={OVERLAY}", f"name=net-lan,ip={LAN}"
@@ -246,3 +248,23 @@ def test_an_older_client_does_not_remove_the_address(cluster: PlannerCluster, ne
     assert with_unknown_fields(cluster.tables, spec("dns", network), 4) == spec(
         "dns", f"name={network},ip={LAN}"
     )
+
+
+def test_a_deploy_leaves_an_address_with_the_service_that_has_it(cluster: PlannerCluster) -> None:
+    file = StackFile(cluster)
+    file.services = {"x": spec("x", "lan"), "y": spec("y", ON_LAN)}
+    file.deploy()
+    file.services["x"] = spec("x", ON_LAN)
+    (warning,) = file.deploy().warnings
+    assert warning.startswith("service x: ipv4_address has no effect")
+
+
+def test_the_addresses_of_a_file_stay_free_for_services_that_come_later(cluster: PlannerCluster) -> None:
+    loaded = load(
+        "services: {a: {image: a}, b: {image: b, networks: {default: {ipv4_address: 10.8.0.2}}}}\n"
+        "networks: {default: {ipam: {config: [{subnet: 10.8.0.0/24}]}}}"
+    )
+    specs = convert(loaded, "home", reader({}))
+    cluster.write(lambda draft: draft.put(Network(id="net-home", spec=specs.networks[0])))
+    _, later = (create(cluster, each) for each in specs.services)
+    assert holder(cluster, "10.8.0.2").service_id == later
