@@ -50,9 +50,8 @@ def with_possible_addresses(
             if not fixed_address(rest) and before is not None and network.id in fixed_numbers(before):
                 raise
             key = "ipv4_address" if rest.ipv4_address != wanted.ipv4_address else "ipv6_address"
-            why = str(error).removeprefix(f"{field}: ")
             warnings.append(
-                f"service {spec.name}: {key} has no effect, so the cluster chooses the address: {why}"
+                f"service {spec.name}: {key} has no effect, so the cluster chooses the address ({error})"
             )
             return possible(rest)
         return wanted
