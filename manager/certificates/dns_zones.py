@@ -20,6 +20,9 @@ from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import View
 
+TIMEOUT_S = 300  # for a record to reach all name servers, unless its zone has a `timeout`
+TIMEOUT_S_MAX, DELAY_S_MAX = 2_400, 900  # together below `limits.acme_order_timeout_s`
+
 RFC_2136 = "rfc2136"
 CNAME = "cname"
 """In place of a provider: the zone is only read, and its CNAME records lead into another one."""
@@ -103,8 +106,8 @@ def _zone(header: str, keys: dict[str, str]) -> DnsZone:
         servers = tuple(keys.pop("name_servers", "").replace(",", " ").split())
         # Many providers refuse a short TTL, and answer from many places under one address.
         ttl_s = _seconds(keys, "ttl", 60 if provider == RFC_2136 else 600, 86_400)
-        delay_s = _seconds(keys, "delay", 0 if provider == RFC_2136 else 30, limits.acme_dns_delay_s_max)
-        timeout_s = _seconds(keys, "timeout", limits.acme_dns_timeout_s, limits.acme_dns_timeout_s_max)
+        delay_s = _seconds(keys, "delay", 0 if provider == RFC_2136 else 30, DELAY_S_MAX)
+        timeout_s = _seconds(keys, "timeout", TIMEOUT_S, TIMEOUT_S_MAX)
         _check_provider(provider, keys)
         for server in servers:
             split_server(server)
@@ -222,7 +225,7 @@ def check_dns_removal(view: View, file: StoredFile) -> None:
     """Refuse to remove the secret while it is needed."""
     if file.id == dns_secret_id(view):
         raise FailedPrecondition(
-            f"secret {file.spec.name} has the zones for DNS challenges; first repeat your whole `covey route acme enable`, "
+            f"secret {file.spec.name} has the zones for DNS challenges; first repeat your `covey route acme enable`, "
             "with another secret or with --dns none"
         )
     _check_records(view, file.id, file.spec.name, [])

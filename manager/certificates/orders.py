@@ -45,7 +45,7 @@ from .calls import (
     RemoveRecord,
 )
 from .dns_records import after_record_step, after_removal, due_removals, is_needed, put_record, zone_of_record
-from .dns_zones import challenge_records, dns_secret_id, zones_in
+from .dns_zones import DELAY_S_MAX, challenge_records, dns_secret_id, zones_in
 from .planner import CHANGES_PER_PLAN, renewal_time
 
 CALLS_AT_ONCE = 4
@@ -165,7 +165,7 @@ def _due_calls(view: View, now_ns: int) -> Iterator[CaCall | DnsCall]:
             yield replace(call, zones=zones)
         elif not found.was_seen and (zone := zone_of_record(view, found)) is not None:
             yield (CheckRecord if found.added_at_ns else AddRecord)(each.id, found, zone)
-        elif not now_ns < found.due_at_ns <= now_ns + limits.acme_dns_delay_s_max * SECOND_NS:
+        elif not now_ns < found.due_at_ns <= now_ns + DELAY_S_MAX * SECOND_NS:
             yield replace(call, zones=zones, served_value=found.value)
 
 

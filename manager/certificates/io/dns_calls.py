@@ -9,7 +9,6 @@ from urllib.parse import quote, quote_plus
 
 import msgspec
 
-from covey import limits
 from covey.errors import Refused, Unavailable
 from covey.io import process
 from covey.io.web_environment import web_environment
@@ -28,6 +27,8 @@ from manager.certificates.calls import (
 from manager.certificates.dns_zones import CNAME, RFC_2136, DnsZone
 
 from . import name_servers
+
+CHANGE_TIMEOUT_S = 120  # for a provider to add or remove a record
 
 _PROVIDER = Path(__file__).with_name("dns_provider.py")
 
@@ -100,12 +101,12 @@ async def _change(zone: DnsZone, action: str, name: str = "", value: str = "") -
             return ""
         done = await process.run(
             [sys.executable, "-P", "-B", str(_PROVIDER)],
-            timeout_s=limits.acme_dns_change_timeout_s,
+            timeout_s=CHANGE_TIMEOUT_S,
             env=web_environment(),
             stdin=msgspec.json.encode(request),
         )
     except process.ProcessTimeout:
-        return f"{zone.provider} does not answer within {limits.acme_dns_change_timeout_s} s"
+        return f"{zone.provider} does not answer within {CHANGE_TIMEOUT_S} s"
     except Unavailable as error:
         return str(error)
     if done.code:  # its traceback may quote a token
