@@ -231,8 +231,10 @@ async def _remove(request: LocalRequest) -> web.StreamResponse:
             f"cannot remove container {name_of(container)!r}: container is running: stop the container before removing "
             "or force remove"
         )
-    if is_one_off(container):  # the managers may not know yet that it has ended
-        await one_offs.remove(request, id_of(container), name_of(container), force=True, volumes=volumes)
+    if is_one_off(container):
+        await one_offs.remove(
+            request, id_of(container), name_of(container), force=force, volumes=volumes, of=[container]
+        )
     else:
         await request.perform(
             NodeCallRequest(task_id=container.id, remove_container=RemoveContainer(force=force))

@@ -217,10 +217,19 @@ async def stop_restarts(request: LocalRequest, container: ContainerDetails, how:
         await OneOffs(cluster).stop(id_of(container), grace_ms, stop_signal=how.signal)
 
 
-async def remove(request: LocalRequest, id: str, name: str, *, force: bool, volumes: bool = False) -> None:
-    """Remove a one-off task, and wait until this node has no container of it."""
+async def remove(
+    request: LocalRequest,
+    id: str,
+    name: str,
+    *,
+    force: bool,
+    volumes: bool = False,
+    of: Iterable[ContainerDetails] = (),
+) -> None:
+    """Remove a one-off task, and wait until this node has no container of it. `of` is the one that it has."""
     async with request.manager(on_manager("rm", name)) as cluster:
         try:
+            await until_ends_are_known(request, OneOffs(cluster), () if force else of)
             await OneOffs(cluster).remove(id, force=force, volumes=volumes)
         except FailedPrecondition as error:
             raise WrongState(str(error)) from error

@@ -159,7 +159,8 @@ class DevCluster:
         try:
             yield
         finally:
-            self.restart_with(node, before)
+            if (self.paths.home(node) / "coveyd.toml").read_text() != before:  # a boot sets them back
+                self.restart_with(node, before)
 
     def refused(self, *arguments: str, node: str = "") -> str:
         """The error message of a command that must fail."""

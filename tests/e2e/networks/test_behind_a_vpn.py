@@ -1,4 +1,4 @@
-"""A download behind wg-quick and wireguard-go. Its server is also reachable directly; the hosts' switch counts packets."""
+"""A download behind wg-quick and wireguard-go. Its server is also reachable directly; the switch counts packets."""
 
 import os
 import re
@@ -136,7 +136,7 @@ def test_nothing_leaves_outside_the_tunnel_whatever_is_killed(
         output = partial(dev.covey, "service", "logs", "--raw", "--tail", "9", task.id)
         wait_until("its file", lambda: "got" in output(), details=output)
         dev.until("more packets", lambda: packets("tunnelled") > before + 20)
-        dev.until("the ports", lambda: dev.answers("m1", 8481) and dev.answers("w1", 8482))
+        dev.until("the ports", lambda: dev.answers("m1", 8481) and dev.answers(task.node, 8482))
         assert packets("direct") == 0
         return task.id
 
@@ -167,9 +167,10 @@ def test_nothing_leaves_outside_the_tunnel_whatever_is_killed(
         dev.kill("w1", "agent")
         task = working(but=task)
 
-        dev.covey("dev", "kill", "w1", "--name", dev.paths.name)
+        with dev.having("w2", allow=["/dev/net/tun"]):
+            dev.covey("dev", "kill", "w1", "--name", dev.paths.name)
+            working(but=task)
         dev.power_on()
-        working(but=task)
         dev.covey("stack", "rm", "s")
     assert packets("direct") == 0
     dev.covey("run", "--rm", dev.tools, *direct.split())
