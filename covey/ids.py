@@ -17,7 +17,7 @@ EndpointId = NewType("EndpointId", str)
 SessionId = NewType("SessionId", str)
 
 LENGTH = 25
-SHORT_LENGTH = 12  # what lists print
+SHORT_LENGTH = 12  # what lists print, and DNS answers
 ALPHABET = "0123456789abcdefghijklmnopqrstuvwxyz"
 _DIGITS = bytes(ord(ALPHABET[byte % len(ALPHABET)]) for byte in range(256))
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 
 from covey import limits
-from covey.model.names import SHORT_ID_CHARS
+from covey.ids import SHORT_LENGTH
 from covey.model.states import EndpointMode
 from covey.model.tables import EndpointRow, ServiceRow
 
@@ -51,7 +51,7 @@ def task_names(row: EndpointRow) -> TaskNames:
     if not row.task_id:
         return TaskNames(row)
     addresses = tuple(ip_address(address) for address in row.addresses)
-    short_id = row.task_id[:SHORT_ID_CHARS]
+    short_id = row.task_id[:SHORT_LENGTH]
     wires, unusable = _wires(name for name in (row.task_name, row.hostname, short_id) if name)
     return TaskNames(
         row=row,

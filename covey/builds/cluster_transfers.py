@@ -13,13 +13,12 @@ from covey.client.image_exports import save_images
 from covey.client.image_loads import LoadedImage, OnProgress, load_images
 from covey.client.manager_connection import open_manager
 from covey.errors import NotFound
+from covey.ids import SHORT_LENGTH
 from covey.model.cluster_images import ClusterImage, ListedImage, find_image, is_pinned_name
 
 from .buildah import BaseRequest, Buildah
 from .builder import Builder
 from .builder_process import work_folder
-
-_SHORT_ID_CHARS = 12
 
 
 def cluster_images(host: Host) -> tuple[ListedImage, ...]:
@@ -36,7 +35,7 @@ def choose_base(images: Sequence[ClusterImage], wanted: BaseRequest) -> ClusterI
     """Return the cluster's image that a Dockerfile means; None if it means a registry's."""
     if wanted.pull and (wanted.is_replaced or not is_pinned_name(wanted.name)):
         return None
-    if len(wanted.name) < _SHORT_ID_CHARS:  # `db` is a name, and only by chance the beginning of an id
+    if len(wanted.name) < SHORT_LENGTH:  # `db` is a name, and only by chance the beginning of an id
         images = [each for each in images if {wanted.name, f"{wanted.name}:latest"} & set(each.names)]
     try:
         image = find_image(images, wanted.name)[0]

@@ -7,10 +7,11 @@ from posixpath import normpath
 from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerStage, MountInContainer, NodeContainer
+from covey.ids import SHORT_LENGTH
 from covey.model import predefined
 from covey.model.addressing import is_ipv6
 from covey.model.fixed_addresses import fixed_address
-from covey.model.names import SHORT_ID_CHARS, container_id
+from covey.model.names import container_id
 from covey.model.objects import Endpoint, Network
 from covey.model.one_offs import follows_docker
 from covey.model.specs import NetworkAttachmentSpec, PortConfig
@@ -158,7 +159,7 @@ def _endpoint(
     endpoint: Endpoint | None, network: Network, wanted: NetworkAttachmentSpec, container: NodeContainer
 ) -> DockerContainerEndpoint:
     spec, shown = container.revision.spec, _addressed(endpoint, network)
-    short_id = container_id(spec, container.task)[:SHORT_ID_CHARS]
+    short_id = container_id(spec, container.task)[:SHORT_LENGTH]
     names = (*wanted.aliases, short_id, container.hostname or short_id)
     fixed = DockerEndpointIpam(wanted.ipv4_address, wanted.ipv6_address) if fixed_address(wanted) else None
     return replace(

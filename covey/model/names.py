@@ -7,14 +7,13 @@ import re
 from collections.abc import Collection, Sequence
 
 from covey import limits
-from covey.ids import is_id
+from covey.ids import SHORT_LENGTH, is_id
 from covey.model.objects import Node, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind
 
 _NAME = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?")
 _ONE_OFF_NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]*")  # Docker's rule
-SHORT_ID_CHARS = 12
 
 
 def name_fault(name: str) -> str:
@@ -42,7 +41,7 @@ def one_off_name_fault(name: str) -> str:
 
 def service_dns_name(name: str, service_id: str) -> str:
     """Return the name of a service in DNS: the short id for a one-off task whose name is no single label."""
-    return name if _is_dns_label(name) else service_id[:SHORT_ID_CHARS]
+    return name if _is_dns_label(name) else service_id[:SHORT_LENGTH]
 
 
 def task_dns_name(spec: ServiceSpec, task: Task) -> str:
@@ -56,7 +55,7 @@ def task_dns_name(spec: ServiceSpec, task: Task) -> str:
     labels = spec.name.lower().split(".")
     is_reserved = labels[0] == "tasks" or (len(labels) == 3 and is_id(labels[2]))
     return (
-        spec.name if all(map(_is_dns_label, labels)) and not is_reserved else task.service_id[:SHORT_ID_CHARS]
+        spec.name if all(map(_is_dns_label, labels)) and not is_reserved else task.service_id[:SHORT_LENGTH]
     )
 
 

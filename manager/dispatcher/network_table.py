@@ -4,12 +4,13 @@ from msgspec.structs import replace
 
 from covey.derived.stable_revision import stable_revision
 from covey.errors import InvalidArgument
+from covey.ids import SHORT_LENGTH
 from covey.model import network_options
 from covey.model.access import merged
 from covey.model.addressing import is_ipv6
 from covey.model.canaries import preview_name
 from covey.model.expansion import hostname_of
-from covey.model.names import SHORT_ID_CHARS, service_dns_name, task_dns_name
+from covey.model.names import service_dns_name, task_dns_name
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.one_offs import follows_docker
 from covey.model.routes import route_settings
@@ -191,7 +192,7 @@ def _service_row(service: Service, spec: ServiceSpec, network: Network) -> Servi
         a for attachment in spec.task.networks if attachment.target == network.id for a in attachment.aliases
     ]
     if spec.one_off is not None and spec.task.container.hostname:  # else its short id is its host name
-        aliases.append(service.id[:SHORT_ID_CHARS])
+        aliases.append(service.id[:SHORT_LENGTH])
     return ServiceRow(
         service_id=service.id,
         name=service.name if network.spec.ingress else service_dns_name(service.name, service.id),

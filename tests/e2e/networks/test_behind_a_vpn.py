@@ -170,8 +170,8 @@ def test_nothing_leaves_outside_the_tunnel_whatever_is_killed(
         with dev.having("w2", allow=["/dev/net/tun"]):
             dev.covey("dev", "kill", "w1", "--name", dev.paths.name)
             working(but=task)
-        dev.power_on()
-        dev.covey("stack", "rm", "s")
+            dev.power_on()
+            dev.covey("stack", "rm", "s")
     assert packets("direct") == 0
     dev.covey("run", "--rm", dev.tools, *direct.split())
     assert packets("direct") > 0, "a task without the tunnel is seen"
