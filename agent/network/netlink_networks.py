@@ -66,7 +66,7 @@ class NetlinkNetworks:
             lambda: self._state.host_requirements(settings.data_address),
             lambda: self._state.have,
             self._follow_host,
-            lambda: self._state.built,
+            self_managed=lambda: self._state.built,
         )
         self._cleaner = ConntrackCleaner(
             self._channels, self._run, lambda: self._state.facts, lambda name: name in self._state.have
@@ -283,6 +283,8 @@ class NetlinkNetworks:
         state = self._state
         for each in sandboxes:
             self._check(each)
+            if each.self_managed:
+                state.forget_kernel()  # to see whether it still has our default route
         network_ids = list({each.network.id for sandbox in sandboxes for each in sandbox.attachments})
         state.unblock(network_ids, now_ms())
         for each in sandboxes:

@@ -8,14 +8,19 @@ carry out what people ask for later, such as `network connect`, and still keep o
 from collections.abc import Mapping
 from dataclasses import replace
 
-from .state import Namespaces, Netns
+from .state import MAIN_TABLE, Namespaces, Netns, Route
 
 
 def as_built(have: Namespaces, want: Namespaces, built: Mapping[str, Netns]) -> Namespaces:
     """Return what was read back, without the changes that containers have made to the `built` namespaces."""
     seen = dict(have)
     for name in built.keys() & have.keys():
-        seen[name] = replace(built[name], nft_states=have[name].nft_states, nft_tables={})
+        routes = built[name].routes
+        if (
+            not (ours := _default_routes(built[name])) <= have[name].routes
+        ):  # then no new network brings one, either
+            routes = (routes - ours) | _default_routes(want[name])
+        seen[name] = replace(built[name], routes=routes, nft_states=have[name].nft_states, nft_tables={})
         for outside, port in filter(None, (link.peer for link in built[name].links.values())):
             is_gone = outside in have and port not in have[outside].links
             # The other end of a pair disappears with the one that a container has deleted.
@@ -27,3 +32,7 @@ def as_built(have: Namespaces, want: Namespaces, built: Mapping[str, Netns]) -> 
                     | {e for e in want[outside].bridge_fdb if e[0] == port},
                 )
     return seen
+
+
+def _default_routes(netns: Netns) -> frozenset[Route]:
+    return frozenset(each for each in netns.routes if each.table == MAIN_TABLE and each.cidr.endswith("/0"))

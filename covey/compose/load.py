@@ -24,6 +24,7 @@ from .problems import Path, Problem, Problems, StackError, in_order
 from .project import FILE_NAMES, Project
 from .read_objects import network, stack_file, volume
 from .read_service import service
+from .sidecars import with_owners_by_service
 from .stack import ComposeBuild, ComposeRestartPolicy, ComposeService, Stack
 from .tree import YamlNode
 from .variable_sources import VariableSources
@@ -155,7 +156,7 @@ def _loaded(
         secrets=_objects(sections["secrets"], stack_file),
         configs=_objects(sections["configs"], stack_file),
     )
-    stack = with_links(with_usable_settings(stack, problems), problems)
+    stack = with_links(with_usable_settings(with_owners_by_service(stack, problems), problems), problems)
     check_stack(stack, left_out, problems)
     problems.check()
     data = _file_data(stack, layers)

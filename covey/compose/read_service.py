@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 from covey.model import predefined
+from covey.model.sidecars import CONTAINER
 from covey.parse import addresses, container
 from covey.parse.labelled_options import (
     ALLOW_FROM,
@@ -204,7 +205,7 @@ def _network_mode(item: StackItem) -> str:
     as_compose = item.scope.variables.as_compose
     if said in (predefined.HOST, "") or (said == predefined.NONE and as_compose):
         return str(said)
-    if isinstance(said, str) and said.startswith(SERVICE_MODE) and said != SERVICE_MODE:
+    if isinstance(said, str) and said.startswith((SERVICE_MODE, CONTAINER)) and said != SERVICE_MODE:
         return said
     counting = "service:NAME, none and host" if as_compose else "service:NAME and host"
     item.warn(f"this has no effect, so the service has a network of its own; only {counting} can count")

@@ -8,11 +8,32 @@ from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 
-from covey.model.sidecars import manages_network, owner_fault, sidecar_fault
+from covey.model.sidecars import CONTAINER, manages_network, owner_fault, sidecar_fault
 from covey.model.specs import ServiceSpec
 
 from .problems import Problems
-from .stack import Stack
+from .stack import SERVICE_MODE, Stack
+
+
+def with_owners_by_service(stack: Stack, problems: Problems) -> Stack:
+    """Return the stack with `service:OWNER` for each `network_mode: container:NAME` that means one of its services."""
+    services = dict(stack.services)
+    meant = {
+        name: key for key in services for name in (key, f"{stack.name}-{key}-1", f"{stack.name}_{key}_1")
+    }
+    meant |= {each.container_name: key for key, each in services.items() if each.container_name}
+    for key, service in stack.services.items():
+        if service.network_mode.startswith(CONTAINER):
+            name, path = service.network_mode.removeprefix(CONTAINER), ("services", key, "network_mode")
+            services[key] = replace(service, network_mode=SERVICE_MODE + meant[name] if name in meant else "")
+            if name not in meant:
+                outcome = (
+                    f"this has no effect, so {key} has a network of its own, outside any VPN of {name!r}"
+                )
+                problems.warn(
+                    problems.place_of(path), path, f"{outcome}; put both in one stack, and write service:NAME"
+                )
+    return replace(stack, services=services)
 
 
 def with_possible_sidecars(

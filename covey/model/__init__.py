@@ -20,13 +20,13 @@ Begin with the first row. The other modules are pure functions and small types t
 | services | `replicas`, `service_counts`, `autoscaling`, `dependencies`, `stacks`, `compose_client`, `project_data` |
 | updates | `task_changes`, `difference`, `history`, `canaries`, `lingering` |
 | jobs | `jobs`, `schedules`, `cron`, `one_offs` |
-| placement | `constraint`, `placement_rules`, `generic`, `rebalancing` |
+| placement | `constraint`, `placement_rules`, `generic`, `rebalancing`, `sidecars` |
 | containers | `capability`, `seccomp`, `signals`, `node_access`, `swarm_labels`, `timeline` |
 | templates and secrets | `template`, `expansion`, `file_template`, `secret_variables` |
 | logs | `log_drivers`, `log_limits`, `log_origin` |
 | images | `reference`, `registries`, `platforms`, `cluster_images`, `image_copies` |
 | volumes and backups | `volumes`, `missing_data`, `volume_moves`, `volume_doubts`, `backups` |
-| networks | `addressing`, `network_options`, `predefined`, `tunnels`, `changes` |
+| networks | `addressing`, `network_options`, `predefined`, `fixed_addresses`, `tunnels`, `changes` |
 | routes | `routes`, `route_certificates`, `route_logins`, `route_faults`, `access` |
 | nodes | `node_config`, `conditions`, `address_conditions`, `node_troubles`, `refused_nodes` |
 | the cluster | `bootstrap`, `recovery`, `pause`, `store_access`, `root_rotation` |

@@ -19,7 +19,7 @@ from covey.model.specs import (
     TaskSpec,
     published_twice,
 )
-from covey.model.stacks import GRANTS
+from covey.model.stacks import GRANTS, stack_of
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
 
 from .access import check_access
@@ -113,6 +113,8 @@ def _check_sidecar(spec: ServiceSpec) -> None:
     if owner.lower() == spec.name.lower():
         raise invalid("network-of", owner, "is this service itself; name another one")
     if fault := sidecar_fault(spec, spec.name, "the container that it joins" if spec.one_off else owner):
+        if spec.task.networks and stack_of(spec.labels) and not spec.one_off:
+            fault += ". `docker stack deploy` gives each service a network: use `covey stack deploy`"
         raise InvalidArgument(fault if spec.one_off else f"network-of: {fault}", field="network-of")
 
 

@@ -16,7 +16,7 @@ from covey.model.objects import Cluster, Network, Node, Object, Revision, Servic
 from covey.model.reasons import TaskReason
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
-from manager.scheduler.sidecars import owner_service
+from manager.scheduler.sidecars import owner_service, sidecar_services
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
 from manager.store.transaction import Change
@@ -75,9 +75,8 @@ class Orchestrator:
         # Services in a rollout, a drain or the like: every new state of a task matters.
         self._watched: set[str] = set()
         self._global: set[str] = set()  # global services: every change of a node matters
-        self._unplaced_sidecars: dict[
-            str, str
-        ] = {}  # their owners' ids, by task; any change may let those move
+        # By the tasks that wait for their owners: both services. Any change may concern them.
+        self._unplaced_sidecars: dict[str, tuple[str, ...]] = {}
         self._waiting = WaitingServices()  # every change of their dependencies matters
         self._removed_services: dict[str, set[str]] = {}  # by name; their tasks are stopping
         self._removed_networks: set[str] = set()  # to be deleted once nobody uses them
@@ -119,7 +118,7 @@ class Orchestrator:
             if self._removed_networks and (kind is Network or after is None):
                 self._check_networks = True
         if change is not None:
-            self._dirty |= dict.fromkeys(self._unplaced_sidecars.values())
+            self._dirty |= dict.fromkeys(id for ids in self._unplaced_sidecars.values() for id in ids)
 
     def _observe_service(self, id: str, before: Object | None, after: Object | None) -> None:
         service = after if isinstance(after, Service) else None
@@ -161,8 +160,8 @@ class Orchestrator:
             self._unplaced_sidecars.pop(before.id, None)
         if isinstance(after, Task) and after.status.reason == _AWAITS_OWNER:
             revision = self._view.get(Revision, after.revision_id)
-            if revision is not None and (owner := owner_service(self._view, revision.spec)) is not None:
-                self._unplaced_sidecars[after.id] = owner.id
+            owner = revision and owner_service(self._view, revision.spec)
+            self._unplaced_sidecars[after.id] = (owner.id, after.service_id) if owner else (after.service_id,)
         if self._waiting and isinstance(after, Task):
             service = self._view.get(Service, after.service_id)
             if service is not None:
@@ -370,6 +369,10 @@ class Orchestrator:
         if service is None:
             self._forget(service_id)
             return
+        if found := sidecar_services(plan.draft, service.name):
+            self._dirty |= dict.fromkeys(
+                each.id for each in found if not sidecar_services(plan.draft, each.name)
+            )
         if service_id not in self._trackers and not self._view.find(Task, BY_SERVICE, service_id):
             first = first_slots(plan, service)
             if first is not None:
@@ -416,8 +419,7 @@ class Orchestrator:
         eviction.stop_lost_tasks(ctx)
         eviction.stop_unfit_tasks(ctx)
         eviction.stop_unplaced_tasks(ctx)
-        sidecars.note_ends(ctx)
-        sidecars.move_owner(ctx)
+        sidecars.follow_each_other(ctx)
         if (schedule := plan.revision(ctx.service.revision_id).spec.schedule) is not None:
             schedules.run_on_schedule(ctx, schedule)
         elif ctx.revision.spec.time_limit_ns:

@@ -19,6 +19,7 @@ from covey.model.states import RestartCondition, TaskState, UpdateState
 
 from . import backoff, rollout
 from .service_context import ServiceContext
+from .sidecars import has_outlived_owner
 from .slots import Slot, age_key, is_live
 
 _ENDED_BY_ITSELF = (TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED)
@@ -61,7 +62,7 @@ def _fill_empty_slot(ctx: ServiceContext, slot: Slot) -> None:
     if ctx.is_job and ctx.is_stale(last):  # the first task of a new iteration
         _create_replacement(ctx, slot, last)
         return
-    lost_its_node = not ended_by_itself(last)
+    lost_its_node = not ended_by_itself(last) or has_outlived_owner(ctx, last)
     service_was_started = ctx.tracker.was_stopped and not ctx.is_job
     if lost_its_node or service_was_started or _is_allowed_now(ctx, slot, last):
         quick = last.quick_ends if ctx.plan.is_lost(last.node_id) else 0

@@ -41,7 +41,7 @@ def with_joined_task(view: View, spec: ServiceSpec) -> ServiceSpec:
     """Return the spec of a new one-off task with the task that its `network_of` names: by its id, or by its service."""
     one_off, name = spec.one_off, spec.task.network_of
     if one_off is None or not name:
-        return spec
+        return replace(spec, one_off=one_off and replace(one_off, joined=None))
     if (task := view.get(Task, name)) is None:
         task = require_owner(
             view, replace(spec, one_off=replace(one_off, joined=JoinedTask(find_service(view, name).id)))

@@ -83,4 +83,19 @@ def test_containers_of_dockers_api_end_with_the_one_they_join(dev: DevCluster) -
     shown(api, "kill", "web")
     dev.until("both to end", lambda: "running" not in (state("once"), state("always")))
     assert "web, which is not running" in docker(api, "run", "--rm", *joining).stderr
-    shown(api, "rm", "-f", "web", "once", "always")
+    shown(api, "rm", "web", "once")
+    dev.until("its policy to give up", lambda: "has been removed" in docker(api, "start", "always").stderr)
+    shown(api, "rm", "always")
+
+
+@pytest.mark.campaign
+def test_a_connected_network_does_not_replace_a_containers_own_default_route(dev: DevCluster) -> None:
+    dev.covey("network", "create", "back")
+    dev.covey("network", "create", "-d", "macvlan", "-o", "parent=eth0", "lan")
+    dev.covey("run", "-d", "--name", "box", "--cap-add", "NET_ADMIN", "--network", "back", dev.tools)
+    dev.covey("exec", "box", "ip", "route", "replace", "default", "dev", "lo")
+    for verb in ("connect", "disconnect"):
+        dev.covey("network", verb, "lan", "box")
+        routes = dev.covey("exec", "box", "ip", "route").splitlines()
+        assert [each.split()[:3] for each in routes if "default" in each] == [["default", "dev", "lo"]]
+    dev.covey("rm", "-f", "box")

@@ -116,7 +116,7 @@ def networks(host: Host, *, keeps_client_address: bool = True) -> Iterator[Netli
         patch.setattr(sysctl, "read", host.read)
         patch.setattr(netlink_networks, "ConntrackCleaner", lambda *_: host)
         patch.setattr(netlink_networks, "HostPorts", lambda: _Ports(host))
-        patch.setattr(netlink_networks, "HostMonitor", lambda *given: _HostMonitor(host, given[-1]))
+        patch.setattr(netlink_networks, "HostMonitor", lambda *given, **_: _HostMonitor(host, given[-1]))
         settings = NetworkSettings(
             Path("/nowhere/netns"), NODE_ID, VTEP, keeps_client_address=keeps_client_address
         )

@@ -139,7 +139,7 @@ def test_the_command_replaces_that_of_the_service(
     [
         ("", "the image is missing"),
         ("--gpus all img", "--gpus: use --generic-resource gpu=1"),
-        ("--pid=container:db img", "tasks share no namespace with each other; use host"),
+        ("--pid=container:db img", "works only together with --network container:db"),
         ("--cpu-rt-period 1 img", "--cpu-rt-period"),
         ("--restart sometimes img", "'sometimes' is not a restart policy"),
         ("--network-alias x img", "add --network"),

@@ -18,6 +18,8 @@ from tests.support.stacks.stack_files import load, reader
 
 EVERYTHING = """
 services:
+  zowner: {image: a}
+  zsidecar: {image: a, network_mode: 'service:zowner'}
   dns:
     image: dns
     networks: {default: {ipv4_address: 10.5.0.2, ipv6_address: "fd00::a05:2", gw_priority: 1}}

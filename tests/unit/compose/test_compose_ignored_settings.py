@@ -67,7 +67,10 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
         (web("pull_policy: daily"), "daily has no effect: each deploy looks for a new image"),
         (web("pull_policy: every_12h"), "every_12h has no effect"),
         (web("pull_policy: build"), "build has no effect without the key build"),
-        (web("network_mode: 'service:db'"), "network_mode: this has no effect; use networks"),
+        (
+            web("network_mode: bridge"),
+            "network_mode: this has no effect, so the service has a network of its own",
+        ),
         (web("container_name: db"), "'db' has no effect: another service has this name as well"),
         (web("container_name: _web"), "'_web' has no effect: it is not a DNS name"),
         (web("deploy: {placement: {preferences: [{spread: node.id}]}}"), "'node.id' has no effect"),

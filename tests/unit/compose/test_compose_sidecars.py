@@ -45,3 +45,11 @@ def test_one_that_cannot_join_has_its_own_network_with_a_warning(vpn: str, own: 
 def test_one_that_cannot_join_a_vpn_is_refused(power: str, vpn: str, own: str, why: str) -> None:
     with pytest.raises(InvalidArgument, match=f"would run outside the tunnel.*{why}"):
         converted(f"{power}, {vpn}", own)
+
+
+@pytest.mark.parametrize(("name", "owner"), [("tunnel", "s_vpn"), ("vpn", "s_vpn"), ("other", "")])
+def test_the_name_of_a_container_stands_for_its_service(name: str, owner: str) -> None:
+    vpn, app = "{image: a, container_name: tunnel}", f"{{image: b, network_mode: 'container:{name}'}}"
+    loaded = load(f"services: {{vpn: {vpn}, app: {app}}}")
+    assert convert(loaded, "s", reader({})).services[0].task.network_of == owner
+    assert ("outside any VPN" in str(list(loaded.problems.warnings))) == (not owner)

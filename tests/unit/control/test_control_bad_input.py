@@ -471,6 +471,13 @@ BAD: dict[str, object] = {
     "grants": ("everything",),
     "one_off.auto_remove": True,  # with restarts
     "one_off.as_docker": None,
+    "task.networks[].ipv4_address": "fd00::1",
+    "task.networks[].ipv6_address": "10.0.0.1",
+    "task.networks[].gw_priority": 2**40,
+    "task.network_of": "a b",
+    **dict.fromkeys(
+        f"one_off.joined.{each}" for each in ("service_id", "place", "task_id")
+    ),  # managers set them
     "one_off.made_sources": ("/not/mounted",),
     "task.container.open_stdin": None,
     "task.container.stdin_once": True,

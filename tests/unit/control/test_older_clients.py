@@ -9,6 +9,7 @@ from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,
     FileReference,
+    JoinedTask,
     NetworkAttachmentSpec,
     OneOff,
     ServiceSpec,
@@ -22,9 +23,10 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 
 SPEC = ServiceSpec(
-    one_off=OneOff(as_docker=True, made_sources=("/srv",)),
+    one_off=OneOff(as_docker=True, made_sources=("/srv",), joined=JoinedTask("s2")),
     name="web",
     task=TaskSpec(
+        network_of="vpn",
         networks=(NetworkAttachmentSpec("lan", (), "10.0.0.9", "fd00::a00:9", 1),),
         container=ContainerSpec(
             secrets=(FileReference("db", "db", env="DB"),), configs=(FileReference("c", "c", env="C"),)

@@ -36,7 +36,7 @@ def test_what_clients_always_send_asks_for_nothing() -> None:
     ("fields", "says"),
     [
         ({"hostconfig": {"links": ["db"]}}, r"links \(--link\)"),
-        ({"HostConfig": {"PidMode": "container:db"}}, r"PidMode \(--pid\) 'container:db' cannot be used"),
+        ({"HostConfig": {"PidMode": "container:db"}}, "only together with --network container:db"),
         ({"HostConfig": {"DeviceRequests": [{"Count": -1}]}}, "--gpus.* can only be a number"),
         ({"HostConfig": {"Cgroup": "a", "UTSMode": "host"}}, "Cgroup is not .*; UTSMode"),
         ({"HostConfig": {"CpuShares": 512}}, "--cpu-shares"),
@@ -44,7 +44,7 @@ def test_what_clients_always_send_asks_for_nothing() -> None:
         ({"HostConfig": {"CpuQuota": 5000, "NanoCpus": 10**9}}, "cannot be combined"),
         ({"HostConfig": {"MaskedPaths": []}}, "systempaths"),
         ({"HostConfig": {"Memory": 5, "MemorySwap": -1}}, "MemorySwap"),
-        ({"HostConfig": {"NetworkMode": "container:db"}}, "container:NAME"),
+        ({"HostConfig": {"NetworkMode": "container:"}}, "container:NAME"),
         ({"HostConfig": {"RestartPolicy": {"Name": "often"}}}, "'often' is not a restart policy"),
         ({"HostConfig": {"PortBindings": {"80/tcp": [{"HostPort": "x"}]}}}, "'x' is not a port"),
         ({"HostConfig": {"PortBindings": {"80/tcp": 5}}}, "invalid JSON"),

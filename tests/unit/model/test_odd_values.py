@@ -8,11 +8,12 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.log_limits import log_limits
 from covey.model.names import name_fault
-from covey.model.specs import LogConfig
+from covey.model.specs import LogConfig, ServiceSpec, TaskSpec
 from covey.parse import addresses
 from covey.parse.devices import device
 from covey.parse.labelled_options import AUTOSCALE, CANARY, DATA_WAIT, PLACE, ROUTE, LabelledOption
 from covey.parse.routes import route
+from covey.validation.validate import check_service
 
 
 @pytest.mark.parametrize(
@@ -57,5 +58,5 @@ def test_a_name_that_is_only_too_long_is_told_its_length() -> None:
 
 
 def test_the_network_of_another_container_has_a_hint() -> None:
-    with pytest.raises(InvalidArgument, match="put both on one network"):
-        addresses.attachment("container:db")
+    with pytest.raises(InvalidArgument, match="for a service --network-of"):
+        check_service(ServiceSpec("web", task=TaskSpec(networks=(addresses.attachment("container:db"),))))

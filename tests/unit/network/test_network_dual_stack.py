@@ -100,7 +100,9 @@ def test_a_task_has_an_address_and_a_default_route_in_each_family() -> None:
         Route("::/0", "fdc0:7e79::ac1d:1", "eth2"),
     }
     assert Route("::/0", "fe80::1", "eth1", onlink=True, table=100) in task.routes
-    assert RoutingRule(0, 0xFFFFFFFF, 100, Family.IPV6, negated=True) in task.routing_rules
+    assert RoutingRule(0xFF0A, 0xFFFF, 100, Family.IPV6) in task.routing_rules, (
+        "a tunnel's marks must not match"
+    )
     assert set(task.nft_tables) == {
         "covey_vip",
         "covey_vip6",

@@ -65,6 +65,18 @@ def test_a_sidecar_starts_again_with_its_owner_whatever_its_restart_policy() -> 
     assert [task.quick_ends for task in pair.tasks(pair.app)] == [0, 0]
 
 
+@pytest.mark.parametrize("end", ["crash", "update"])
+def test_a_sidecar_that_has_completed_runs_once_for_each_task_of_its_owner(end: str) -> None:
+    pair = Pair(app="restart=none")
+    pair.report(pair.running(pair.app)[0], TaskState.COMPLETE)
+    pair.wait(10)
+    assert not pair.live(pair.app)
+    pair.crash(pair.vpn) if end == "crash" else pair.change(pair.vpn, "image=new:2")
+    pair.wait(30)
+    assert pair.node_of_both()
+    assert len(pair.tasks(pair.app)) == 2
+
+
 def test_the_owner_moves_for_a_sidecar_only_if_that_helps() -> None:
     pair = Pair(on="a")
     pair.create(spec("other", "network-of=vpn constraint=node.hostname==d"))
