@@ -112,7 +112,10 @@ class _Containers(ContainerChecker):
 
     def on_exit(self, node: str, id: str, code: int | None) -> None:
         self.trace("exits with", node, id, str(code))
-        self.last_ms[self.running.pop(id).task.service_id] = self.world.clock.now_ms
+        self.last_ms[self.history.tasks[id].service_id] = self.world.clock.now_ms
+        # A task that had no node in a restored backup may get another one than it had after that backup.
+        if id in self.running and self.running[id].node == node:
+            del self.running[id]
 
     def on_stop_signal(self, node: str, id: str) -> None:
         self.trace("gets its stop signal", node, id, "")

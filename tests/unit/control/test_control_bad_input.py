@@ -473,7 +473,7 @@ BAD: dict[str, object] = {
     "one_off.as_docker": None,
     "task.networks[].ipv4_address": "fd00::1",
     "task.networks[].ipv6_address": "10.0.0.1",
-    "task.networks[].gw_priority": 2**40,
+    "task.networks[].gw_priority": None,  # any number is one
     "task.network_of": "a b",
     **dict.fromkeys(
         f"one_off.joined.{each}" for each in ("service_id", "place", "task_id")
