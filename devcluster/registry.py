@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import os
 import shutil
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
@@ -28,7 +29,7 @@ def start(paths: ClusterPaths) -> None:
     if not (members.is_running(paths, REGISTRY) and netns.exists(paths.netns(REGISTRY))):
         members.power_off(paths, REGISTRY)
         Fabric(paths).plug(REGISTRY)
-        members.start(paths, REGISTRY, [program, "serve", _write_config(paths)])
+        members.start(paths, REGISTRY, serve_command(program, _write_config(paths)))
     try:
         members.wait_until(
             lambda: catalogue(paths) is not None,
@@ -38,6 +39,12 @@ def start(paths: ClusterPaths) -> None:
         )
     except Unavailable as error:
         raise Unavailable(f"{error}\n{members.log_tail(paths, REGISTRY)}") from error
+
+
+def serve_command(program: str, config: str) -> list[str]:
+    """Return the command of a registry. It would take variables such as skopeo's `REGISTRY_AUTH_FILE` for settings."""
+    unset = (f"--unset={name}" for name in os.environ if name.startswith("REGISTRY_"))
+    return ["env", *unset, program, "serve", config]
 
 
 def push_samples(paths: ClusterPaths) -> None:

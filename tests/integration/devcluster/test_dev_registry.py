@@ -26,7 +26,11 @@ def place() -> Iterator[ClusterPaths]:
         sweep.clear(place)
         Fabric(place).build(default_publish)
         Fabric(place).plug("w1")
-        registry.start(place)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv(
+                "REGISTRY_AUTH_FILE", "/no/such/auth.json"
+            )  # skopeo's, and no setting of the registry
+            registry.start(place)
         registry.push_samples(place)
     yield place
     with cluster_config.locked(place):

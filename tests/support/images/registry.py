@@ -12,6 +12,7 @@ import msgspec
 from covey.io import netns
 from devcluster import namespaces
 from devcluster.images.oci_layout import Image, write
+from devcluster.registry import serve_command
 from tests.support.processes.ports import free_port
 from tests.support.waiting import wait_until
 
@@ -108,7 +109,7 @@ def registry(
     (directory / "config.yml").write_bytes(msgspec.json.encode(config))  # JSON is YAML
     enter = namespaces.command(inside, []) if inside is not None else []
     child = subprocess.Popen(
-        [*enter, "docker-registry", "serve", str(directory / "config.yml")],
+        [*enter, *serve_command("docker-registry", str(directory / "config.yml"))],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
