@@ -4,14 +4,13 @@ A service names another service (`TaskSpec.network_of`), and both have one repli
 managers note its slot (`OneOff.joined`). `Task.owner_id` is the task that a sidecar's task has been given.
 """
 
-from .specs import NetworkAttachmentSpec
 from typing import Final
 
 from msgspec.structs import replace
 
 from covey.errors import InvalidArgument
 
-from .specs import ContainerSpec, DnsConfig, ServiceSpec
+from .specs import ContainerSpec, DnsConfig, NetworkAttachmentSpec, ServiceSpec
 from .states import ServiceModeKind, UpdateOrder
 
 CONTAINER: Final = "container:"
