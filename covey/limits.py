@@ -143,7 +143,7 @@ membership_change_timeout_s = 10.0
 join_dial_timeout_s = 5.0  # a host that joins must be reachable at its advertised address, as in Swarm
 join_timeout_s = 30.0  # for one request to join: connecting back, and the changes it needs
 leader_lost_ms = 5_000  # after this, a manager asks the others for the current members
-forward_wait_s = 10.0  # how long a request waits for a leader: several elections
+forward_wait_s = 10.0  # how long a request waits for a leader; slow links and disks add to it
 backup_frame_bytes_max = 8 * 1024 * 1024
 passphrase_scrypt_cost = 17  # N = 2**17: each guess of a backup's passphrase takes 128 MiB and about 0.4 s
 passphrase_scrypt_cost_max = 20  # of backups that are read
@@ -389,7 +389,7 @@ status_timeout_s = 5.0  # a manager answers from memory, and asks the leader at 
 stop_tasks_timeout_s = 600  # tasks choose their own grace periods
 
 # --- the gateway -------------------------------------------------------------------------------------
-gateway_read_timeout_s = 8.0  # above `failover_timeout_s`, so that Docker's clients outlive an election, too
+gateway_read_timeout_s = 28.0  # above a manager's longest wait for a majority; on a LAN that ends after 5 s
 gateway_query_bytes_max = 256 * 1024  # clients put the ids of all services that they ask for into one line
 gateway_body_bytes_max = 4 * 1024 * 1024  # the data of a config is a third larger in JSON
 gateway_body_timeout_s = 30.0

@@ -14,7 +14,7 @@ from rich.table import Table
 from covey.client.host import Host
 from covey.client.localhost import localhost_forwards
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
-from covey.model.quantity import duration_ns
+from covey.model.quantity import duration_ns, rate_bit_s
 
 from . import cluster, cluster_config, membership, nodes, paths, queries, slow_links
 from .cli import dev
@@ -292,7 +292,7 @@ def slow(
         duration_ns(delay) / 1e6,
         duration_ns(jitter) / 1e6,
         slow_links.percent(loss),
-        None if rate is None else slow_links.rate_bit_s(rate),
+        None if rate is None else rate_bit_s(rate),
     )
     if link == slow_links.SlowLink():
         raise InvalidArgument("give --delay, --loss or --rate; `covey dev heal` makes a link fast again")

@@ -6,7 +6,6 @@ through vde's wirefilter, in the switch's namespace:
     eth0 == to-w1 -- via-w1 (a bridge) -- far-w1 (a tap) == wirefilter == near-w1 (a tap) -- br0
 """
 
-import re
 import shutil
 from dataclasses import dataclass
 
@@ -22,7 +21,6 @@ _rate_max_bit_s = 10_000_000_000
 _queue_ms = 200  # a link with a rate holds the packets of this time, and drops the rest, like a router
 _packet_bytes = 1514
 _start_timeout_s = 30.0
-_RATE = re.compile(r"(\d{1,12}(?:\.\d+)?)([kmg])bit", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,13 +43,6 @@ class SlowLink:
             raise InvalidArgument(f"a loss of {self.loss_percent:g} %: give 0 to 100")
         if self.rate_bit_s is not None and not _rate_min_bit_s <= self.rate_bit_s <= _rate_max_bit_s:
             raise InvalidArgument(f"a rate of {self.rate_bit_s} bit/s: give 10kbit to 10gbit")
-
-
-def rate_bit_s(text: str) -> int:
-    """Parse a rate in the format of tc, such as `2mbit`."""
-    if not (match := _RATE.fullmatch(text)):
-        raise InvalidArgument(f"{text!r} is not a rate: write 500kbit, 2mbit or 1gbit")
-    return int(float(match[1]) * {"k": 1e3, "m": 1e6, "g": 1e9}[match[2].lower()])
 
 
 def percent(text: str) -> float:

@@ -155,9 +155,7 @@ class _Manager:
         self._feed = FeedServer(store)
         self._key_reporter = KeyReporter(store, config.daemon_socket)
         self._traces = open_traces(config.otlp_endpoint)
-        self._forwarding = Forwarding(
-            store, self._leader, backend.staleness_ms, self._features.check_forwarded, self._feed.hurry
-        )
+        self._forwarding = self._new_forwarding()
         self._node_calls = NodeCallServer(
             store, config.node_id, self._own_address, self._send_to_node, self._forwarding, self._rng
         )
@@ -170,6 +168,12 @@ class _Manager:
         self._status = self._status_server()
         self._notifications = Notifications(
             store, config.node_id, self._status.problems, self._describe_managers, self._ask_status
+        )
+
+    def _new_forwarding(self) -> Forwarding:
+        backend, check = self._backend, self._features.check_forwarded
+        return Forwarding(
+            self._store, self._leader, backend.staleness_ms, check, self._feed.hurry, backend.extra_wait_s
         )
 
     def _status_server(self) -> StatusServer:

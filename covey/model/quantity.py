@@ -38,6 +38,7 @@ _NUMBER = r"(\d{1,100}(?:\.\d*)?|\.\d+)"  # bounded, as `Decimal` overflows
 _DURATION_PART = re.compile(rf"{_NUMBER}(ns|us|µs|ms|s|m|h)")
 # `2bb` and `2ib` are sizes too, because releases of coveyd took them.
 _SIZE = re.compile(rf"{_NUMBER}\s*(?:([kmgtp])|b)?(?:i?b)?", re.IGNORECASE)
+_RATE = re.compile(r"(\d{1,12}(?:\.\d+)?)([kmg])bit", re.IGNORECASE)
 _INT64_MAX = 2**63 - 1
 
 
@@ -154,6 +155,13 @@ def memory_text(size: int) -> str:
 def mebibytes_text(size: int) -> str:
     """Format a size in whole MiB, however large it is: `1536 MiB`."""
     return f"{size / _SIZES['m']:.0f} MiB"
+
+
+def rate_bit_s(text: str) -> int:
+    """Parse a rate in the format of tc, such as `2mbit`."""
+    if not (match := _RATE.fullmatch(text)):
+        raise InvalidArgument(f"{text!r} is not a rate: write 500kbit, 2mbit or 1gbit")
+    return int(float(match[1]) * {"k": 1e3, "m": 1e6, "g": 1e9}[match[2].lower()])
 
 
 def plural(count: int, one: str, several: str = "") -> str:

@@ -3,7 +3,8 @@
 # shell: the async face of a member: waits for commits, reads and the disk
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager
 from random import Random, SystemRandom
 
 from msgspec.structs import replace
@@ -133,6 +134,21 @@ class Replica:
         """Wait until something of the above may have changed. Check, wait, check again."""
         await self._loop.changed.wait()
 
+    def extra_wait_s(self) -> float:
+        """What slow links and disks add to a wait for a leader or a majority; 0 on a LAN with quick disks."""
+        return self._loop.extra_wait_s()
+
+    @asynccontextmanager
+    async def _timeout(self, timeout_s: float) -> AsyncGenerator[None, None]:
+        """A timeout that gets `extra_wait_s` at its end: idle members learn only by writing that they are slow."""
+        loop = asyncio.get_running_loop()
+        async with asyncio.timeout(None) as timeout:
+            extend = loop.call_later(timeout_s, lambda: timeout.reschedule(loop.time() + self.extra_wait_s()))
+            try:
+                yield
+            finally:
+                extend.cancel()
+
     # --- the log ---
 
     async def propose(self, datas: Sequence[bytes]) -> None:
@@ -153,9 +169,9 @@ class Replica:
         """
         if self._loop.disk_full is not None and self._leads_alone:
             return self.applied  # this member alone acknowledges entries, and only once they are applied
-        index, timeout_s = None, self._loop.stretched_s(limits.raft_read_timeout_s)
+        index = None
         try:
-            async with asyncio.timeout(timeout_s):
+            async with self._timeout(limits.raft_read_timeout_s):
                 index = await self._loop.read_index()
                 while self.applied < index:
                     self._loop.refuse_if_ended()
@@ -167,6 +183,7 @@ class Replica:
                     f"this manager cannot write and so cannot lead ({self._loop.disk_full}); `--stale` reads its "
                     "own state"
                 ) from error
+            timeout_s = limits.raft_read_timeout_s + self.extra_wait_s()
             if index is not None:
                 raise errors.Unavailable(
                     f"this manager is behind: it has not got the latest changes within {timeout_s:.0f} s; "
@@ -229,13 +246,12 @@ class Replica:
         """
         self._loop.refuse_if_ended()
         index = self._loop.raft.change(membership)
-        timeout_s = self._loop.stretched_s(RAFT_CHANGE_TIMEOUT_S)
         try:
-            async with asyncio.timeout(timeout_s):
+            async with self._timeout(RAFT_CHANGE_TIMEOUT_S):
                 await self._loop.wait_committed(self._loop.raft.soft_state.term, range(index, index + 1))
         except TimeoutError as error:
             raise errors.Unavailable(
-                f"the change of managers was not committed within {timeout_s:.0f} s, but may still "
+                f"the change of managers was not committed within {RAFT_CHANGE_TIMEOUT_S:g} s, but may still "
                 "be; `covey cluster status` shows which managers are missing"
             ) from error
 

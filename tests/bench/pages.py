@@ -121,7 +121,8 @@ def performance_page(run: Run, note: str) -> str:
         "# Performance",
         note,
         _wrap(
-            f"All figures are from one run of {run.minutes:.0f} minutes on {run.date}, at commit `{run.commit}`; "
+            f"Unless a table says otherwise, figures are from one run of {run.minutes:.0f} minutes on {run.date}, "
+            f"at commit `{run.commit}`; "
             f"[performance.json](performance.json) has every measurement. The machine: {run.machine}; its load average "
             f"was {run.load:.1f} before the run. Versions: {versions}."
         ),

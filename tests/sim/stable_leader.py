@@ -13,6 +13,7 @@ from covey import limits
 from covey.model.objects import Node, NodeDescription
 from manager.store.transaction import Commit
 from tests.sim.checkers import InvariantViolation
+from tests.sim.client import Client
 
 if TYPE_CHECKING:
     from tests.sim.world import World
@@ -26,9 +27,12 @@ _STEP_MS = 2_000
 
 def check_leader_stays(world: "World") -> None:
     """Run until a leader has stayed, and has stored a large entry."""
+    client = Client(world, "patient")
     began_ms = since_ms = world.clock.now_ms
     term, outcomes = 0, list[Commit | Exception]()
     while world.clock.now_ms - since_ms < STAYS_MS:
+        client.write()
+        client.read()
         _write(world, 1, outcomes)
         if not term or _term(world) != term:
             term, since_ms, outcomes = _term(world), world.clock.now_ms, []

@@ -41,12 +41,14 @@ class Forwarding:
         age_ms: Callable[[], int],
         check: CheckRequest = _accept,
         on_read: Callable[[], None] = lambda: None,
+        extra_wait_s: Callable[[], float] = float,
     ) -> None:
         self._store = store
         self._leader = leader
         self._age_ms = age_ms
         self._check = check
         self._on_read = on_read
+        self._extra_wait_s = extra_wait_s
 
     def wrap(self, bindings: Iterable[Binding], limit_rate: LimitRate | None = None) -> list[Binding]:
         """Return bindings that run where their methods' `served` says.
@@ -108,12 +110,15 @@ class Forwarding:
 
     # --- what the leader does ---
 
+    def _deadline(self) -> WaitDeadline:
+        return WaitDeadline(time.monotonic(), extra_s=self._extra_wait_s)
+
     def _unary(self, binding: Binding, limit_rate: LimitRate | None) -> Any:
         method, handler = binding.method, binding.handler
         assert isinstance(method, Unary)
 
         async def run(request: Any, caller: Caller) -> Any:
-            deadline, check_rate = WaitDeadline(time.monotonic()), limit_rate
+            deadline, check_rate = self._deadline(), limit_rate
             while True:
                 async with self._leader.channel(caller, deadline) as channel:
                     try:
@@ -136,7 +141,7 @@ class Forwarding:
         assert isinstance(method, ServerStream)
 
         async def run(request: Any, caller: Caller) -> AsyncIterator[Any]:
-            deadline, begun, check_rate = WaitDeadline(time.monotonic()), False, limit_rate
+            deadline, begun, check_rate = self._deadline(), False, limit_rate
             while True:
                 async with self._leader.channel(caller, deadline) as channel:
                     if channel is not None and check_rate is not None:
@@ -162,7 +167,7 @@ class Forwarding:
 
         async def run(requests: AsyncIterable[Any], caller: Caller) -> Any:
             # The stream cannot be read twice, so the call is passed on only once.
-            async with self._leader.channel(caller, WaitDeadline(time.monotonic())) as channel:
+            async with self._leader.channel(caller, self._deadline()) as channel:
                 if channel is None:
                     return await handler(requests, caller)
                 if limit_rate is not None:

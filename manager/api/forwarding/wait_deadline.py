@@ -1,5 +1,6 @@
 """How long a request waits for a leader, and the error if there is none."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from covey import limits
@@ -18,6 +19,7 @@ class WaitDeadline:
     now_s: float
     waits_s: float = field(default_factory=lambda: limits.forward_wait_s)
     reason: str = NO_LEADER
+    extra_s: Callable[[], float] = float  # what slow links and disks add at the moment
     until_s: float = field(init=False)
 
     def __post_init__(self) -> None:
@@ -25,6 +27,7 @@ class WaitDeadline:
 
     def left_s(self, now_s: float) -> float:
         """Return how much longer to wait. Raises `Unavailable` with the reason once the deadline has passed."""
-        if now_s >= self.until_s:
+        until_s = self.until_s + self.extra_s()
+        if now_s >= until_s:
             raise Unavailable(self.reason)
-        return self.until_s - now_s
+        return until_s - now_s

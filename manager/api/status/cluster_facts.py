@@ -73,7 +73,8 @@ def _member(view: View, group: GroupState, leader: LeaderStatus, own_id: str, me
         manager,
         reachability=Reachability.REACHABLE if answers else Reachability.UNREACHABLE,
         silent_ms=peer.silent_ticks * limits.raft_tick_ms,
-        behind_entries=max(group.status.last_index - peer.match, 0),
+        # A new leader knows nothing of the log of a member that has not answered it.
+        behind_entries=max(group.status.last_index - peer.match, 0) if peer.match or answers else -1,
         round_trip_us=round((peer.round_trip_ms or 0) * 1000),
         election_timeout_ms=peer.silent_ticks_max * limits.raft_tick_ms,
     )

@@ -73,6 +73,10 @@ class LogBackend(Protocol):
         """
         ...
 
+    def extra_wait_s(self) -> float:
+        """What slow links and disks add to a wait for a leader."""
+        ...
+
     async def transfer_leadership(self) -> None:
         """Let another manager lead, if this one does and another can."""
         ...

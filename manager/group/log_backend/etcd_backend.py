@@ -83,6 +83,10 @@ class EtcdBackend:
         """How long ago etcd last answered; 0 if this manager leads, -1 if etcd never did."""
         return 0 if self._etcd_log.leader_status.leads else self._elector.silent_ms
 
+    def extra_wait_s(self) -> float:
+        """Nothing: the leases in etcd have fixed times."""
+        return 0.0
+
     async def transfer_leadership(self) -> None:
         """Stop leading, and do not stand for election any more."""
         self._elector.set_eligible(False)

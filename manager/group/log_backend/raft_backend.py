@@ -136,6 +136,10 @@ class RaftBackend:
             known = self._config.managers
         return tuple(address for address in known if address != self.group.own.address)
 
+    def extra_wait_s(self) -> float:
+        """What slow links and disks add to a wait for a leader."""
+        return self.group.extra_wait_s()
+
     async def transfer_leadership(self) -> None:
         """Let another manager lead, if this one does and another can."""
         try:

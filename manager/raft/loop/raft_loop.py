@@ -126,10 +126,10 @@ class RaftLoop:
             if answered:  # there is no leader
                 await asyncio.sleep(limits.raft_tick_ms / 1000)
 
-    def stretched_s(self, timeout_s: float) -> float:
-        """Add to a timeout what slow links and disks need: a write in progress, the change's own, and a vote."""
+    def extra_wait_s(self) -> float:
+        """What slow links and disks add to a wait. A failover takes three writes: two votes, and the first entry."""
         ticks = self.raft.pace.majority_ticks(self.raft.state.memberships.voters, writes=3)
-        return timeout_s + ticks * limits.raft_tick_ms / 1000
+        return ticks * limits.raft_tick_ms / 1000
 
     def refuse_if_ended(self) -> None:
         """Raise why the member stopped, if it has."""
@@ -350,7 +350,7 @@ class RaftLoop:
         led, leads = self.soft_state.role is RaftRole.LEADER, soft_state.role is RaftRole.LEADER
         leader_before, self.soft_state = self.soft_state.leader, soft_state
         if led and not leads:
-            wait_s = self.stretched_s(RAFT_PROPOSAL_OUTCOME_MS / 1000)
+            wait_s = RAFT_PROPOSAL_OUTCOME_MS / 1000 + self.extra_wait_s()
             self._proposals.set_deadline(self._now_ms() + round(wait_s * 1000))
         elif leads and self.disk_full is None:
             self._proposals.clear_deadline()

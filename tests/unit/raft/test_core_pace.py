@@ -3,6 +3,7 @@
 import pytest
 
 from covey import limits
+from manager.api.forwarding.wait_deadline import WaitDeadline
 from manager.raft.core import RAFT_WRITE_TICKS_MAX, Raft
 from manager.raft.entry import SnapshotMark
 from manager.raft.messages import AppendEntries, HeartbeatReply, InstallSnapshot, RaftHeartbeat, VoteReply
@@ -164,3 +165,9 @@ def test_heartbeats_are_answered_while_a_snapshot_is_installed() -> None:
     assert raft.ready().snapshot
     raft.step(RaftHeartbeat(sender=2, to=1, term=1, commit=0))
     assert raft.take_messages() == (HeartbeatReply(sender=1, to=2, term=1),)
+
+
+def test_requests_wait_for_as_long_as_a_slow_election_takes() -> None:
+    extra_s = limits.raft_election_ticks_max * limits.raft_tick_ms / 1000
+    assert WaitDeadline(0, extra_s=lambda: extra_s).left_s(limits.forward_wait_s) == extra_s
+    assert limits.gateway_read_timeout_s > limits.raft_read_timeout_s + extra_s

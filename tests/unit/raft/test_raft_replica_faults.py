@@ -146,6 +146,25 @@ def test_a_slow_disk_delays_no_heartbeat() -> None:
     run(test())
 
 
+def test_a_read_gets_the_time_that_disks_turn_out_to_need(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "raft_read_timeout_s", 0.01)
+
+    async def test() -> None:
+        group = Faulty()
+        leader = await group.form(2)
+        group.network.partition([1], [2])
+        reading = asyncio.create_task(leader.read())
+        await asyncio.sleep(0)
+        monkeypatch.setattr(limits, "raft_election_ticks_max", 10_000)
+        leader._loop.pace.measured(2, 1, write_ms=20_000)
+        await asyncio.sleep(0.03)
+        group.network.heal()
+        assert await reading
+        await group.stop()
+
+    run(test())
+
+
 def test_a_follower_with_a_full_disk_is_waited_for_by_nobody() -> None:
     async def test() -> None:
         group = Faulty()

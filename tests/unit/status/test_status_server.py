@@ -98,6 +98,13 @@ def reachability(told: pb.GetClusterStatusResponse) -> list[int]:
     return [manager.reachability for manager in told.managers]
 
 
+def test_a_new_leader_does_not_know_how_far_a_silent_manager_is_behind() -> None:
+    group = FakeGroup(MEMBERS[0], MEMBERS[1:])
+    group.peers[3].match = 0
+    told = ask(filled_log(), group, {}, asked=lambda address: None)
+    assert [manager.behind_entries for manager in told.managers] == [0, 0, -1]
+
+
 def test_the_leader_answers_from_its_own_view() -> None:
     group = FakeGroup(MEMBERS[0], MEMBERS[1:])
     group.peers[2].match = group.commit - 7
