@@ -50,7 +50,7 @@ dev=(
     pebble=pebble                                # an ACME CA for the tests of certificates
     pdns-server=/usr/sbin/pdns_server "pdns-backend-sqlite3=/usr/lib/*/pdns/libgsqlite3backend.so"  # and their name server
     rsyslog=rsyslogd "rsyslog-openssl=/usr/lib/*/rsyslog/lmnsd_ossl.so"  # collector for the tests of log drivers
-    wireguard-tools=wg-quick dnsmasq-base=dnsmasq  # a VPN and a name server in tests
+    wireguard-tools=wg-quick                     # a VPN in tests
     gnupg=gpg                                    # signs images in tests
     openssh-sftp-server=/usr/lib/openssh/sftp-server  # a destination for backups in tests
     strace=strace                                # records disk writes for the power-loss test

@@ -309,6 +309,8 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
             f"service {service.name} has no local volume that could be emptied, so the dump would be loaded over its "
             "data, of which nothing is kept; use --force for that"
         )
+    if obstacle := target.partner_obstacle(view, node):
+        raise FailedPrecondition(f"{target.shown} must run on {there} to load a dump, but {obstacle}")
     if has_volumes and not target.fits(view, node):
         raise FailedPrecondition(
             f"{there} cannot take {target.shown}; `covey service why {service.name}` says why"

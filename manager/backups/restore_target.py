@@ -16,7 +16,7 @@ from covey.model.objects import AwaitedBackup, BackupSource, Node, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from manager.scheduler.feasibility import fits_once_stopped
-from manager.scheduler.sidecars import owner_service, sidecar_services
+from manager.scheduler.sidecars import owner_service, sidecar_services, sidecars_of
 from manager.scheduler.task_group import read_group
 from manager.store.lookup import find_service
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
@@ -70,6 +70,23 @@ class RestoreTarget(NamedTuple):
         return all(
             each and fits_once_stopped(replace(each, confinement=None), its, node) for each, its in groups
         )
+
+    def partner_obstacle(self, view: View, node: Node) -> str:
+        """Say why its owner or a sidecar would keep the slot's task from running on a node; empty if none would."""
+        for each in sidecars_of(view, self.name):
+            if each.waits_for_data and node.id not in (each.data_nodes or ()):
+                name = each.service.name
+                return f"its sidecar {name} has its data elsewhere; `covey service stop {name}`, and restore that last"
+        if not (name := self.spec.task.network_of):
+            return ""
+        owner = owner_service(view, self.spec)
+        group = None if owner is None or owner.stopped else read_group(view, (owner.id, owner.revision_id))
+        if group is None or not group.revision.spec.mode.replicas:
+            return f"its owner {name} does not run; start that first"
+        data = group.volumes and group.volumes.find(Task(service_id=group.service.id, slot=1))
+        if data and data.copies and node.id not in data.nodes | data.restored_nodes:
+            return f"its owner {name} has its data elsewhere; restore that first"
+        return ""
 
     def nodes_of_partners(self, view: View) -> list[str]:
         """List the nodes that have data of the services which share a network with this one."""

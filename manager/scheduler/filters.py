@@ -101,8 +101,8 @@ class SidecarFilter:
         return group.confinement
 
     def capacity(self, info: NodeInfo) -> int:
-        """All or nothing."""
-        return UNLIMITED if info.node.id in self._to.ids else 0
+        """All or nothing. Of a node that is down or drained, `ReadyFilter` has the better reason."""
+        return UNLIMITED if info.node.id in self._to.ids or not info.is_schedulable else 0
 
     def explain(self, nodes: Sequence[NodeInfo]) -> Reason:
         """Name the other service, and its node."""
@@ -556,6 +556,7 @@ class MaxReplicasFilter:
 
 FILTERS: tuple[type[Filter], ...] = (
     VolumeFilter,
+    SidecarFilter,
     ConstraintFilter,
     PlatformFilter,
     FeatureFilter,
@@ -565,7 +566,6 @@ FILTERS: tuple[type[Filter], ...] = (
     ParentInterfaceFilter,
     ReadyFilter,
     ConditionFilter,
-    SidecarFilter,
     UsableDeviceFilter,
     ResourceFilter,
     GenericResourceFilter,

@@ -268,9 +268,7 @@ class Restorer:
     async def _wait_for_task(self) -> Task:
         """Wait until the slot has a healthy task, and return it. It must be on the node of the restored volumes."""
         slot, poll = self._slot, Poll(TASK_POLL_S, limits.backup_task_start_s)
-        while (
-            (task := task_of(self._store, self._plan)) is None or not is_healthy(task) or awaited_data(task)
-        ):
+        while (task := task_of(self._store, self._plan)) is None or not is_healthy(task) or _is_waiting(task):
             if not await poll.again():
                 raise Unavailable(f"{slot} has not started within {limits.backup_task_start_s:g} s")
         if task.node_id != self._plan.node.id and self._plan.volumes:
@@ -281,5 +279,5 @@ class Restorer:
 
 
 def _is_waiting(task: Task) -> bool:
-    """Tell whether the slot of a task has yet to get its node: the task has none, waits for its data, or is to stop."""
-    return not task.node_id or awaited_data(task) is not None or not task.desired_state.wants_up
+    """Tell whether a slot has yet to get its node: its task has none, is silent, waits for its data, or is to stop."""
+    return not (task.node_id and task.desired_state.wants_up) or bool(task.silence or awaited_data(task))

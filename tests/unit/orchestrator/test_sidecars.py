@@ -5,8 +5,10 @@ from msgspec.structs import replace
 
 from covey.errors import Refused
 from covey.model.missing_data import left_data
+from covey.model.objects import Node
 from covey.model.states import Availability, NodeState, TaskState
 from covey.validation.validate import check_service
+from manager.backups.restore_target import target_at
 from manager.control.services.changes import create_service, update_service
 from manager.control.volumes.empty_start import start_empty
 from manager.control.volumes.move_plan import plan_drain, plan_moves
@@ -36,6 +38,33 @@ class Pair(MovingCluster):
 def test_the_first_task_of_the_owner_goes_where_its_sidecar_may_run(node: str) -> None:
     pair = Pair(app=f"constraint=node.hostname=={node}")
     assert (pair.node_of_both(), len(pair.tasks(pair.vpn))) == (node, 1)
+
+
+def test_the_reason_of_a_sidecar_is_about_the_node_of_its_owner() -> None:
+    pair = Pair("constraint=node.hostname==b")
+    other = spec("other", "network-of=vpn")
+    id = pair.create(
+        replace(other, task=replace(other.task, container=replace(other.task.container, privileged=True)))
+    )
+    pair.run(3)
+    assert "b does not allow --privileged" in pair.live(id)[0].status.err
+
+
+def test_a_dump_is_refused_while_the_other_would_keep_its_task_from_running() -> None:
+    pair = Pair("volume=keys", "volume=data", on="c")
+
+    def obstacle(name: str) -> str:
+        target = target_at(pair.tables, name, pair.service(getattr(pair, name)), "1")
+        return target.partner_obstacle(pair.tables, pair.tables.get(Node, "a"))
+
+    pair.set_node("c", NodeState.DOWN)
+    pair.run(2)
+    assert "restore that first" in obstacle("app")
+    assert "covey service stop app" in obstacle("vpn")
+    pair.stop(pair.app)
+    pair.stop(pair.vpn)
+    pair.run(2)
+    assert (obstacle("vpn"), obstacle("app")) == ("", "its owner vpn does not run; start that first")
 
 
 def test_the_reservations_of_both_count() -> None:
