@@ -363,7 +363,12 @@ def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> li
             f"too, or go on without it: covey service start --empty {plan.service}"
             for name in absent
         ]
-    return [*_mismatch_warnings(plan, plan.dump), *_emptied_warnings(plan, spec)]
+    warnings = [*_mismatch_warnings(plan, plan.dump), *_emptied_warnings(plan, spec)]
+    if owner := spec.task.network_of:
+        warnings.append(
+            f"clients still reach {plan.service} through {owner}, also before its dump is loaded; stop them"
+        )
+    return warnings
 
 
 def _mismatch_warnings(plan: RestorePlan, dump: ChosenBackup) -> Iterator[str]:
