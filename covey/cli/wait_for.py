@@ -10,6 +10,7 @@ from covey import limits
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import Progress, ServiceDetail
+from covey.errors import FailedPrecondition
 from covey.model.lingering import linger_of
 from covey.wording.tasks import wanted_completions
 
@@ -26,6 +27,13 @@ class WaitTarget:
     goal: ConvergeGoal = ConvergeGoal.TASKS
     timeout_s: float = limits.converge_timeout_s
     revision_before: int = 0
+    image: str = ""  # that the command has asked for, as `image_of` gives it
+
+
+def image_of(detail: ServiceDetail) -> str:
+    """Name the newest image of a service by its digest, or without one by its tag."""
+    container = detail.revision.spec.task.container
+    return container.image_digest or container.image
 
 
 def stop_target(detail: ServiceDetail) -> WaitTarget:
@@ -66,6 +74,11 @@ def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
                 err=True,
             )
             raise click.exceptions.Exit(INTERRUPTED) from None
+        if service.image not in ("", image_of(moment.detail)):
+            raise FailedPrecondition(
+                f"another change has replaced this image of {service.name} meanwhile; "
+                f"`covey service history {service.name}` shows by whom"
+            )
         if not quiet:
             echo(f"verify: {_reached(moment.detail)}")
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, Unauthenticated
 from covey.identity.certificates import check_pair, validity_of
-from covey.identity.remote_certificates import read_operator
+from covey.identity.remote_certificates import NEW_CERTIFICATE, read_operator
 from covey.identity.validity import invalidity
 from covey.io import files
 
@@ -37,7 +37,7 @@ class CertificateFiles:
     def problem(self, now_ns: int) -> str:
         """Say why the certificate cannot be used at `now_ns`, with the remedy; empty if it can."""
         why = invalidity(*validity_of(self.certificate_pem), now_ns)
-        remedy = "Get another one with `covey cluster client-certificate NAME`"
+        remedy = f"Get another one with {NEW_CERTIFICATE}"
         return why and f"the client certificate {why}. {remedy}"
 
 

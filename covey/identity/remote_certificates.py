@@ -23,6 +23,10 @@ from .validity import date_text
 _UNITS = {ClientRole.OPERATOR: "covey-operator", ClientRole.VIEWER: "covey-viewer"}
 _PIPELINE_UNIT = "covey-pipeline"  # likewise, none takes it for a viewer of the whole cluster
 _ROLES = {unit: role for role, unit in _UNITS.items()} | {_PIPELINE_UNIT: ClientRole.VIEWER}
+NEW_CERTIFICATE = (
+    "`covey cluster client-certificate NAME`, adding --deploys STACK for a pipeline or --role viewer for a viewer: "
+    "without either, it owns the cluster"
+)
 _SERVER_UNIT = "covey-docker-api"
 
 
@@ -102,7 +106,7 @@ def find_operator(cluster: Cluster, serial: str, now_ns: int) -> ClientCertifica
     if found is None:
         raise Unauthenticated(
             "this client certificate was revoked, or the cluster does not know it; get another one with "
-            "`covey cluster client-certificate NAME`"
+            f"{NEW_CERTIFICATE}"
         )
     if now_ns >= found.expires_at_ns:
         raise Unauthenticated(

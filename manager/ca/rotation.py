@@ -75,7 +75,8 @@ def _require_no_clients(cluster: Cluster, now_ns: int) -> None:
     if names := sorted(each.arguments for each in cluster.client_certificates if each.expires_at_ns > now_ns):
         raise FailedPrecondition(
             "a new root ends all client certificates; to accept that, run `covey cluster ca --rotate --revoke-clients` "
-            "on a manager, then `covey cluster client-certificate NAME` for each of them: " + ", ".join(names)
+            "on a manager, then `covey cluster client-certificate NAME` for each, with its flags: "
+            + ", ".join(names)
         )
 
 

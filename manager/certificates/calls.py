@@ -34,6 +34,7 @@ class AddRecord(Struct, frozen=True):
     host: str
     record: ChallengeRecord
     zone: DnsZone
+    is_first: bool = False  # no earlier leader can have tried
 
 
 class CheckRecord(Struct, frozen=True):
@@ -114,6 +115,7 @@ class CallFailed(Struct, frozen=True):
     ends_order: bool = False
     retry_at_ns: int = 0
     address: str = ""
+    wrote_nothing: bool = False  # a change of DNS has certainly not been made
 
 
 CaCall = PlaceOrder | AdvanceOrder | AskForHint

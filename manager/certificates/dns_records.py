@@ -62,6 +62,8 @@ def after_record_step(
     """Store how far a record is. Returns the failure that ends its order, if there is one."""
     record = call.record
     if isinstance(answer, CallFailed):
+        if isinstance(call, AddRecord) and call.is_first and answer.wrote_nothing:
+            put_record(draft, record, is_gone=True)
         return answer
     if isinstance(call, AddRecord):
         put_record(draft, replace(record, added_at_ns=now_ns))
@@ -95,6 +97,7 @@ def record_texts(view: View) -> Iterator[str]:
         state = "waits for the name servers" if each.added_at_ns else "is being added"
         if not is_needed(view, each):
             state = "could not be removed yet" if each.failures else "is being removed"
+            state = state if each.added_at_ns else f"may not exist, and {state}"
         elif each.was_seen:
             state = "waits for the CA"
         yield f"{each.name} TXT {each.value} {state}{each.detail and f': {each.detail}'}"

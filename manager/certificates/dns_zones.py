@@ -240,6 +240,6 @@ def _check_records(view: View, file_id: str, name: str, kept_zones: list[str]) -
         ):
             raise FailedPrecondition(
                 f"zone {each.zone} of secret {name} is needed to remove the record {each.name}, and may only get a new "
-                "login; try again when "
-                "`covey route acme show` no longer lists that, or give `enable --dns` another secret"
+                "login; try again a minute after its order has ended "
+                "(`covey route acme show`), or give `enable --dns` another secret"
             )

@@ -105,6 +105,7 @@ class Orders:
 
     def __init__(self) -> None:
         self._running = dict[str, str]()  # by host: the zone that its call changes, if any
+        self._new_records = set[str]()  # the hosts whose records this leader has just stored
         self._poll_at_ns: dict[str, int] = {}
 
     def take_calls(self, view: View, now_ns: int) -> list[CaCall | DnsCall]:
@@ -121,12 +122,14 @@ class Orders:
             is_busy = call.host in self._running or (zone and zone in self._running.values())
             if not is_busy and (isinstance(call, RemoveRecord) or call.host not in self._poll_at_ns):
                 self._running[call.host] = zone
-                calls.append(call)
+                is_new = call.host in self._new_records
+                calls.append(replace(call, is_first=is_new) if isinstance(call, AddRecord) else call)
         return calls
 
     def finished(self, call: CaCall | DnsCall, answer: CaAnswer, now_ns: int) -> None:
         """Note that the answer to a call has been committed. The polling interval grows with the order's age."""
         del self._running[call.host]
+        (self._new_records.add if isinstance(answer, RecordNeeded) else self._new_records.discard)(call.host)
         if isinstance(call, AdvanceOrder) and isinstance(answer, OrderPending):
             pause_ns = max((now_ns - call.order.begun_at_ns) // 5, answer.retry_at_ns - now_ns)
             self._poll_at_ns[call.host] = now_ns + _clamp(POLL_NS, pause_ns)

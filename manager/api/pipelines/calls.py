@@ -60,7 +60,8 @@ def check_request(scope: StackScope, request: Message) -> None:
     match request:
         case pb.UpdateServiceImageRequest():
             scope.require_changeable(request.service_id, request.version)
-            scope.require_usable(request.image)
+            if request.image:
+                scope.require_usable(request.image)
         case pb.PromoteServiceRequest():
             request.version = request.version or scope.require(request.service_id).meta.version
             scope.require_changeable(request.service_id, request.version)

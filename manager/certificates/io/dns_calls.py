@@ -27,6 +27,7 @@ from manager.certificates.calls import (
 from manager.certificates.dns_zones import CNAME, RFC_2136, DnsZone
 
 from . import name_servers
+from .dns_provider import NOT_BEGUN
 
 CHANGE_TIMEOUT_S = 120  # for a provider to add or remove a record
 
@@ -53,7 +54,7 @@ async def make_call(call: DnsCall) -> CaAnswer:
         _, lacking, silent = await _look(call.zone, record)
         faults = [*(f"{each} does not have {record.name}" for each in lacking), *silent]
         return RecordMissing(faults[0]) if faults else RecordDone()
-    error = await _change(
+    error, wrote_nothing = await _change(
         call.zone, "add" if isinstance(call, AddRecord) else "remove", record.name, record.value
     )
     if isinstance(call, AddRecord) and not error:
@@ -61,7 +62,9 @@ async def make_call(call: DnsCall) -> CaAnswer:
     # Some providers fail for a change that the last leader has made already, and some succeed without a change.
     having, lacking, _ = await _look(call.zone, record)
     if isinstance(call, AddRecord):
-        return RecordDone() if having else CallFailed(problems.DNS_PROVIDER, error)
+        return (
+            RecordDone() if having else CallFailed(problems.DNS_PROVIDER, error, wrote_nothing=wrote_nothing)
+        )
     if having or (error and not lacking):
         return CallFailed(problems.DNS_PROVIDER, error or f"{having[0]} still has it")
     return RecordMissing(error) if error else RecordDone()
@@ -77,7 +80,7 @@ async def check_zone(zone: DnsZone) -> CallFailed | None:
                 )
     except (Refused, Unavailable) as error:
         return CallFailed(problems.DNS_ZONE, str(error))
-    refusal = await _change(zone, "check") if zone.provider != CNAME else ""
+    refusal = (await _change(zone, "check"))[0] if zone.provider != CNAME else ""
     return CallFailed(problems.DNS_PROVIDER, f"zone {zone.name}: {refusal}") if refusal else None
 
 
@@ -92,13 +95,13 @@ async def _look(zone: DnsZone, record: ChallengeRecord) -> tuple[list[str], list
     return [each for each in has if has[each]], [each for each in has if not has[each]], errors
 
 
-async def _change(zone: DnsZone, action: str, name: str = "", value: str = "") -> str:
-    """Return why a change has failed, or nothing."""
+async def _change(zone: DnsZone, action: str, name: str = "", value: str = "") -> tuple[str, bool]:
+    """Return why a change has failed, or nothing; and whether it was certainly not made."""
     request = {"zone": zone, "action": action, "name": name, "value": value, "parent": os.getpid()}
     try:
         if zone.provider == RFC_2136:
             await name_servers.update(zone, action, name, value)
-            return ""
+            return "", False
         done = await process.run(
             [sys.executable, "-P", "-B", str(_PROVIDER)],
             timeout_s=CHANGE_TIMEOUT_S,
@@ -106,12 +109,12 @@ async def _change(zone: DnsZone, action: str, name: str = "", value: str = "") -
             stdin=msgspec.json.encode(request),
         )
     except process.ProcessTimeout:
-        return f"{zone.provider} does not answer within {CHANGE_TIMEOUT_S} s"
+        return f"{zone.provider} does not answer within {CHANGE_TIMEOUT_S} s", False
     except Unavailable as error:
-        return str(error)
-    if done.code:  # its traceback may quote a token
-        return f"the process that calls {zone.provider} has ended with code {done.code}"
-    return without_credentials(done.stdout.decode(errors="replace"), zone)
+        return str(error), isinstance(error, name_servers.UpdateRefused)
+    if done.code not in (0, NOT_BEGUN):  # its traceback may quote a token
+        return f"the process that calls {zone.provider} has ended with code {done.code}", False
+    return without_credentials(done.stdout.decode(errors="replace"), zone), done.code == NOT_BEGUN
 
 
 def without_credentials(text: str, zone: DnsZone) -> str:

@@ -15,6 +15,8 @@ from argparse import ArgumentParser
 from importlib import import_module
 from typing import Any
 
+NOT_BEGUN = 3  # the exit code if no change was asked for
+
 
 def _options(provider: Any, given: dict[str, str]) -> dict[str, Any]:
     """Give the options the types and defaults that they have on Lexicon's command line."""
@@ -30,7 +32,7 @@ def _options(provider: Any, given: dict[str, str]) -> dict[str, Any]:
     return options
 
 
-def _serve(request: dict[str, Any]) -> str:
+def _serve(request: dict[str, Any], logged_in: threading.Event) -> str:
     zone, discovery = request["zone"], import_module("lexicon._private.discovery")
     name = zone["provider"]
     is_usable = discovery.find_providers().get(name)
@@ -47,6 +49,7 @@ def _serve(request: dict[str, Any]) -> str:
     }
     provider = kind(import_module("lexicon.config").ConfigResolver().with_dict(settings))
     provider.authenticate()
+    logged_in.set()
     try:
         # Providers disagree on what they return if there was nothing to do, so the name servers are asked afterwards.
         if request["action"] == "add":
@@ -70,8 +73,9 @@ def main() -> None:
     request = json.load(sys.stdin)
     threading.Thread(target=_end_with, args=(request["parent"],), daemon=True).start()
     answer, sys.stdout = sys.stdout, sys.stderr
+    logged_in = threading.Event()
     try:
-        answer.write(_serve(request))
+        answer.write(_serve(request, logged_in))
     except Exception as error:  # noqa: BLE001  providers raise anything
         response = getattr(error, "response", None)
         if hasattr(response, "status_code") and response is not None:
@@ -79,6 +83,7 @@ def main() -> None:
         else:
             answer.write(f"{type(error).__name__}: {error}"[:10_000])
     answer.flush()
+    sys.exit(0 if logged_in.is_set() else NOT_BEGUN)
 
 
 if __name__ == "__main__":

@@ -29,6 +29,10 @@ CNAMES_MAX = 8
 _FAILURES = (dns.exception.DNSException, OSError, EOFError, ValueError)
 
 
+class UpdateRefused(Unavailable):
+    """The server has certainly changed nothing."""
+
+
 async def _servers(zone: DnsZone) -> Sequence[str]:
     if zone.name_servers:
         return zone.name_servers
@@ -48,6 +52,7 @@ async def _exchange(server: str, message: dns.message.Message) -> dns.message.Me
             addresses = [str(each[4][0]) for each in await asyncio.get_running_loop().getaddrinfo(host, port)]
         except OSError:
             addresses = []
+    is_refused = True
     for address in dict.fromkeys(addresses):
         try:
             if isinstance(message, dns.update.UpdateMessage):
@@ -60,10 +65,13 @@ async def _exchange(server: str, message: dns.message.Message) -> dns.message.Me
                 return await dns.asyncquery.tcp(message, address, QUERY_TIMEOUT_S, port)
         except _FAILURES as error:
             why = _words(error)
-    raise Unavailable(f"{server}: {why}")
+            is_refused &= isinstance(error, ConnectionRefusedError | dns.tsig.PeerError)
+    raise (UpdateRefused if is_refused else Unavailable)(f"{server}: {why}")
 
 
 def _words(error: Exception) -> str:
+    if isinstance(error, dns.tsig.PeerBadKey):
+        return "it does not know the key, or does not let it change this name"
     return (
         "no answer in time"
         if isinstance(error, dns.exception.Timeout)
@@ -134,6 +142,6 @@ async def update(zone: DnsZone, action: str, name: str, value: str) -> None:
         message.delete(f"{name}.", "TXT", f'"{value}"')
     code = (await _exchange(options["server"], message)).rcode()
     if code != dns.rcode.NOERROR:
-        raise Unavailable(
+        raise (Unavailable if code == dns.rcode.SERVFAIL else UpdateRefused)(
             f"{options['server']} answers the update of {zone.name} with {dns.rcode.to_text(code)}"
         )

@@ -142,16 +142,18 @@ class ServiceServer:
         self, request: pb.UpdateServiceImageRequest, caller: Caller
     ) -> pb.UpdateServiceImageResponse:
         present = current_revision(self._store, service := find_service(self._store, request.service_id)).spec
-        spec = changes.with_image(details.without_credentials(present), request.image)
+        spec = details.without_credentials(
+            changes.with_image(present, request.image) if request.image else present
+        )
         update = pb.UpdateServiceRequest(
             service_id=service.id,
             version=request.version,
             spec=to_message(spec, specs_pb2.ServiceSpec),
-            resolve_image=True,
+            resolve_image=bool(request.image),
             feature_level=FEATURE_LEVEL,
         )
         # Nobody reads a pipeline's warnings, and with the tag's last image it would seem to have deployed.
-        if problem := await self._specs.image_problem(update.spec, service.id):
+        if request.image and (problem := await self._specs.image_problem(update.spec, service.id)):
             raise FailedPrecondition(f"{service.name} keeps its image: {problem}")
         return pb.UpdateServiceImageResponse(warnings=(await self._update_service(update, caller)).warnings)
 

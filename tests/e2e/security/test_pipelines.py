@@ -5,6 +5,7 @@ import re
 import shutil
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,7 @@ def runner(dev: DevCluster, tmp_path: Path) -> Iterator[Elsewhere]:
     dev.covey("cluster", "client-certificate", "--deploys", "shop", "--directory", str(tmp_path / "ci"), "ci")
     yield Elsewhere(dev, tmp_path)
     dev.covey("cluster", "client-certificate", "--revoke", "ci")
+    assert "--deploys STACK" in covey(Elsewhere(dev, tmp_path), "service ls", fails=True)
     dev.sweep()
     for name in {name for each in listed(dev).values() for name in each.image.names}:
         remove_name(dev, name)
@@ -101,6 +103,16 @@ def test_every_door_is_tried(runner: Elsewhere, dev: DevCluster) -> None:
         runner, f"service update --image {dev.web}:2 foreign", fails=True
     )
     assert "keeps its image" in covey(runner, f"service update --image {dev.web}:typo shop_web", fails=True)
+
+    assert "No changes" in covey(runner, "service update shop_web")
+    dev.covey("service", "update", "-d", "--update-monitor=1h", "shop_web")
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(covey, runner, f"service update --image {dev.web}:2 shop_web", fails=True)
+        dev.until(
+            "its task", lambda: re.search(r"web:2 .*Running +Running", dev.covey("service", "ps", "shop_web"))
+        )
+        dev.covey("service", "update", "--update-monitor=100ms", f"--image={dev.web}:1", "shop_web")
+        assert "another change has replaced" in first.result()
 
     dev.covey("service", "update", "-d", "--update-canary", "1", "shop_web")
     covey(runner, f"service update --image {dev.web}:2 shop_web")

@@ -111,3 +111,12 @@ def test_the_words_of_a_provider_lose_credentials() -> None:
     (zone,) = zones("[shop.test]\nprovider = any\nauth_password = a b/c")
     said = f"refused a b/c at /a%20b/c/zones?session=short with {KEY}"
     assert without_credentials(said, zone) == "refused *** at /***/zones?*** with ***"
+
+
+@pytest.mark.parametrize(
+    ("provider", "keys"), [("rfc2136", {"server": f"{HOST}:5399"}), ("powerdns", {"auth_token": "wrong"})]
+)
+def test_a_refusal_has_written_nothing(server: NameServer, provider: str, keys: dict[str, str]) -> None:
+    failure = ask(AddRecord, server.section("shop.test", provider, **keys))
+    assert isinstance(failure, CallFailed)
+    assert failure.wrote_nothing

@@ -231,3 +231,12 @@ def test_a_record_is_removed_where_it_was_added() -> None:
     cluster.run(60)
     changes = [call.zone for _, call in cluster.calls if isinstance(call, AddRecord | RemoveRecord)]
     assert [zone and zone.provider for zone in changes] == ["any", "any", "other", "other"]
+
+
+@pytest.mark.parametrize("elect", [False, True])
+def test_a_refused_record_is_forgotten_unless_another_leader_may_have_added_it(elect: bool) -> None:
+    cluster = DnsCluster()
+    cluster.faults = dict.fromkeys((AddRecord, RemoveRecord), CallFailed("dns-provider", wrote_nothing=True))
+    cluster.route(WILDCARD)
+    cluster.run(10, elect=elect)
+    assert bool(challenge_records(cluster.tables)) == elect

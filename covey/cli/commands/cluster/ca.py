@@ -130,7 +130,7 @@ def _consequences(before: Cluster, digest: str) -> list[str]:
     ):
         lines.append(
             f"These client certificates end with step 1: {', '.join(names)}. "
-            "Issue them again: covey cluster client-certificate NAME"
+            "Issue them again, with these flags: covey cluster client-certificate NAME"
         )
     return lines
 

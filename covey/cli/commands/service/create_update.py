@@ -1,5 +1,6 @@
 """`covey service create` and `covey service update`."""
 
+import dataclasses
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -17,7 +18,7 @@ from covey.cli.service_options import create_options, env_file_option, flattened
 from covey.cli.service_urls import print_routes
 from covey.cli.show.service_convergence import ConvergeGoal
 from covey.cli.spec.apply_options import create_spec, missing_removals, update_spec
-from covey.cli.wait_for import WaitTarget, wait_for
+from covey.cli.wait_for import WaitTarget, image_of, wait_for
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.pipelines import is_pipeline, update_image
@@ -177,7 +178,7 @@ def update(host: Host, /, service: str, **options: Any) -> None:
     async def work() -> WaitTarget:
         async with connect(host) as cluster:
             asked = {name for name, value in chosen.items() if value or name not in LEFT_TO_US}
-            only_image = asked - {"detach", "quiet"} == {"image"} and is_pipeline(host)
+            only_image = asked - {"detach", "quiet"} <= {"image"} and is_pipeline(host)
             return await retry_on_conflict(lambda: _update(cluster, service, chosen, only_image))
 
     if options["planned"]:
@@ -208,18 +209,21 @@ async def _update(
     (new, notes), force = await _changed(cluster, before, chosen), "force" in chosen
     version = before.service.meta.version
     print_warnings(
-        await update_image(cluster, before.service.id, version, chosen["image"])
+        await update_image(cluster, before.service.id, version, chosen.get("image", ""))
         if only_image
         else await cluster.update_service(before.service.id, version, new, _resolves(chosen), force=force)
     )
     after = await cluster.get_service(before.service.id)
     print_notes(notes)
     echo(service)
+    image = image_of(after) if "image" in chosen else ""
     if after.revision.number == before.revision.number:
-        return _unchanged(before)
+        return dataclasses.replace(_unchanged(before), image=image)
     restarts = after.revision.restart_generation != before.revision.restart_generation
     goal = ConvergeGoal.UPDATE if restarts else ConvergeGoal.TASKS
-    return WaitTarget(before.service.id, before.service.name, goal, revision_before=before.revision.number)
+    return WaitTarget(
+        before.service.id, before.service.name, goal, revision_before=before.revision.number, image=image
+    )
 
 
 def _unchanged(before: ServiceDetail) -> WaitTarget:
