@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.client.change_feed import Changes, follow_changes
 from covey.client.cluster import ClusterClient
-from covey.client.host import Host
+from covey.client.host import Host, Staleness
 from covey.client.retry import retry_unavailable
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
@@ -121,8 +121,8 @@ class Follower:
             await cancel_and_wait(*running)
 
     async def config_data(self, config: StoredFile) -> bytes:
-        """Return the data of the newest version of a config. The read model does not have it."""
-        async with self._manager.connect(self._host) as cluster:
+        """Return the data of the newest version of a config, as fresh as the last `read`. The read model lacks it."""
+        async with self._manager.connect(Host(self._host.daemon_socket, stale=Staleness())) as cluster:
             return (await cluster.get_file(FileKind.CONFIG, config.id))[1]
 
     async def _confirm(self, earlier: "asyncio.Task[ClusterStatus] | None") -> ClusterStatus:

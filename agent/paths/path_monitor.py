@@ -50,6 +50,12 @@ class _Suspect:
             self.verdict = passed
 
 
+def _in_order(sizes: set[int]) -> list[int]:
+    """A busy link drops the end of a burst. If the larger probes came last, that would look like a small MTU."""
+    full, *between, small = sorted(sizes, reverse=True)
+    return [full, small, *between]
+
+
 class PathMonitor:
     """Call `begin_round`, send its probes, and pass those that were answered to `end_round`."""
 
@@ -77,7 +83,7 @@ class PathMonitor:
         }
         for key, suspect in self._suspects.items():
             self._sent[key] |= {size for size in suspect.sizes() if size < paths[key].mtu}
-        return [(key, size) for key, sizes in self._sent.items() for size in sorted(sizes)]
+        return [(key, size) for key, sizes in self._sent.items() for size in _in_order(sizes)]
 
     def end_round(self, answered: Collection[PathProbe]) -> None:
         """Take the answers to the probes of this round."""

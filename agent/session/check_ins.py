@@ -16,7 +16,9 @@ from .events import LeaderReached
 
 # TCP repeats an attempt to connect after a second, which is half-way between two later rounds.
 ROUND_MS_MIN = 400
-BETTER_WAY_MS = 1_500  # after the first answer, for the session to recover or the leader to answer directly
+# After the first answer, for the session to recover or the leader to answer directly. Twice the time that the answer
+# took is added, so that a slow leader is not taken for a broken path.
+BETTER_WAY_MS = 1_500
 
 
 @dataclass(slots=True)
@@ -71,6 +73,9 @@ class CheckIns:
         if self.round_at_ms is not None and now_ms >= self.round_at_ms:
             self.round_at_ms = now_ms + max(period_ms if is_large else period_ms // 4, ROUND_MS_MIN)
             self.rounds += 1
+            if self.found is not None:  # only to keep the node alive
+                self.round_at_ms = now_ms + period_ms
+                return [self.found.address]
             if not is_large:
                 return managers
             silent = (self.leader, self.relay.address if self.relay else "")
@@ -84,11 +89,10 @@ class CheckIns:
         """Take the answer to a check-in. Returns the managers to check in with now."""
         if not (self.rounds or (self.relay and way.is_direct)):
             return ()  # the session has recovered
-        self.round_at_ms = None
         if way.leader != self.leader or (way.is_direct and (self.relay or not has_session)):
             self.found, self.move_at_ms = LeaderReached(way.leader, way.leader, way.leader_id), now_ms
         elif self.found is None:
-            self.found, self.move_at_ms = way, now_ms + BETTER_WAY_MS
+            self.found, self.move_at_ms = way, now_ms + BETTER_WAY_MS + 2 * way.took_ms
             return () if way.is_direct else [way.leader]
         elif way.is_direct:
             self.found = way

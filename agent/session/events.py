@@ -62,6 +62,7 @@ class LeaderReached(Struct, frozen=True):
     address: str
     leader: str
     leader_id: str = ""
+    took_ms: int = 0
 
     @property
     def is_direct(self) -> bool:

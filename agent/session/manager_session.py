@@ -124,6 +124,7 @@ class ManagerSession:
     address: str = ""
     session_id: str = ""  # empty unless OPEN
     next_way: LeaderReached | None = None  # where to connect at `dial_at_ms`
+    is_way_proven: bool = False  # a check-in was answered by the way of this stream
     check_ins: CheckIns = field(default_factory=CheckIns)
     failures: int = 0
     dial_at_ms: int = 0
@@ -260,6 +261,8 @@ class ManagerSession:
 
     def _leader_reached(self, way: LeaderReached) -> Sequence[Effect]:
         due = self.check_ins.answered(way, self.now_ms, has_session=self.phase is SessionPhase.OPEN)
+        if self.manager_timeout_at_ms is not None:  # the session stays until it moves
+            self.manager_timeout_at_ms = max(self.manager_timeout_at_ms, self.check_ins.move_at_ms or 0)
         return (*self._check_in(due), *self._move())
 
     def _move(self) -> Sequence[Effect]:
@@ -280,7 +283,7 @@ class ManagerSession:
         has once fallen behind would serve only those who have left, for ever.
         """
         alone = len(self.managers) < 2
-        first_ms = REGISTER_TIMEOUT_MS if alone or self.check_ins.relay else limits.manager_answer_ms
+        first_ms = REGISTER_TIMEOUT_MS if alone or self.is_way_proven else limits.manager_answer_ms
         if alone or self.address == self.selector.named_leader:
             failures = self.selector.failures.get(self.address, 0)
             return doubled(first_ms, limits.leader_answer_ms_max, failures) + self.spread_ms
@@ -289,6 +292,7 @@ class ManagerSession:
 
     def _dial(self, address: str = "") -> Sequence[Effect]:
         way, self.next_way = self.next_way, None
+        self.is_way_proven = way is not None and way.leader == self.check_ins.leader
         if way is not None:
             address, self.check_ins.relay = way.address, None if way.is_direct else way
         self.address = address or self.selector.choose(self.managers, self.address, self.now_ms)

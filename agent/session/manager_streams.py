@@ -14,6 +14,7 @@ from google.protobuf.message import Message
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, PeerFault
 from covey.io import call_errors
+from covey.io.clock import now_ms
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
 from covey.model.objects import NodeDescription
 from covey.model.tables import NetworkTable, NetworkTableDelta
@@ -170,7 +171,7 @@ class ManagerStreams:
             self._spawn(self._check_in(address, session_id), f"check-in with {address}")
 
     async def _check_in(self, address: str, session_id: str) -> None:
-        request = CheckInRequest(session_id=session_id)
+        request, began_ms = CheckInRequest(session_id=session_id), now_ms()
         try:
             async with self._connect(address) as channel:
                 self._check_ins[channel] = address
@@ -180,7 +181,7 @@ class ManagerStreams:
                     )
                 finally:
                     del self._check_ins[channel]
-            self._post(LeaderReached(address, answer.leader, answer.leader_id))
+            self._post(LeaderReached(address, answer.leader, answer.leader_id, now_ms() - began_ms))
         except (CoveyError, OSError) as error:
             log.debug("no check-in with %s: %s", address, error)
         except Exception as error:  # noqa: BLE001  a check-in holds no state

@@ -114,7 +114,7 @@ async def join_tokens(host: Host) -> DockerJoinTokens:
     """Return the tokens with which hosts join. The read model does not have them."""
     async with connect(host) as cluster:
         return DockerJoinTokens(
-            await cluster.join_token(NodeRole.WORKER), await cluster.join_token(NodeRole.MANAGER)
+            *await asyncio.gather(cluster.join_token(NodeRole.WORKER), cluster.join_token(NodeRole.MANAGER))
         )
 
 

@@ -46,13 +46,22 @@ class ConnectionClosed:
 
 
 @dataclass(frozen=True, slots=True)
+class NodeSearching:
+    """A node without a session has checked in, so its agent is about to register."""
+
+    node_id: str
+
+
+@dataclass(frozen=True, slots=True)
 class NodeForgotten:
     """A node was removed from the cluster, or is known to be down."""
 
     node_id: str
 
 
-LivenessEvent = NodeHeard | NodeRegistered | NodeExpected | ConnectionClosed | NodeForgotten | LoopLagged
+LivenessEvent = (
+    NodeHeard | NodeRegistered | NodeExpected | ConnectionClosed | NodeSearching | NodeForgotten | LoopLagged
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +86,7 @@ class Liveness:
     was_late_ms: dict[str, int] = field(default_factory=dict[str, int])  # when a node was heard after a gap
     expected: set[str] = field(default_factory=set[str])
     expected_until_ms: int = 0
+    _extended: set[str] = field(default_factory=set[str])  # by `NodeSearching`, since they were last heard
     _lag_ms: int = 0  # since the last tick
     _earliest_ms: int = 0  # no deadline is earlier, so most ticks look at none
 
@@ -115,7 +125,14 @@ class Liveness:
                 self._set_deadline(
                     node_id, max(self.grace_ms, limits.agent_restart_grace_ms, self._search_ms)
                 )
+            case NodeSearching(node_id):
+                # Only once: a node that can call, but never gets a session, is of no use.
+                left_ms = self.deadline_ms.get(node_id, 0) - self.now_ms
+                if 0 < left_ms < self.grace_ms and node_id not in self._extended:
+                    self._extended.add(node_id)
+                    self._set_deadline(node_id, left_ms + self.grace_ms)
             case NodeForgotten(node_id):
+                self._extended.discard(node_id)
                 self.deadline_ms.pop(node_id, None)
                 self.heard_ms.pop(node_id, None)
                 self.was_late_ms.pop(node_id, None)
@@ -130,6 +147,7 @@ class Liveness:
         if node_id in self.deadline_ms and self._is_late(node_id):
             self.was_late_ms[node_id] = self.now_ms
         self.heard_ms[node_id] = self.now_ms
+        self._extended.discard(node_id)
         self._set_deadline(node_id, grace_ms)
 
     def _set_deadline(self, node_id: str, after_ms: int) -> None:

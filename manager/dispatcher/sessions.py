@@ -61,6 +61,7 @@ from manager.dispatcher.liveness import (
     NodeForgotten,
     NodeHeard,
     NodeRegistered,
+    NodeSearching,
     heartbeat_period_ms,
     reconnect_spread_ms,
 )
@@ -194,6 +195,8 @@ class Sessions:
             case CheckedIn(node_id, session_id):
                 if self.session_id_of(node_id) == session_id:
                     self.liveness.step(NodeHeard(node_id))
+                elif node_id not in self.by_node:
+                    self.liveness.step(NodeSearching(node_id))
                 return ()
             case ManagersChanged(managers):
                 self.managers = managers

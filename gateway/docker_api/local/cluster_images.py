@@ -21,6 +21,7 @@ from covey.io.waiting import cancel_and_wait
 from covey.model.cluster_images import ListedImage, is_pinned_name
 from covey.model.reference import Reference, parse
 from covey.wire.channel import Channel
+from covey.wire.metadata import stale_reads
 
 from ..docker_request import is_set
 from ..http_answers import HEADERS, error_line, json_line, stream_answer
@@ -46,15 +47,18 @@ async def manager_of(request: LocalRequest) -> AsyncIterator[Channel]:
         yield channel
 
 
-async def kept_images(request: LocalRequest) -> Sequence[ListedImage] | None:
-    """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's."""
+async def kept_images(request: LocalRequest, *, confirmed: bool = False) -> Sequence[ListedImage] | None:
+    """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's.
+
+    `confirmed`: the manager has already confirmed with the others, for this request, that it is up to date.
+    """
     try:
         request.host.check_manager()
     except FailedPrecondition:
         return ()
     try:
         async with asyncio.timeout(LIST_WAIT_S), open_manager(request.host) as channel:
-            return await ClusterImages(channel).list()
+            return await ClusterImages(channel.with_metadata(stale_reads()) if confirmed else channel).list()
     except (Unavailable, FailedPrecondition, TimeoutError) as error:
         log.warning(
             "%s is answered without the cluster's images: %s", request.http.path, str(error) or "no answer"

@@ -57,15 +57,16 @@ async def image_list(request: LocalRequest) -> ImageList:
         return next(iter([response.images async for response in call.responses]), ImageList())
 
 
-async def _all_images(request: LocalRequest) -> Sequence[Image]:
-    of_node, kept = await asyncio.gather(_images(request), kept_images(request))
+async def _all_images(request: LocalRequest, *, confirmed: bool = False) -> Sequence[Image]:
+    of_node, kept = await asyncio.gather(_images(request), kept_images(request, confirmed=confirmed))
     return with_cluster_images(of_node, (each.image for each in kept or ()))
 
 
 async def with_images(info: DockerInfo, request: LocalRequest) -> DockerInfo:
     """Count the images that `docker images` lists. Managers that have just failed to answer are not asked again."""
     try:
-        return replace(info, Images=len(await (_images if info.Swarm.Error else _all_images)(request)))
+        images = await (_images(request) if info.Swarm.Error else _all_images(request, confirmed=True))
+        return replace(info, Images=len(images))
     except Unavailable:  # such as on a host that is in no cluster
         return info
 

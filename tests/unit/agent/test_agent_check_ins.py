@@ -165,3 +165,16 @@ def test_a_shorter_period_holds_from_the_next_heartbeat() -> None:
     world.hear(Pace(1_000))
     world.run(10_000)
     assert (world.way(), world.check_ins) == ("m1", [])
+
+
+def test_a_slow_leader_has_more_time_before_its_session_is_left_and_for_the_next() -> None:
+    world = World()
+    number, world.cut = world.session.number, set(THREE)
+    world.run(3_000)
+    world.feed(events.LeaderReached("m2", "m1", took_ms=2_000))
+    world.cut = {"m1"}
+    world.run(5_000)
+    assert (world.way(), world.session.number) == ("m1", number)
+    world.feed(events.LeaderReached("m1", "m1", took_ms=5_000))
+    world.run(4_500)
+    assert (world.session.address, world.session.number) == ("m1", number + 1)

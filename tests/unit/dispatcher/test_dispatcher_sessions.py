@@ -460,3 +460,13 @@ def test_a_check_in_counts_only_for_the_callers_own_session(
     sessions.step(Tick(500))
     sessions.step(CheckedIn(node_id, session_id))
     assert marked_down(sessions) == [(down_ms, "n1"), (15_000, "n2")]
+
+
+def test_a_restarted_agent_that_checks_in_gets_time_to_register_but_only_once() -> None:
+    sessions, down = Sessions(two_nodes_one_service()), dict[str, int]()
+    register(sessions, "s", "n1")
+    sessions.step(SessionClosed("s"))
+    for now_ms in range(500, 40_000, 500):
+        down |= {each.node_id: now_ms for each in sessions.step(Tick(now_ms)) if isinstance(each, WriteNode)}
+        sessions.step(CheckedIn("n1", ""))
+    assert down == {"n1": 19_500, "n2": 15_000}

@@ -106,3 +106,13 @@ def test_the_remedy_names_the_port_or_the_mtu(encrypted: bool, passes: int, kind
     assert (condition.kind, condition.peer_id) == (kind, "n1")
     assert words in condition.remedy
     assert bounded([condition]) == (condition,)
+
+
+@pytest.mark.parametrize("room", range(1, 14))
+def test_a_queue_that_drops_the_end_of_each_burst_is_no_small_mtu(room: int) -> None:
+    known = paths(1)
+    monitor = settled(known)
+    play(monitor, known, lambda _, size: size < 1450)
+    for _ in range(30):
+        monitor.end_round(monitor.begin_round(known)[:room])
+        assert not verdicts(monitor)
