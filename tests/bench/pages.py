@@ -156,7 +156,7 @@ def side_by_side(run: Run) -> list[Benchmark]:
 
 def readme(run: Run, text: str, note: str) -> str:
     """Return the README's `text` with a new section "Figures"."""
-    about = f"One run, with all nodes on one machine ({run.machine})."
+    about = f"All nodes ran on one machine ({run.machine})."
     if docker := run.versions.get("Docker Engine"):
         about += f" Docker Swarm is Debian's Docker Engine {docker}, measured side by side by the same API requests."
     if nomad := run.versions.get(NOMAD):
