@@ -40,13 +40,13 @@ class _Recent:
 class _PeerTimes:
     """What was measured of one peer."""
 
-    __slots__ = ("answers_until", "longest_round_trip", "round_trips_ms", "write")
+    __slots__ = ("answers_until", "longest_round_trip", "round_trips_ms", "sampled_at", "write")
 
     def __init__(self) -> None:
         self.round_trips_ms = deque[float](maxlen=RAFT_ROUND_TRIP_SAMPLES)
         self.longest_round_trip = _Recent()
         self.write = _Recent()
-        self.answers_until = 0
+        self.answers_until = self.sampled_at = 0
 
 
 _UNMEASURED = _PeerTimes()
@@ -81,6 +81,9 @@ class RaftPace:
         times.answers_until = now + RAFT_REPORT_TICKS_MAX
         times.write.set(write_ms, now)
         samples = times.round_trips_ms
+        if samples and now - _ticks(round_trip_ms) < times.sampled_at:
+            return  # it overlaps the last one, as do all that the same outage has held up
+        times.sampled_at = now
         samples.append(round_trip_ms)
         if len(samples) == samples.maxlen and min(samples) >= times.longest_round_trip.get(now):
             times.longest_round_trip.set(min(samples), now)

@@ -17,6 +17,8 @@ SHORTEST = limits.raft_election_ticks
 
 def measure(pace: RaftPace, peer: int, round_trip_ms: float, write_ms: int = 0) -> None:
     for _ in range(RAFT_ROUND_TRIP_SAMPLES):
+        for _ in range(int(round_trip_ms / limits.raft_tick_ms)):
+            pace.tick()
         pace.measured(peer, round_trip_ms, write_ms)
 
 
@@ -43,7 +45,7 @@ def grant_pre_vote(raft: Raft) -> None:
     raft.step(VoteReply(sender=2, to=1, term=raft.state.term + 1, granted=True, pre=True))
 
 
-@pytest.mark.parametrize(("round_trip_ms", "ticks"), [(1, 16), (80, 16), (150, 30), (1e9, 200)])
+@pytest.mark.parametrize(("round_trip_ms", "ticks"), [(1, 16), (80, 16), (150, 30), (5_000, 200)])
 def test_the_timeout_follows_the_round_trip_and_returns(round_trip_ms: float, ticks: int) -> None:
     pace = RaftPace(1)
     measure(pace, 2, round_trip_ms)
@@ -54,9 +56,12 @@ def test_the_timeout_follows_the_round_trip_and_returns(round_trip_ms: float, ti
     assert pace.round_trip_ms(2) is None
 
 
-def test_one_stall_does_not_slow_the_failover() -> None:
+@pytest.mark.parametrize(("ticks", "samples"), [(60, (3_000, 1, 1, 3_000, 1)), (0, (1, 1_400, 1_100, 800))])
+def test_one_stall_or_outage_does_not_slow_the_failover(ticks: int, samples: tuple[int, ...]) -> None:
     pace = RaftPace(1)
-    for round_trip_ms in (3_000, 1, 1, 3_000, 1):
+    for round_trip_ms in samples:
+        for _ in range(ticks):
+            pace.tick()
         pace.measured(2, round_trip_ms, 0)
         assert pace.silence_ticks(2) == SHORTEST
 
