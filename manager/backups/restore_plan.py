@@ -82,6 +82,8 @@ class RestorePlan(NamedTuple):
     """For such a restore: the volumes and host paths that the `original` uses."""
     touched: Collection[str] = ()
     """For such a restore: the volumes and host paths that it may write to."""
+    owner: str = ""
+    """For a sidecar: its owner, through which clients reach it even while it is unloaded."""
 
 
 def plan_restore(
@@ -99,10 +101,8 @@ def plan_restore(
     place = node.id if is_global_place(target.slot.place) else target.slot.place
     mounts = mounts_on(target.spec, place, node) if target.service else {}
     found = _by_path(view, original, target, files, mounts) if into else _by_name(view, target, files, mounts)
-    there, spec = (
-        target_at(view, target.name, target.service, place),
-        _as_dumped(target.spec, dump, is_own=not into),
-    )
+    there = target_at(view, target.name, target.service, place)
+    spec = _as_dumped(target.spec, dump, is_own=not into)
     dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
     is_spare = any(each.id != node.id for each in there.nodes_in_use(view))
     volumes = [
@@ -128,6 +128,7 @@ def plan_restore(
         service=target.name,
         database="" if command or dump is None else spec.backup_database,
         ends_load=not dumped or any(each.is_dumped for each in volumes),
+        owner=spec.task.network_of,
     )
     if into:
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)

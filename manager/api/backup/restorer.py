@@ -130,9 +130,8 @@ class Restorer:
                 for step in steps:
                     yield step
             await self._store.update(lambda draft: start_service(draft, plan.service_id))
-            yield pb.BackupProgress(
-                note=f"waiting for {slot} to run on {self._there}; it gets no clients yet"
-            )
+            clients = "" if plan.owner else "; it gets no clients yet"
+            yield pb.BackupProgress(note=f"waiting for {slot} to run on {self._there}{clients}")
             task = await self._wait_for_task()
             yield pb.BackupProgress(note=f"loading the dump of {time_text(dump.backup)} into {slot}")
             is_changed = True
@@ -148,8 +147,9 @@ class Restorer:
                 await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
                 raise
             first, newline, said = str(error).partition("\n")
+            clients = f"still gets clients through {plan.owner}" if plan.owner else "gets no clients now"
             raise FailedPrecondition(
-                f"{first}. {slot} gets no clients now. To try again: `covey service stop {plan.service}`, then restore "
+                f"{first}. {slot} {clients}. To try again: `covey service stop {plan.service}`, then restore "
                 f"with --force; to go on with what it has, or with the files that `covey volume revert` brings back: "
                 f"`covey service start --empty {plan.service}`, which deletes nothing{newline}{said}"
             ) from error
