@@ -67,6 +67,7 @@ PARTS: Mapping[str, str] = {
     **dict.fromkeys(("bind-propagation", "bind-recursive", "tmpfs-mode", "tmpfs-size"), "volumes tmpfs"),
     **dict.fromkeys(("volume-driver", "volume-label", "volume-opt", "volume-subpath"), "volumes"),
     **dict.fromkeys(("subnet", "gateway", "ip-range", "aux-address"), "ipam/config"),
+    **dict.fromkeys(("ip", "ip6"), "networks"),
     "log-opt": "logging",
     "published-address": "ports",
 }
