@@ -82,5 +82,5 @@ class KeptCollector:
             if all(each.task_id == id for each in (await volume_users(self._node)).get(name, ())):
                 with suppress(NotFound, Conflict):  # somebody has removed it, or begun to use it
                     await runtime.volumes.remove(name, uses)
-        if await runtime.kept.discard(id, set_aside=id in self._forgotten and not kept.owner.is_temporary):
-            self._node.events.removed(id)
+        set_aside = id in self._forgotten and not kept.owner.is_temporary
+        await runtime.kept.discard(id, self._node.events.removed, set_aside=set_aside)

@@ -334,10 +334,10 @@ class KeptFiles(Protocol):
         """As `Runtime.changes`."""
         ...
 
-    async def discard(self, owner_id: str, *, set_aside: bool = False) -> bool:
+    async def discard(self, owner_id: str, gone: Callable[[str], None], *, set_aside: bool = False) -> None:
         """Delete the layer and the logs, or leave them for people. Volumes stay.
 
-        Returns False, and does nothing, while it has a container.
+        Calls `gone` as the owner leaves `containers`, since deleting can be slow. Does nothing while it has a container.
         """
         ...
 

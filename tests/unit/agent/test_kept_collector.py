@@ -23,12 +23,16 @@ def test_files_without_a_task(tmp_path: Path, epoch: int, copies: int) -> None:
         runtime.kept = KeptStore(tmp_path / "kept", {}, runtime.volumes)
         await runtime.kept.open()
         node = SimpleNamespace(runtime=runtime, tasks=SimpleNamespace(records={}), events=NodeEvents())
+        node.events.learn("db", {})
         collector = KeptCollector(node, 1)
         collector.notify()
         running = asyncio.create_task(collector.run())
         await asyncio.sleep(0)
         assert list(runtime.kept.containers) == ["db"], "no manager has spoken yet"
         collector.note_assignments(Assignments(full=True, version=ClusterVersion(epoch, 1)))
+        await asyncio.sleep(0)
+        assert not runtime.kept.containers
+        assert (await anext(node.events.watch(1))).action == "destroy", "whoever sees it gone finds the event"
         await wait_until_async("the files to go", lambda: not any((tmp_path / "kept").iterdir()))
         await cancel_and_wait(running)
 

@@ -12,7 +12,7 @@ import shutil
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager
 from pathlib import Path
 
@@ -268,11 +268,11 @@ class KeptStore:
         record = self._get(owner_id)
         return await asyncio.to_thread(layer_changes, self._upper(record), record.notes.layers)
 
-    async def discard(self, owner_id: str, *, set_aside: bool = False) -> bool:
+    async def discard(self, owner_id: str, gone: Callable[[str], None], *, set_aside: bool = False) -> None:
         """See `KeptFiles.discard`."""
         hidden = self._directory / f".{owner_id}-{time.time_ns()}"
         if self._handles_of(owner_id):
-            return False
+            return
         if set_aside:
             hidden = Path(tempfile.mkdtemp(prefix="kept.left-", dir=self._directory.parent), owner_id)
             _log.warning(
@@ -282,9 +282,9 @@ class KeptStore:
             (self._directory / owner_id).rename(hidden)
         for by_owner in (self._records, self.containers, self._writing, self._moving, self._saving):
             by_owner.pop(owner_id, None)
+        gone(owner_id)
         if hidden.exists() and not set_aside:
             await asyncio.to_thread(shutil.rmtree, hidden)
-        return True
 
 
 def _write(directory: Path, record: _KeptRecord) -> None:
