@@ -45,7 +45,7 @@ bench: setup  ## measure, and write performance.md and the README's figures (as 
 		status=$$?; $(BIN)/python docs/reference/generate.py && exit $$status
 
 campaign: setup  ## the fixed cases that make test leaves out, and the longer forms of its own (as root)
-	@$(LONG) $(PYTEST) $(SIDE_BY_SIDE) -n 3 -m "(campaign or longer or hypothesis) and not faults and not overload" $(call tests,shape unit properties scenarios sim integration e2e)
+	@$(LONG) $(PYTEST) $(SIDE_BY_SIDE) -n 3 --junit-xml=build/campaign.xml -m "(campaign or longer or hypothesis) and not faults and not overload" $(call tests,shape unit properties scenarios sim integration e2e)
 
 faults: setup  ## faults at random on real clusters (as root); COVEY_FAULTS_PERCENT=n shortens them, COVEY_E2E_SEED=n repeats them
 	@$(LONG) $(PYTEST) -s -m faults tests/e2e

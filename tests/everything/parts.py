@@ -31,15 +31,16 @@ def everything(seed: int) -> list[Stage]:
     """Every fixed case, and a short run of each search.
 
     Tests of clusters mostly wait, so those that compute run beside them. `test` and `overload` fill two cores alone.
+    They come last: CI runs `test` on each commit, so a failure is more likely in the others.
     """
     faults = Part("faults", {"COVEY_E2E_SEED": seed, "COVEY_FAULTS_PERCENT": 15})
     soak = Part("soak", {"COVEY_E2E_SEED": seed, "COVEY_SOAK_MINUTES": 0})
     fuzz = Part("fuzz", {"COVEY_E2E_SEED": seed, "COVEY_FUZZ_SECONDS": 20})
     return [
-        [[Part("test")]],
-        [[Part("overload")]],
         [[Part("campaign")], [Part("newest"), fuzz, faults, Part("clients")], [_sim(seed, 100)]],
         [[soak]],
+        [[Part("overload")]],
+        [[Part("test")]],
     ]
 
 
