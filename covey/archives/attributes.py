@@ -1,11 +1,14 @@
 """Reads and sets extended attributes. ACLs and the capabilities of programs are among them.
 
-A file is a descriptor, or a path from `path_of` for one that cannot be opened.
+A file is a descriptor, or a path from `path_of` for one that cannot be opened. Python has these calls only on Linux;
+elsewhere, files count as having no attributes.
 """
 
 import errno
 import os
 from contextlib import suppress
+
+from covey.io.linux import is_linux
 
 CAPABILITIES = "security.capability"
 _OF_HOST = ("security.selinux", "trusted.overlay.")  # they belong to the host, not to the files
@@ -27,7 +30,7 @@ def is_portable(name: str) -> bool:
 def names(file: int | str) -> list[str]:
     """Return the names of a file's attributes in order; none on a file system that has no attributes."""
     try:
-        return sorted(os.listxattr(file))
+        return sorted(os.listxattr(file)) if is_linux() else []
     except OSError as error:
         if error.errno != errno.ENOTSUP:
             raise

@@ -45,5 +45,9 @@ def _fault(words: str, number: int) -> CoveyError:
             return NotFound(f"{words}; check the path")
         case errno.ENOTDIR | errno.EISDIR | errno.ENOTEMPTY | errno.EEXIST | errno.ELOOP | errno.ENAMETOOLONG:
             return FailedPrecondition(f"{words}; check the path")
+        case errno.EILSEQ:
+            return FailedPrecondition(
+                f"{words}; this file system takes only names in UTF-8, so rename the file"
+            )
         case _:
             return Unavailable(words)

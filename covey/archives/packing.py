@@ -9,11 +9,13 @@ from dataclasses import dataclass, field
 
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.linux import is_linux
 from covey.io.rooted_paths import is_of_kernel, mount_id
 
 from . import attributes
 from .entry import ArchivedKind, ArchiveEntry, padding, shown
 from .faults import GONE, naming
+from .places import FilePlace, UnopenedFile, close_place, open_for_reading, open_place, place_status
 from .tar_headers import END, header
 
 ARCHIVE_READ_BYTES = 512 * 1024  # read from a file, or collected from small ones, before it is sent
@@ -42,7 +44,7 @@ class _OpenFolder:
 
 @dataclass(slots=True)
 class Packing:
-    """Packs what `place` is open for (with O_PATH is enough), under `name`.
+    """Packs what `place` is open for (see `open_place`), under `name`.
 
     With `sparse`, holes of files are left out, which some programs cannot read. With `one_mount`, so is what is mounted
     below. Sockets are always left out, the content of /proc and the like, and files that are gone before their turn, and
@@ -53,7 +55,7 @@ class Packing:
     packed as it is, the archive stops there, without its end marker.
     """
 
-    place: int
+    place: FilePlace
     name: bytes
     sparse: bool = True
     one_mount: bool = False
@@ -80,11 +82,11 @@ class Packing:
                 if self.without and os.fsdecode(path.removeprefix(stack[0].path)) in self.without:
                     continue
                 place = self._open(name, stack[-1].fd, path)
-                if place >= 0:
+                if place is not None:
                     try:
                         yield from self._item(place, path, stack)
                     finally:
-                        os.close(place)
+                        close_place(place)
             yield END
         finally:
             for each in stack:
@@ -103,25 +105,25 @@ class Packing:
             for each in stack:
                 _close(each)
 
-    def _open(self, name: str, folder: int, path: bytes) -> int:
-        """Open a file for its status only, as opening a device or a fifo can do something. Return -1 if it is gone."""
+    def _open(self, name: str, folder: int, path: bytes) -> FilePlace | None:
+        """Open a file for its status only, as opening a device or a fifo can do something. Return None if it is gone."""
         if self.exact and len(path) > _PATH_BYTES_MAX:
             raise FailedPrecondition(
                 f"the path {shown(path[:100])}... has more than {_PATH_BYTES_MAX} bytes; move that file higher up"
             )
         with naming("read", path):
             try:
-                return os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
+                return open_place(name, folder)
             except OSError as error:
                 # A file server also says ESTALE of all files when it has lost its export.
                 if error.errno in ((errno.ENOENT,) if self.exact else GONE):
-                    return -1
+                    return None
                 raise
 
-    def _item(self, place: int, path: bytes, stack: list[_OpenFolder]) -> Iterator[bytes]:
+    def _item(self, place: FilePlace, path: bytes, stack: list[_OpenFolder]) -> Iterator[bytes]:
         """Yield one entry with its data. If it is a folder, put it on the stack."""
         with naming("read", path):
-            status = os.fstat(place)
+            status = place_status(place)
             kind = _KINDS.get(stat.S_IFMT(status.st_mode))
             if kind is None:
                 return
@@ -134,17 +136,20 @@ class Packing:
                     entry.kind, entry.target = ArchivedKind.HARD_LINK, first
                     yield header(entry)
                     return
-            if kind is ArchivedKind.FILE:
+            if isinstance(place, UnopenedFile):
+                entry.target = place.target
+            elif kind is ArchivedKind.FILE:
                 if not self._is_left_out(place, is_other_device=False):
                     yield from self._file(place, entry, status)
                 return
-            if kind is ArchivedKind.FOLDER:
+            elif kind is ArchivedKind.FOLDER:
                 self._enter(place, entry, status.st_dev, stack)
-            elif self.exact:
-                entry.attributes = attributes.read_all(attributes.path_of(place))
-            if kind is ArchivedKind.SYMBOLIC_LINK:
-                entry.target = os.readlink(b"", dir_fd=place)
-            elif kind in (ArchivedKind.CHARACTER_DEVICE, ArchivedKind.BLOCK_DEVICE):
+            else:
+                if self.exact:
+                    entry.attributes = attributes.read_all(attributes.path_of(place))
+                if kind is ArchivedKind.SYMBOLIC_LINK:
+                    entry.target = os.readlink(b"", dir_fd=place)
+            if kind in (ArchivedKind.CHARACTER_DEVICE, ArchivedKind.BLOCK_DEVICE):
                 entry.device = os.major(status.st_rdev), os.minor(status.st_rdev)
             yield header(entry)
 
@@ -157,7 +162,7 @@ class Packing:
         entry.name += b"/"
         if stack and self._is_left_out(place, device != stack[-1].device):
             return
-        folder = os.open(attributes.path_of(place), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        folder = open_for_reading(place)
         stack.append(_OpenFolder(folder, entry.name, device, self._names(folder, entry.name)))
         entry.attributes = self._attributes(folder)
 
@@ -174,12 +179,12 @@ class Packing:
 
     def _is_left_out(self, place: int, is_other_device: bool) -> bool:
         """Return whether the content of a folder is left out, or a file."""
-        if self.one_mount and mount_id(place) != mount_id(self.place):
+        if self.one_mount and isinstance(self.place, int) and mount_id(place) != mount_id(self.place):
             return True
         return is_other_device and is_of_kernel(place)
 
     def _file(self, place: int, entry: ArchiveEntry, status: os.stat_result) -> Iterator[bytes]:
-        file = os.open(attributes.path_of(place), os.O_RDONLY | os.O_CLOEXEC)
+        file = open_for_reading(place)
         try:
             entry.size, entry.attributes = status.st_size, self._attributes(file)
             if self.exact:  # the number of blocks can hide small holes
@@ -220,13 +225,13 @@ def pack_listed(files: Iterable[tuple[str, str]]) -> Generator[bytes, None, None
     for path, name in files:
         with naming("read", os.fsencode(path)):
             try:
-                place = os.open(path, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC)
+                place = open_place(path)
             except (FileNotFoundError, NotADirectoryError):
                 continue
         try:
             yield from Packing(place, os.fsencode(name), exact=True).own_entry()
         finally:
-            os.close(place)
+            close_place(place)
     yield END
 
 
@@ -251,6 +256,8 @@ def _close(folder: _OpenFolder) -> None:
 
 def _data_pieces(file: int, size: int, most: int) -> list[tuple[int, int]] | None:
     """Return where a file has data: offsets and lengths. None if there are too many, or the file system does not tell."""
+    if not is_linux():  # a wrong answer would lose data, and only those of Linux are tested
+        return None
     found, end = list[tuple[int, int]](), 0
     while end < size and len(found) < most - 1:
         try:

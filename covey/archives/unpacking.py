@@ -10,12 +10,15 @@ import os
 import stat
 import time
 from collections import Counter
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.io.rooted_paths import mount_id, open_below
+from covey.io.linux import is_linux
+from covey.io.rooted_paths import mount_id, open_below, open_folder_below
 
 from . import attributes
 from .compression import Decompression
@@ -40,10 +43,10 @@ class UnpackRules:
     - `keep_kinds`: refuse to replace a folder by something else, and the other way round.
     - `keep_owners`: files belong to whom the archive says. Else to `owner`, or without one, to us.
     - `inherit_owners`: without these, a file keeps the owner of the one that it replaces, or gets that of its folder.
-    - `privileged`: make devices and programs with setuid. Else the former are left out.
+    - `privileged`: make devices and programs with setuid. Else the former are left out, as always without Linux.
     - `exact`: the folder becomes the copy of a volume. It gets the owner, mode and time of the entry `.`, and every file
       all of its extended attributes. The archive must be whole (see `TarReader`), and name no file by an absolute path
-      or through a symbolic link.
+      or through a symbolic link. It needs Linux.
     """
 
     keep_kinds: bool = True
@@ -72,7 +75,7 @@ class Unpacking:
             tuple[PathParts, ArchiveEntry]
         ]()  # folders that get their mode and time when all is in them
         with naming("open", folder):
-            self._parent: tuple[PathParts, int] = ((), self._open((), os.O_PATH))
+            self._parent: tuple[PathParts, int] = ((), self._open(()))
         self.left_out = list[str]()
         self.refused_attributes = Counter[str]()
         self._times = dict[PathParts, tuple[int, int]]()  # of folders that an exact archive may return to
@@ -107,7 +110,7 @@ class Unpacking:
         if self._steps is not None:
             self._steps.close()
         with suppress(OSError):
-            top = self._open((), os.O_PATH)
+            top = self._open(())
             for name in self._staged.values():
                 with suppress(OSError):
                     _remove_tree(top, name)
@@ -156,11 +159,14 @@ class Unpacking:
             elif entry.kind is ArchivedKind.SYMBOLIC_LINK:
                 os.symlink(entry.target, name, dir_fd=parent)
                 self._describe_special(parent, name, entry)
-            elif entry.kind is not ArchivedKind.FIFO and not self._rules.privileged:
-                self.left_out.append(shown(entry.name))
-            else:
+            elif is_linux() and (entry.kind is ArchivedKind.FIFO or self._rules.privileged):
                 os.mknod(name, _SPECIAL[entry.kind] | 0o600, os.makedev(*entry.device), dir_fd=parent)
                 self._describe_special(parent, name, entry)
+            elif entry.kind is ArchivedKind.FIFO and os.mkfifo in os.supports_dir_fd:  # since macOS 13
+                os.mkfifo(name, 0o600, dir_fd=parent)
+                self._describe_special(parent, name, entry)
+            else:
+                self.left_out.append(shown(entry.name))
 
     def _file(self, parent: int, parts: PathParts, entry: ArchiveEntry) -> Steps[None]:
         """Write a file. Unless the archive is exact, it has another name until it is complete."""
@@ -202,18 +208,12 @@ class Unpacking:
 
     def _describe(self, file: int | str, entry: ArchiveEntry) -> None:
         """Set a file's owner, mode, attributes and time, in this order, as each can clear what follows."""
-        if owner := self._owner(entry):
-            try:
-                os.chown(file, *owner)
-            except PermissionError:
-                if os.geteuid() == 0:
-                    raise
-                # Only root can change a file's owner; `cp --archive` ignores that failure, too.
+        self._set_owner(entry, partial(os.chown, file))
         if entry.kind is not ArchivedKind.SYMBOLIC_LINK:
             kept = _FOLDER_PERMISSIONS if entry.kind is ArchivedKind.FOLDER else _PERMISSIONS
             os.chmod(file, entry.mode if self._rules.privileged else entry.mode & kept)
         if not self._rules.exact:
-            for name, value in entry.attributes.items():
+            for name, value in entry.attributes.items() if is_linux() else ():
                 if attributes.is_portable(name) and (
                     name != attributes.CAPABILITIES or self._rules.privileged
                 ):
@@ -225,14 +225,25 @@ class Unpacking:
 
     def _describe_special(self, parent: int, name: bytes, entry: ArchiveEntry) -> None:
         """Describe a symbolic link, fifo or device. A link that somebody has put in its place is not followed."""
-        place = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
+        if entry.kind is ArchivedKind.SYMBOLIC_LINK and not is_linux():
+            self._set_owner(entry, partial(os.chown, name, dir_fd=parent, follow_symlinks=False))
+            os.utime(name, ns=entry.times, dir_fd=parent, follow_symlinks=False)
+            return
+        access = os.O_PATH if is_linux() else os.O_RDONLY | os.O_NONBLOCK
+        place = os.open(name, access | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
         try:
-            self._describe(attributes.path_of(place), entry)
+            self._describe(attributes.path_of(place) if is_linux() else place, entry)
         finally:
             os.close(place)
 
-    def _owner(self, entry: ArchiveEntry) -> tuple[int, int] | None:
-        return (entry.uid, entry.gid) if self._rules.keep_owners else self._rules.owner
+    def _set_owner(self, entry: ArchiveEntry, chown: Callable[[int, int], None]) -> None:
+        if owner := (entry.uid, entry.gid) if self._rules.keep_owners else self._rules.owner:
+            try:
+                chown(*owner)
+            except PermissionError:
+                if os.geteuid() == 0:
+                    raise
+                # Only root can change a file's owner; `cp --archive` ignores that failure, too.
 
     def _inherit_owner(self, parent: int, new: bytes, earlier: bytes) -> None:
         if self._rules.inherit_owners:
@@ -246,7 +257,7 @@ class Unpacking:
         """Make a hard link to a file that the archive had before."""
         if not target:
             raise InvalidArgument("the archive has a link to nothing; make it again")
-        folder = self._open(target[:-1], os.O_PATH)
+        folder = self._open(target[:-1])
         try:
             real = self._real(target)[-1]
             os.link(real, name, src_dir_fd=folder, dst_dir_fd=parent, follow_symlinks=False)
@@ -293,12 +304,12 @@ class Unpacking:
             return self._parent[1]
         with naming("open", self._shown(parts)):
             try:
-                folder = self._open(parts, os.O_PATH)
+                folder = self._open(parts)
             except FileNotFoundError:
                 if not parts:
                     raise
                 self._make_missing(parts)
-                folder = self._open(parts, os.O_PATH)
+                folder = self._open(parts)
         if self._parent[1] >= 0:
             os.close(self._parent[1])
         self._parent = (parts, folder)
@@ -317,16 +328,20 @@ class Unpacking:
 
     def _is_missing(self, parts: PathParts) -> bool:
         try:
-            os.close(self._open(parts, os.O_PATH))
+            os.close(self._open(parts))
         except FileNotFoundError:
             return True
         return False
 
-    def _open(self, parts: PathParts, flags: int) -> int:
+    def _open(self, parts: PathParts, *, readable: bool = False) -> int:
         path = b"/".join((self._folder or b".", *self._real(parts)))
         try:
-            return open_below(self._root, path, flags | os.O_DIRECTORY, follow_links=not self._rules.exact)
+            return open_folder_below(self._root, path, readable=readable, follow_links=not self._rules.exact)
         except OSError as error:
+            if error.errno == errno.EXDEV and not is_linux():
+                raise InvalidArgument(
+                    f"cannot open {shown(self._shown(parts))}: {error.strerror}; remove the link, or copy without it"
+                ) from None
             if error.errno != errno.ELOOP or not self._rules.exact:
                 raise
             raise InvalidArgument(
@@ -344,7 +359,7 @@ class Unpacking:
         while self._entered and (parts is None or self._entered[-1][0] != parts[: len(self._entered[-1][0])]):
             folder, entry = self._entered.pop()
             with naming("write", self._shown(folder)):
-                file = self._open(folder, os.O_RDONLY)
+                file = self._open(folder, readable=True)
                 try:
                     self._describe(file, entry)
                 finally:
@@ -399,6 +414,7 @@ def remove_below(root: int, path: bytes) -> None:
 def _remove_tree(parent: int, name: bytes) -> None:
     """Remove a file, or a folder with all in it. Before Python 3.12, `shutil.rmtree` fails on one that is deep."""
     opened = [(parent, b"", [name])]  # folders within each other: descriptor, name, and what is left in it
+    is_folder = IsADirectoryError if is_linux() else PermissionError  # what unlink(2) says of a folder
     try:
         while (left := opened[-1][2]) or len(opened) > 1:
             folder = opened[-1][0]
@@ -410,7 +426,7 @@ def _remove_tree(parent: int, name: bytes) -> None:
             name = left.pop()
             try:
                 os.unlink(name, dir_fd=folder)
-            except IsADirectoryError:
+            except is_folder:
                 flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
                 opened.append((os.open(name, flags, dir_fd=folder), name, []))
                 opened[-1][2].extend(map(os.fsencode, os.listdir(opened[-1][0])))
@@ -421,6 +437,8 @@ def _remove_tree(parent: int, name: bytes) -> None:
 
 def _require_no_mount(parent: int, name: bytes) -> None:
     """Raise OSError for a mount point. The kernel checks only our namespace, and would detach a container's mount."""
+    if not is_linux():
+        return
     place = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)
     try:
         if mount_id(place) != mount_id(parent):

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from covey.errors import FailedPrecondition, InvalidArgument, PermissionDenied, Unavailable
+from covey.io.linux import is_linux
 
 if TYPE_CHECKING:
     from .remote_address import RemoteAddress
@@ -93,6 +94,11 @@ class Host:
     def check_daemon(self) -> None:
         """Raise Unavailable or PermissionDenied, with the remedy, unless coveyd accepts connections."""
         if not _listens(self.daemon_socket):
+            if not is_linux():
+                raise Unavailable(
+                    "a node needs Linux, so this machine cannot be one; name a Linux host for the command to act on: "
+                    "export COVEY_HOST=ssh://root@HOST"
+                )
             raise Unavailable(
                 f"coveyd is not running at {self.daemon_socket}; start it (systemctl start coveyd, or covey dev up), "
                 "or set COVEY_HOST to the socket of another coveyd"

@@ -15,7 +15,7 @@ from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, gettempdirb
 
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
@@ -26,6 +26,7 @@ from .remote_address import RemoteAddress
 from .ssh_logins import SSH_FAILED, note_failed_login, pause_after_failed_login, sharing_options
 
 _TUNNEL_READ_BYTES = 64 * 1024
+_SOCKET_PARENT_BYTES_MAX = 70  # the whole path of a socket has at most 104 bytes on macOS, and 108 on Linux
 _SSH_END_TIMEOUT_S = 5.0  # a ProxyCommand can outlive ssh, and keep its pipes open
 
 READY = b"covey: connected\n"
@@ -149,7 +150,8 @@ async def _tunnel(address: RemoteAddress, process: str, *, sudo: bool) -> AsyncI
             server.close()
             joined.append(asyncio.create_task(join_streams((reader, writer), far)))
 
-        with TemporaryDirectory(prefix="covey-ssh-") as directory:
+        fits = len(gettempdirb()) <= _SOCKET_PARENT_BYTES_MAX
+        with TemporaryDirectory(prefix="covey-ssh-", dir=None if fits else "/tmp") as directory:  # noqa: S108
             path = Path(directory) / "socket"
             server = await asyncio.start_unix_server(accept, path)
             try:

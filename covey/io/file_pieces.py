@@ -2,23 +2,20 @@
 
 import asyncio
 import os
-import stat
 from collections.abc import AsyncIterator
-from contextlib import suppress
 
 from covey import limits
 from covey.errors import InvalidArgument
 
-from .process import wait_readable
+from .standard_streams import wait_ready
 
 
 async def read_pieces(fd: int, size: int = limits.archive_message_bytes) -> AsyncIterator[bytes]:
     """Yield all that can be read from a descriptor, at most `size` bytes at a time."""
-    is_file = stat.S_ISREG(os.fstat(fd).st_mode)
     while True:
-        if not is_file:  # a thread that waits for input would keep the command from ending
-            with suppress(PermissionError):  # epoll refuses what never waits, such as /dev/null
-                await wait_readable(fd)
+        await wait_ready(
+            fd, writing=False
+        )  # a thread that waits for input would keep the command from ending
         try:
             piece = await asyncio.to_thread(os.read, fd, size)
         except OSError as error:

@@ -42,7 +42,7 @@ def system_name() -> str:
     try:
         return platform.freedesktop_os_release().get("PRETTY_NAME", "Linux")
     except OSError:
-        return "Linux"
+        return platform.system()
 
 
 def _system(run: Path) -> Iterator[str]:

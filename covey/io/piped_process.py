@@ -5,11 +5,13 @@ import fcntl
 import os
 import signal
 import subprocess
+import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from covey import limits
 
+from .linux import is_linux
 from .process import wait_ended, wait_readable
 from .syscalls import memfd_create
 from .waiting import within
@@ -23,7 +25,7 @@ class PipedProcess:
     def __init__(
         self, argv: Sequence[str], *, stdin: int, stdout: int, env: Mapping[str, str] | None = None
     ) -> None:
-        self._errors = memfd_create("stderr")
+        self._errors = _unnamed_file()
         try:
             self._child = subprocess.Popen(
                 argv, stdin=stdin, stdout=stdout, stderr=self._errors, env=env, start_new_session=True
@@ -34,8 +36,9 @@ class PipedProcess:
         self._pipes = [pipe for pipe in (self._child.stdin, self._child.stdout) if pipe is not None]
         for pipe in self._pipes:
             os.set_blocking(pipe.fileno(), False)
-            with suppress(PermissionError):  # a user other than root has a quota for pipes
-                fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, PIECE_BYTES)
+            if is_linux():
+                with suppress(PermissionError):  # a user other than root has a quota for pipes
+                    fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, PIECE_BYTES)
 
     async def read(self) -> bytes:
         """Return what it writes next; nothing at the end."""
@@ -82,6 +85,13 @@ class PipedProcess:
             os.close(self._errors)
         if self._child.returncode is None and first != signal.SIGKILL:
             await within(grace_s, self.wait())
+
+
+def _unnamed_file() -> int:
+    if is_linux():
+        return memfd_create("stderr")  # which also works on a full disk
+    with tempfile.TemporaryFile() as file:
+        return os.dup(file.fileno())
 
 
 async def _wait_writable(fd: int) -> None:

@@ -20,9 +20,11 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import Unavailable
+from covey.io.linux import is_linux
 from covey.io.syscalls import memfd_create, pidfd_open
 
 _LOOKS_PER_TIMEOUT = 30  # at a program's progress
+_EXIT_PERIOD_S = 0.02  # between checks whether a child has ended, where there is no pidfd
 _PLACES = ":".join(
     (
         "/usr/local/sbin",
@@ -67,9 +69,10 @@ class ProcessTimeout(Unavailable):
 def find_program(name: str) -> str | None:
     """Return the absolute path of a program, which is searched in the usual directories, not in PATH.
 
-    This is done each time, because packages are installed and programs move while we run.
+    This is done each time, because packages are installed and programs move while we run. Without Linux, this is no
+    node, and the user's PATH counts.
     """
-    return shutil.which(name, path=_PLACES)
+    return shutil.which(name, path=_PLACES if is_linux() else None)
 
 
 def require_program(name: str, package: str) -> str:
@@ -191,6 +194,10 @@ def process_with_socket(sockets: Container[str]) -> int:
 
 async def wait_ended(child: "subprocess.Popen[bytes]") -> int:
     """Wait until a child process ends, reap it and return its exit code."""
+    if not is_linux():
+        while child.poll() is None:  # noqa: ASYNC110  no event announces it
+            await asyncio.sleep(_EXIT_PERIOD_S)
+        return child.wait()
     try:
         pidfd = open_pidfd(child.pid)
     except ProcessLookupError:  # it has been reaped already

@@ -2,12 +2,17 @@
 
 openat2(2) with RESOLVE_IN_ROOT lets the kernel ensure that, without the races of a check before. Neither Python nor
 libc has a wrapper for it, so it is called by its number, which is the same on every architecture.
+
+Other systems have no such call. There, `open_folder_below` walks the path itself, and refuses a link that leads outside.
 """
 
 import ctypes
 import errno
 import os
+import stat
 import sys
+
+from .linux import is_linux
 
 _SYS_OPENAT2 = 437
 _RESOLVE_IN_ROOT = 0x10
@@ -17,6 +22,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 # The kernel refuses a path with `..` if anything on the host was renamed or mounted meanwhile. On a busy host that is one
 # attempt in ten.
 _TRIES = 1_000
+_LINKS_MAX = 40  # in one path, as on Linux
 
 
 # Of linux/magic.h: proc, sysfs, cgroup, cgroup2, devpts, mqueue, debugfs, tracefs, securityfs, pstore, bpf, configfs.
@@ -66,6 +72,48 @@ def open_below(root: int, path: str | bytes, flags: int, *, follow_links: bool =
     raise OSError(number, os.strerror(number), path)
 
 
+def folder_flags(*, readable: bool = False) -> int:
+    """Return the flags that open a folder. On Linux, one that need not be `readable` needs no permission to read."""
+    return (os.O_PATH if is_linux() and not readable else os.O_RDONLY) | os.O_DIRECTORY | os.O_CLOEXEC
+
+
+def open_folder_below(root: int, path: bytes, *, readable: bool = False, follow_links: bool = True) -> int:
+    """Like `open_below`, for a folder, on any system. Without Linux, a link that leads outside gives EXDEV."""
+    if is_linux():
+        return open_below(root, path, folder_flags(readable=readable), follow_links=follow_links)
+    return _walk_below(root, path, _LINKS_MAX if follow_links else 0)
+
+
+def _walk_below(root: int, path: bytes, links_left: int) -> int:
+    """Open a folder one name at a time. The kernel never follows a link, and never sees `..`.
+
+    No names are compared, so it does not matter which of them the file system takes for the same, such as `a` and `A`.
+    """
+    outside = OSError(errno.EXDEV, "a symbolic link leads outside the destination", path)
+    opened, left = [os.dup(root)], path.split(b"/")[::-1]
+    try:
+        while left:
+            name = left.pop()
+            if name in (b"", b"."):
+                continue
+            if name == b"..":
+                if len(opened) == 1:
+                    raise outside
+                os.close(opened.pop())
+            elif stat.S_ISLNK(os.stat(name, dir_fd=opened[-1], follow_symlinks=False).st_mode):
+                if (links_left := links_left - 1) < 0:
+                    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)
+                if (target := os.readlink(name, dir_fd=opened[-1])).startswith(b"/"):
+                    raise outside
+                left += target.split(b"/")[::-1]
+            else:
+                opened.append(os.open(name, folder_flags() | os.O_NOFOLLOW, dir_fd=opened[-1]))
+        return opened.pop()
+    finally:
+        for each in opened:
+            os.close(each)
+
+
 def mount_id(file: int) -> bytes:
     """Return the id of the mount that an open file is on. Bind mounts have their own, unlike device numbers."""
     with open(f"/proc/self/fdinfo/{file}", "rb") as about:
@@ -74,6 +122,8 @@ def mount_id(file: int) -> bytes:
 
 def is_of_kernel(file: int) -> bool:
     """Return whether an open file shows the kernel's state, as in /proc, and is on no disk."""
+    if not is_linux():
+        return False
     buffer = ctypes.create_string_buffer(256)  # struct statfs begins with the type
     size = ctypes.sizeof(ctypes.c_long)
     return (

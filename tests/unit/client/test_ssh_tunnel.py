@@ -35,3 +35,20 @@ def test_a_tunnel_ends_with_its_pipes_closed(
         assert pipes() <= before
 
     asyncio.run(use())
+
+
+def test_a_temporary_folder_may_be_too_long_for_a_socket(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ssh, folder = tmp_path / "ssh", tmp_path / ("long" * 30)
+    ssh.write_text(f"#!/bin/sh\necho {READY.decode()}exec sleep 60\n")
+    ssh.chmod(0o755)
+    folder.mkdir()
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setattr("tempfile.tempdir", str(folder))
+
+    async def use() -> None:
+        async with asyncio.timeout(30), open_tunnel(RemoteAddress.parse("ssh://root@h1"), "manager") as path:
+            assert path.is_socket()
+
+    asyncio.run(use())

@@ -1,6 +1,5 @@
 """`covey cp`."""
 
-import asyncio
 import os
 import stat
 import sys
@@ -12,6 +11,7 @@ import click
 
 from covey.archives.faults import naming
 from covey.archives.packing import ARCHIVE_READ_BYTES, Packing
+from covey.archives.places import FilePlace, close_place, open_place, place_status
 from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.cli.app import as_usage_error, print_warnings, run
 from covey.cli.find_task import find_task
@@ -22,7 +22,10 @@ from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.node_calls import call_node
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.io.linux import is_linux
 from covey.io.own_thread import OwnThread
+from covey.io.rooted_paths import folder_flags
+from covey.io.standard_streams import wait_ready
 from covey.model.quantity import data_size
 from covey.v1.archives_pb2 import PathStatus, ReadArchive, ReadPathStatus, WriteArchive
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -115,9 +118,8 @@ class _Copy:
                 await thread.run(partial(work.add, piece))
             await thread.run(work.finish)
         if work.left_out:
-            print_warnings(
-                [f"devices are only copied with --archive; left out: {', '.join(work.left_out[:5])}"]
-            )
+            when = "with --archive" if is_linux() else "to Linux"
+            print_warnings([f"devices are only copied {when}; left out: {', '.join(work.left_out[:5])}"])
         return work.bytes
 
     async def _data(self, asked: ReadArchive) -> AsyncGenerator[bytes, None]:
@@ -143,11 +145,11 @@ class _Copy:
             return await self._send(target.path, _standard_input())
         place, source = _open_source(self._source.path, follow_link=self._follow_link)
         try:
-            folder, name = place_copy(source, stat.S_ISDIR(os.fstat(place).st_mode), target, there)
+            folder, name = place_copy(source, stat.S_ISDIR(place_status(place).st_mode), target, there)
             async with aclosing(archive_pieces(Packing(place, os.fsencode(name)).pieces())) as data:
                 return await self._send(folder, data)
         finally:
-            os.close(place)
+            close_place(place)
 
     async def _send(self, folder: str, data: AsyncIterator[bytes]) -> int:
         asked = WriteArchive(path=folder, keep_kinds=True, keep_owners=self._archive)
@@ -180,7 +182,7 @@ class _Unpacked:
     def open(self) -> Unpacking:
         """Open the folder."""
         with naming("open", os.fsencode(self._folder)):
-            self._root = os.open(self._folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+            self._root = os.open(self._folder, folder_flags())
         self._work = Unpacking(self._root, b"", self._rules)
         return self._work
 
@@ -203,11 +205,11 @@ def _target_here(target: CopyPlace) -> tuple[CopyPlace, Existing]:
     return target, _existing(target, mode)
 
 
-def _open_source(path: str, *, follow_link: bool) -> tuple[int, CopyPlace]:
-    """Open a source on this machine with O_PATH. Return its absolute path, too, which always has a name."""
+def _open_source(path: str, *, follow_link: bool) -> tuple[FilePlace, CopyPlace]:
+    """Open a source on this machine. Return its absolute path, too, which always has a name."""
     follow = follow_link or means_content(path) or path.endswith("/")
     with naming("read", os.fsencode(path)):
-        place = os.open(path, os.O_PATH | os.O_CLOEXEC | (0 if follow else os.O_NOFOLLOW))
+        place = open_place(path, follow_link=follow)
     return place, CopyPlace("", os.path.abspath(path) + ("/." if means_content(path) else ""))
 
 
@@ -224,17 +226,9 @@ def _existing(target: CopyPlace, mode: int) -> Existing:
 
 async def _standard_input() -> AsyncGenerator[bytes, None]:
     """Yield what comes in. No thread waits for it, which could not be ended."""
-    loop, file, ready = asyncio.get_running_loop(), sys.stdin.fileno(), asyncio.Event()
+    file = sys.stdin.fileno()
     while True:
-        try:
-            loop.add_reader(file, ready.set)
-        except PermissionError:  # a file on a disk is always ready
-            ready.set()
-        try:
-            await ready.wait()
-        finally:
-            loop.remove_reader(file)
-            ready.clear()
+        await wait_ready(file, writing=False)
         if not (data := os.read(file, ARCHIVE_READ_BYTES)):
             return
         yield data

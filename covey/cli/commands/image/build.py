@@ -2,7 +2,6 @@
 
 import os
 from collections.abc import Sequence
-from functools import partial
 from typing import Any
 
 import click
@@ -10,7 +9,7 @@ from click import echo
 
 from covey.builds.builder import Builder, find_builder
 from covey.builds.builder_process import Build
-from covey.builds.cluster_transfers import cluster_base, cluster_images, send_built
+from covey.builds.cluster_transfers import send_built
 from covey.cli.app import as_usage_error, print_notes
 from covey.cli.options import ParsedType, example
 from covey.cli.service_urls import forwards_or_warning
@@ -20,6 +19,8 @@ from covey.io.collector import resume_collections
 from covey.model.cluster_images import is_pinned_name
 from covey.model.quantity import data_size, size_bytes
 from covey.parse import build_options
+
+from .build_platform import build_for_nodes, nodes_platform
 
 
 @click.command(
@@ -58,7 +59,7 @@ from covey.parse import build_options
 @click.option(
     "--platform",
     type=ParsedType("platform", build_options.platform),
-    help="Build for another platform, such as linux/arm64.",
+    help="The platform, such as linux/arm64. [default: this machine's if a node has it, else that of most nodes]",
 )
 @click.option("--label", multiple=True, metavar="KEY=VALUE", help="Set a label of the image; repeatable.")
 @click.option(
@@ -121,13 +122,8 @@ def build(
     wanted = Build(context, tuple(dict.fromkeys(names)), dockerfile, pull=pull, flags=flags)
     as_usage_error(wanted.find_dockerfile)
     builder = find_builder(os.environ)
-    cluster_images(host)  # a cluster that does not answer shows before a long build
-    built_id = builder.build(
-        wanted,
-        names[0] if names else "the image",
-        forwards_or_warning(host),
-        quiet=quiet,
-        bases=partial(cluster_base, host),
+    built_id = build_for_nodes(
+        host, builder, wanted, nodes_platform(host), forwards_or_warning(host), quiet=quiet
     )
     image_id, _ = load_built(host, builder, built_id, wanted.names, quiet=quiet)
     if iidfile:
