@@ -7,7 +7,8 @@
   requests that go to another service, or in another protocol.
 * `service_server` serves the requests. `spec_checker` checks specs and finds the image's digest before anything changes.
 
-Every change of a service's spec makes a new revision. Only autoscaling and the end of a trial change a stored one.
+Every change of a service's spec makes a new revision. A stored one changes in only a few cases, such as autoscaling
+and the end of a trial; see `covey.model.objects.Revision`.
 """
 
 from .changes import create_service as create_service

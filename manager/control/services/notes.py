@@ -40,8 +40,8 @@ def autoscale_note(spec: ServiceSpec) -> str:
         return f"autoscaling is suspended at 0 replicas; `covey service scale {spec.name}=1` resumes it"
     targets = " and ".join(each.metric.text(each.amount) for each in targets_of(spec))
     return (
-        f"it scales itself between {wanted.min_replicas} and {wanted.max_replicas} replicas, for {targets} a task; "
-        f"it shrinks after {duration_text(wanted.window_ns)} of less"
+        f"it scales itself between {wanted.min_replicas} and {wanted.max_replicas} replicas, "
+        f"with a target of {targets} per task; it scales down after {duration_text(wanted.window_ns)} of lower load"
     )
 
 

@@ -27,6 +27,7 @@ from covey.model.specs import (
 from covey.model.states import MountKind, ServiceModeKind
 from covey.parse.autoscale import autoscale
 from covey.validation.validate import check_service, doubts_about
+from manager.control.services.notes import autoscale_note
 
 WEB = ServiceSpec("web", task=TaskSpec(ContainerSpec(image="web:1")))
 SCALED = replace(WEB, autoscale=Autoscale(max_replicas=5, connections=10))
@@ -72,6 +73,13 @@ def test_only_replicated_services_scale_themselves(kind: ServiceModeKind) -> Non
 def test_connections_are_not_counted_on_the_network_of_the_host() -> None:
     with pytest.raises(InvalidArgument, match="use cpu or memory"):
         check_service(replace(SCALED, task=replace(WEB.task, networks=(NetworkAttachmentSpec("host"),))))
+
+
+def test_the_note_names_the_bounds_the_target_and_the_window() -> None:
+    assert autoscale_note(SCALED) == (
+        "it scales itself between 1 and 5 replicas, with a target of 10 connections per task; "
+        "it scales down after 5m of lower load"
+    )
 
 
 def test_scaling_by_hand_is_refused_but_for_zero() -> None:
