@@ -5,6 +5,7 @@
 from pathlib import Path
 
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.feature_level import FEATURE_LEVEL
 from covey.identity.unlock_keys import new_unlock_key
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2, types_pb2
@@ -49,6 +50,8 @@ class DaemonServer:
     async def init(self, request: node_pb2.InitRequest, caller: Caller) -> node_pb2.InitResponse:
         """Create a cluster with this host as its manager."""
         settings = {name: getattr(request, name) for name in _SETTINGS if request.HasField(name)}
+        if request.encrypt_networks:
+            settings["encrypt_networks"] = True
         spec = cluster_spec(
             request.address_pools, request.subnet_prefix_length, request.vxlan_port, **settings
         )
@@ -105,6 +108,7 @@ class DaemonServer:
         known = member[0] if member else None
         return node_pb2.InfoResponse(
             version=VERSION,
+            feature_level=FEATURE_LEVEL,
             node_id=node_id,
             cluster_id=cluster_id,
             node_name=self._daemon.settings.node_name,

@@ -30,6 +30,7 @@ from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescrip
 from covey.model.root_rotation import certificates_pem, trusted_roots
 from covey.model.specs import ClusterSpec, DataWait, IpamConfig, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
+from covey.validation.networks import with_encryption
 
 INGRESS_NAME = "ingress"
 _VXLAN_PORTS = range(1024, 49_152)  # as in Docker Swarm: neither privileged nor ephemeral
@@ -47,7 +48,7 @@ def cluster_spec(
 ) -> ClusterSpec:
     """Check the options of `covey init`. Empty values and 0 mean the defaults.
 
-    `settings` are fields that can be changed later, such as `heartbeat_period_ms`.
+    `settings` are further fields, such as `heartbeat_period_ms`.
     """
     given = [_pool(text) for text in pools]
     networks = [pool for pool in given if isinstance(pool, IPv4Network)] or [
@@ -137,7 +138,8 @@ def _ingress(spec: ClusterSpec, network_id: str) -> Network:
     """Return the network of the routing mesh. If the user chose address pools, its subnet comes from them."""
     of_default_pools = spec.address_pools == (limits.address_pool_default,)
     ipam = (IpamConfig(subnet=limits.ingress_subnet_default),) if of_default_pools else ()
-    return Network(id=network_id, spec=NetworkSpec(name=INGRESS_NAME, ingress=True, ipam=ipam))
+    ingress = NetworkSpec(name=INGRESS_NAME, ingress=True, ipam=ipam)
+    return Network(id=network_id, spec=with_encryption(ingress, spec))
 
 
 def _pool(text: str) -> IPv4Network | IPv6Network:

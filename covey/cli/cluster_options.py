@@ -1,6 +1,7 @@
 """The options for settings of the cluster, in `covey init`, `covey node add --init` and `covey cluster update`."""
 
 from collections.abc import Callable
+from ipaddress import ip_address
 from typing import Any, TypeVar
 
 import click
@@ -48,6 +49,13 @@ _OPTIONS = (
 
 network_options = several(
     click.option(
+        "--encrypt-networks",
+        is_flag=True,
+        default=None,
+        help="Encrypt every overlay network, including the one for published ports and routes. Use it if the nodes "
+        "reach each other over the internet. It cannot be changed later.",
+    ),
+    click.option(
         "--data-path-port",
         "vxlan_port",
         type=click.IntRange(1024, 49151),
@@ -69,6 +77,17 @@ network_options = several(
     ),
 )
 """What only a new cluster can choose."""
+
+
+def plaintext_warnings(data_address: str, *, encrypt_networks: bool | None) -> list[str]:
+    """Warn if a new cluster would send the traffic of its tasks over the internet unencrypted."""
+    if encrypt_networks or not data_address or not ip_address(data_address).is_global:
+        return []
+    return [
+        f"{data_address} is a public address, and traffic between tasks on different nodes is not encrypted. To "
+        "encrypt it, run `covey leave --force` on this host while the cluster is still empty, and create it again "
+        "with --encrypt-networks"
+    ]
 
 
 def settings_options(command: F) -> F:

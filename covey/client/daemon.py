@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from covey import limits
+from covey.errors import FailedPrecondition
 from covey.model.objects import Part
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2 as pb
@@ -103,6 +104,7 @@ class DaemonInfo(Part, frozen=True):
     local_data_address: str = ""
     address_problem: str = ""
     join_refusal: str = ""
+    feature_level: int = 0
 
 
 class DaemonClient:
@@ -127,8 +129,13 @@ class DaemonClient:
         node_certificate_ns: int | None = None,
         tunnel_rotation_ns: int | None = None,
         autolock: bool = False,
+        encrypt_networks: bool = False,
     ) -> Initialised:
         """Create a cluster with this host as its first manager. Empty values and None mean the defaults."""
+        if encrypt_networks and not (info := await self.info()).feature_level:
+            raise FailedPrecondition(
+                f"coveyd {info.version} does not know --encrypt-networks; upgrade and restart it first"
+            )
         request = pb.InitRequest(
             advertise_address=advertise_address,
             listen_address=listen_address,
@@ -143,6 +150,7 @@ class DaemonClient:
             node_certificate_ns=node_certificate_ns,
             tunnel_rotation_ns=tunnel_rotation_ns,
             autolock=autolock,
+            encrypt_networks=encrypt_networks,
         )
         timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)

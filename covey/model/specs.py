@@ -860,3 +860,5 @@ class ClusterSpec(Spec, frozen=True):
     notify_after_ns: Annotated[int | None, Option(since=4, label="notify-after", bounds=_NOTIFY_AFTER)] = None
     backup: Annotated[BackupPolicy | None, Option(since=4, label="--backup")] = None
     """When the cluster saves its state and images. An update ends that with one that has no times; None keeps it."""
+    encrypt_networks: Annotated[bool | None, Option(since=5, label="--encrypt-networks")] = None
+    """Whether every overlay network is encrypted. It is fixed when the cluster is created."""

@@ -101,7 +101,7 @@ class FollowUnlockKeyResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class InitRequest(_message.Message):
-    __slots__ = ("advertise_address", "data_address", "address_pools", "subnet_prefix_length", "vxlan_port", "availability", "store", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "listen_address", "autolock")
+    __slots__ = ("advertise_address", "data_address", "address_pools", "subnet_prefix_length", "vxlan_port", "availability", "store", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "listen_address", "autolock", "encrypt_networks")
     ADVERTISE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
@@ -115,6 +115,7 @@ class InitRequest(_message.Message):
     TUNNEL_ROTATION_NS_FIELD_NUMBER: _ClassVar[int]
     LISTEN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     AUTOLOCK_FIELD_NUMBER: _ClassVar[int]
+    ENCRYPT_NETWORKS_FIELD_NUMBER: _ClassVar[int]
     advertise_address: str
     data_address: str
     address_pools: _containers.RepeatedScalarFieldContainer[str]
@@ -128,7 +129,8 @@ class InitRequest(_message.Message):
     tunnel_rotation_ns: int
     listen_address: str
     autolock: bool
-    def __init__(self, advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., store: _Optional[_Union[StoreOptions, _Mapping]] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., listen_address: _Optional[str] = ..., autolock: _Optional[bool] = ...) -> None: ...
+    encrypt_networks: bool
+    def __init__(self, advertise_address: _Optional[str] = ..., data_address: _Optional[str] = ..., address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., availability: _Optional[_Union[_types_pb2.Availability, str]] = ..., store: _Optional[_Union[StoreOptions, _Mapping]] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., listen_address: _Optional[str] = ..., autolock: _Optional[bool] = ..., encrypt_networks: _Optional[bool] = ...) -> None: ...
 
 class StoreOptions(_message.Message):
     __slots__ = ("url", "ca_file", "certificate_file", "key_file", "username", "password_file", "prefix")
@@ -219,7 +221,7 @@ class InfoRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class InfoResponse(_message.Message):
-    __slots__ = ("version", "node_id", "cluster_id", "node_name", "role", "managers", "advertise_address", "processes", "under_way", "problem", "locked", "lock_notes", "data_address", "local_data_address", "address_problem", "join_refusal")
+    __slots__ = ("version", "node_id", "cluster_id", "node_name", "role", "managers", "advertise_address", "processes", "under_way", "problem", "locked", "lock_notes", "data_address", "local_data_address", "address_problem", "join_refusal", "feature_level")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -236,6 +238,7 @@ class InfoResponse(_message.Message):
     LOCAL_DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_PROBLEM_FIELD_NUMBER: _ClassVar[int]
     JOIN_REFUSAL_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     version: str
     node_id: str
     cluster_id: str
@@ -252,7 +255,8 @@ class InfoResponse(_message.Message):
     local_data_address: str
     address_problem: str
     join_refusal: str
-    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., node_name: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., advertise_address: _Optional[str] = ..., processes: _Optional[_Iterable[_Union[ProcessInfo, _Mapping]]] = ..., under_way: _Optional[str] = ..., problem: _Optional[str] = ..., locked: _Optional[bool] = ..., lock_notes: _Optional[_Iterable[str]] = ..., data_address: _Optional[str] = ..., local_data_address: _Optional[str] = ..., address_problem: _Optional[str] = ..., join_refusal: _Optional[str] = ...) -> None: ...
+    feature_level: int
+    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., node_name: _Optional[str] = ..., role: _Optional[_Union[_types_pb2.NodeRole, str]] = ..., managers: _Optional[_Iterable[str]] = ..., advertise_address: _Optional[str] = ..., processes: _Optional[_Iterable[_Union[ProcessInfo, _Mapping]]] = ..., under_way: _Optional[str] = ..., problem: _Optional[str] = ..., locked: _Optional[bool] = ..., lock_notes: _Optional[_Iterable[str]] = ..., data_address: _Optional[str] = ..., local_data_address: _Optional[str] = ..., address_problem: _Optional[str] = ..., join_refusal: _Optional[str] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class ProcessInfo(_message.Message):
     __slots__ = ("name", "running", "pid", "restarts", "last_error")

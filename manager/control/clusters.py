@@ -61,6 +61,9 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
             raise invalid(
                 field, new, f"cannot replace {old!r}: it is fixed when a cluster is created; keep it"
             )
+    if spec.encrypt_networks not in (None, bool(present.spec.encrypt_networks)):
+        raise FailedPrecondition("encrypt-networks is fixed when a cluster is created; keep it")
+    spec = replace(spec, encrypt_networks=present.spec.encrypt_networks)
     check_cluster(spec)
     if spec.data_wait is None:  # an older client, which does not know the setting
         spec = replace(spec, data_wait=present.spec.data_wait)

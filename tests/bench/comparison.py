@@ -1,4 +1,4 @@
-"""The rows that the README compares with peers. The figures decide whether a row is among those that Covey wins."""
+"""The rows that compare Covey with peers. The figures decide whether a row is among those that Covey wins."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -18,25 +18,29 @@ class Row:
     ours: str = ""  # how Covey's column begins, in a table with another peer
     other: str = ""  # that peer's column
     more_is_better: bool = False
+    is_headline: bool = False  # the README shows it
 
 
 _AHEAD, _CLOSE, _BEHIND = "Covey is ahead", "Covey is level: the ranges overlap", "Covey is behind"
 _ONE, _THREE, _MANAGERS = "test_one_node.py", "test_three_nodes.py", "test_managers.py"
 _ROUTES, _BY_DOCKER = "test_route_speed.py", "`docker` on {}"
 ROWS = (
-    Row(_ONE, r"create (\d+) tasks", r"start \1 containers on one node"),
+    Row(_ONE, r"create (\d+) tasks", r"start \1 containers on one node", is_headline=True),
     Row(
         _THREE,
         "until all its tasks run on other nodes",
         "a worker loses power, until its tasks run elsewhere",
+        is_headline=True,
     ),
-    Row(_MANAGERS, "the leader loses power, until a change is accepted", r"\g<0>"),
-    Row(_ONE, "memory, 1 task", "memory of a manager node with 1 task"),
-    Row(_ONE, r"memory, (\d+) tasks", r"memory of a manager node with \1 tasks"),
+    Row(_MANAGERS, "the leader loses power, until a change is accepted", r"\g<0>", is_headline=True),
+    Row(_ONE, "memory, 1 task", "memory of a manager node with 1 task", is_headline=True),
+    Row(_ONE, r"memory, (\d+) tasks", r"memory of a manager node with \1 tasks", is_headline=True),
     Row(_THREE, "memory of a worker, 1 task", "memory of a worker with 1 task"),
-    Row(_ONE, "idle, 1 task", "CPU time at rest, one node with 1 task", "{}: CPU time"),
+    Row(_ONE, "idle, 1 task", "CPU time at rest, one node with 1 task", "{}: CPU time", is_headline=True),
     Row(_MANAGERS, "CPU time of an idle manager node.*", "CPU time at rest, one of three managers"),
-    Row(_MANAGERS, "services created per second, one client", r"\g<0>", more_is_better=True),
+    Row(
+        _MANAGERS, "services created per second, one client", r"\g<0>", more_is_better=True, is_headline=True
+    ),
     Row("test_forming.py", "`init`", r"\g<0>"),
     Row("test_forming.py", "`join` of a worker", r"\g<0>"),
     Row(_ONE, "`exec` of `cat`, with the data", "`docker exec` with 100 MB of input", _BY_DOCKER),
@@ -112,6 +116,19 @@ def tables(benchmarks: Sequence[Benchmark]) -> list[str]:
     found = [each for row in ROWS if (each := compare(row, benchmarks))]
     sides = {side: [each for each in found if each.side() == side] for side in (_AHEAD, _CLOSE, _BEHIND)}
     return [_table(title, rows) for title, rows in sides.items() if rows]
+
+
+def headlines(benchmarks: Sequence[Benchmark]) -> str:
+    """Return the README's table, with the rows in which Covey is ahead first."""
+    found = [each for row in ROWS if row.is_headline and (each := compare(row, benchmarks))]
+    lines = [table_row("", COVEY, DOCKER, NOMAD, "Covey is"), "|---" * 5 + "|"]
+    lines += [
+        table_row(each.words, median(each.ours), _cell(each, DOCKER), _cell(each, NOMAD), word)
+        for side, word in ((_AHEAD, "ahead"), (_CLOSE, "level"), (_BEHIND, "behind"))
+        for each in found
+        if each.side() == side
+    ]
+    return "\n".join(lines)
 
 
 def _table(title: str, rows: Sequence[Compared]) -> str:

@@ -131,6 +131,7 @@ def performance_page(run: Run, note: str) -> str:
         "\n".join(_wrap(f"- {point}", "  ") for point in _METHOD),
     ]
     benchmarks = side_by_side(run)
+    blocks += ["## Where Covey is ahead, and behind", *comparison.tables(benchmarks)]
     for file, (heading, remark) in SECTIONS.items():
         found = [each for each in benchmarks if each.file == file]
         blocks.append(f"## {heading}")
@@ -168,7 +169,7 @@ def readme(run: Run, text: str, note: str) -> str:
         " An empty cell was not measured. See [all figures, with their workloads](docs/reference/performance.md), and "
         "[what they consist of](docs/explanation/costs.md)."
     )
-    blocks = [note, _wrap(about), *_warnings(run), *comparison.tables(side_by_side(run))]
+    blocks = [note, _wrap(about), *_warnings(run), comparison.headlines(side_by_side(run))]
     blocks += [
         _wrap(_REQUESTS_LOST.format(median(lost)))
         for each in run.benchmarks

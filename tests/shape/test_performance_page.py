@@ -51,7 +51,7 @@ def test_a_complete_run_has_its_medians_and_no_warning() -> None:
 def test_the_figures_of_nomad_stand_once_beside_the_others() -> None:
     page = pages.performance_page(with_nomad(50.0), "")
     assert "| create 100 tasks | 2.0 s (1.0 to 6.0) | 24.0 s | 50.0 s |" in page
-    assert page.count("50.0 s") == 1
+    assert page.partition("## One node")[2].count("50.0 s") == 1
     assert "Measured 3 times, Docker Swarm once, Nomad once." in page
     assert "## Nomad\n\nWhat differs." in page
 
@@ -60,7 +60,8 @@ def test_the_figures_of_nomad_stand_once_beside_the_others() -> None:
 def test_covey_is_ahead_only_if_it_beats_every_peer_every_time(nomad_s: float, side: str) -> None:
     row = f"| start 100 containers on one node | 2.0 s | 24.0 s | {nomad_s} s |"
     table = f"| Covey is {side} | Covey | Docker Swarm | Nomad |\n|---|---|---|---|\n{row}\n\n"
-    assert table in pages.readme(with_nomad(nomad_s), README, "")
+    assert table in pages.performance_page(with_nomad(nomad_s), "")
+    assert f"{row} {side.partition(':')[0]} |" in pages.readme(with_nomad(nomad_s), README, "")
 
 
 def test_a_lower_rate_is_behind_and_another_peer_is_named() -> None:
@@ -73,11 +74,11 @@ def test_a_lower_rate_is_behind_and_another_peer_is_named() -> None:
         ("test_route_speed.py", "with a full handshake", "Covey (HAProxy 2.6)", 999),
     ):
         of_file(run, file).add(row, column, "", value)
-    readme = pages.readme(run, README, "")
-    behind = readme.partition("| Covey is behind |")[2]
+    summary = pages.performance_page(run, "").partition("## One node")[0]
+    behind = summary.partition("| Covey is behind |")[2]
     assert f"| {WRITES} | 38 | 86 | | |" in behind
     assert "| 187 | | | Traefik 3: 114 |" in behind
-    assert "999" not in readme, "without a peer, a row is on neither side"
+    assert "999" not in summary, "without a peer, a row is on neither side"
 
 
 @pytest.mark.parametrize(("problem", "missing"), [(SKIPPED, []), ("it failed (Failed)", ["Nomad"])])

@@ -272,7 +272,7 @@ def test_supported_pythons_are_the_same_everywhere() -> None:
     assert settings["project"]["requires-python"] == f">={oldest}"
     assert settings["tool"]["mypy"]["python_version"] == oldest
     assert settings["tool"]["basedpyright"]["pythonVersion"] == newest
-    assert f"Python {oldest} to {newest}" in (ROOT / "docs/how-to/deploy-on-hosts.md").read_text()
+    assert f"Python {oldest} to {newest}" in (ROOT / "docs/reference/package.md").read_text()
     setup = (ROOT / "deploy/setup.sh").read_text()
     assert not [version for version in versions if f" python{version}" not in setup]
 

@@ -1,4 +1,4 @@
-"""`make test` meets each feature on the README's first screen, and the tests that it leaves out could still run."""
+"""`make test` meets each feature that the README advertises, and the tests that it leaves out could still run."""
 
 import os
 import re
@@ -7,7 +7,8 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-FIRST_SCREEN = (ROOT / "README.md").read_text().partition("\n## ")[0]
+INTRODUCTION, *SECTIONS = (ROOT / "README.md").read_text().split("\n## ")
+ADVERTISED = INTRODUCTION + next(each for each in SECTIONS if each.startswith("What it adds"))
 
 CASES = {  # words of the README: the end-to-end test that shows them, without `test_` before file and name
     "services across hosts": "services_across_nodes tasks_are_spread_and_their_port_opens_and_closes_on_all_nodes",
@@ -49,11 +50,11 @@ def dry_run(*arguments: str, campaign: bool) -> str:
     return done.stdout
 
 
-def test_the_cases_are_those_of_the_first_screen() -> None:
-    text = " ".join(FIRST_SCREEN.split())
+def test_the_cases_are_those_of_the_readme() -> None:
+    text = " ".join(ADVERTISED.split())
     assert [words for words in CASES if words not in text] == [], "the README no longer says this"
     links = re.findall(r"(?<!!)\[([^]]+)\]\(", text)
-    rows = re.findall(r"^\| [^|].*", FIRST_SCREEN, re.MULTILINE)
+    rows = re.findall(r"^\| [^|].*", ADVERTISED, re.MULTILINE)
     lacking = [each for each in (*links, *rows) if not any(words in each for words in CASES)]
     assert lacking == [], "write a short end-to-end test for each, and add it to CASES"
 

@@ -15,6 +15,7 @@ from covey.model.objects import Cluster, Endpoint, Network, Node
 from covey.model.quantity import counted
 from covey.model.specs import NetworkSpec
 from covey.validation.macvlan import assigns_address
+from covey.validation.networks import with_encryption
 from manager.allocator.subnets import InUse, allocate_network, node_addresses
 from manager.orchestrator.deletion import (
     finish_network_removal,
@@ -33,7 +34,7 @@ def create_network(draft: Draft, spec: NetworkSpec, rng: Random) -> Network:
     """Store a new network. The allocator assigns its VNI and subnet; here it is checked that it can."""
     others = [network for network in draft.all(Network) if not network.pending_delete]
     _check_alone(draft, spec)
-    spec = with_settings(draft, spec)
+    spec = with_encryption(with_settings(draft, spec), _cluster(draft).spec)
     network = Network(id=new_id(rng), spec=spec)
     if spec.config_only:
         draft.put(network)

@@ -27,6 +27,7 @@ from covey.v1.control_pb2 import (
     STACK_ACTION_UPDATE,
     StackAction,
 )
+from covey.validation.networks import with_encryption
 from manager.control.files.changes import create_file, roll_services, update_file
 from manager.control.files.references import variable_warnings
 from manager.control.networks.changes import create_network
@@ -45,6 +46,7 @@ from manager.control.services.route_notes import route_warnings
 from manager.control.services.sidecars import sidecar_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
+from manager.store.lookup import find_cluster
 from manager.store.view import BY_NAME, View, file_key
 
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
@@ -241,6 +243,8 @@ class _StackWriter:
             return DeployedPart(STACK_ACTION_CREATE, "network", network.id, spec.name)
         network = found[0]
         self._check_owner(network.spec.labels)
+        if cluster := find_cluster(self._draft):
+            spec = with_encryption(spec, cluster.spec)
         if differing := list(_fixed_differences(network.spec, spec)):
             self._warnings.append(
                 f"network {spec.name} stays as it is, because {listed(differing)} cannot be changed; to have it "

@@ -2,13 +2,12 @@
 
 import os
 import re
-import select
 import signal
 import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import product
@@ -24,12 +23,10 @@ from tests.support.clusters import traces
 from tests.support.clusters.dev_cluster import ANSWER, DevCluster
 from tests.support.clusters.traces import Process
 from tests.support.faults.prober import asked_by_name
+from tests.support.networks.link_frames import frames, is_tunnel
 from tests.support.runs.campaign import LONG
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
-
-_EVERYTHING = 3  # ETH_P_ALL
-_SO_RCVBUFFORCE = 33
 
 
 def create(dev: DevCluster, *options: str) -> None:
@@ -51,25 +48,6 @@ def until_all_reach_all(dev: DevCluster) -> None:
         return missing
 
     dev.until_none("client that misses a server", request)
-
-
-def frames(dev: DevCluster, node: str, traffic: Callable[[], object]) -> list[bytes]:
-    """What passes a node's link to the others during `traffic`."""
-    with netns.socket_inside(
-        dev.paths.netns(node), socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_EVERYTHING)
-    ) as tap:
-        tap.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 16 << 20)
-        tap.bind(("eth0", _EVERYTHING))
-        traffic()
-        found = list[bytes]()
-        while select.select([tap], [], [], 0)[0]:
-            found.append(tap.recv(65536))
-    return found
-
-
-def is_tunnel(frame: bytes) -> bool:
-    ports = (limits.tunnel_port, limits.tunnel_port + 1)
-    return frame[12:14] == b"\x08\x00" and int.from_bytes(frame[36:38], "big") in ports
 
 
 def client_of(dev: DevCluster, node: str) -> Process:

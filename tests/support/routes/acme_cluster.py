@@ -46,8 +46,8 @@ def fetch(dev: DevCluster, *arguments: str) -> str:
 
 
 @contextmanager
-def using_ca(dev: DevCluster, folder: Path, lifetime_s: int, node: str = "") -> Iterator[Ca]:
-    """Run a CA whose certificates last so many seconds, and turn ACME on at the manager `node`."""
+def running_ca(dev: DevCluster, folder: Path, lifetime_s: int) -> Iterator[Ca]:
+    """Run a CA whose certificates last so many seconds."""
     prefix = namespaces.command(dev.paths.netns(OUTSIDE), ())
     with ExitStack() as stack:
         off = [f"-{each}=" for each in ("defaultIPv4", "defaultIPv6", "https01", "tlsalpn01")]
@@ -56,6 +56,14 @@ def using_ca(dev: DevCluster, folder: Path, lifetime_s: int, node: str = "") -> 
             running([*prefix, "pebble-challtestsrv", *off, *on], folder / "names.log")
         )
         pebble = _start_pebble(dev, stack, folder, "127.0.0.1:8053", lifetime_s)
+        yield Ca(dev, pebble, names, folder / "issuer.pem")
+
+
+@contextmanager
+def using_ca(dev: DevCluster, folder: Path, lifetime_s: int, node: str = "") -> Iterator[Ca]:
+    """Run such a CA, and turn ACME on at the manager `node`."""
+    with running_ca(dev, folder, lifetime_s) as ca:
+        pebble = ca.pebble
         enable = ("route", "acme", "enable", "--directory", pebble.directory)
         assert "does not trust the CA's server" in dev.refused(*enable, "--agree-tos")
         assert "then add --agree-tos" in dev.refused(*enable, "--ca-file", str(pebble.ca_file))
@@ -64,7 +72,7 @@ def using_ca(dev: DevCluster, folder: Path, lifetime_s: int, node: str = "") -> 
             *enable, "--ca-file", str(pebble.ca_file), "--agree-tos", "--email", "ops@shop.test", node=node
         )
         assert dev.rows("route", "acme", "show")[0]["directory"] == pebble.directory
-        yield Ca(dev, pebble, names, folder / "issuer.pem")
+        yield ca
 
 
 def _start_pebble(

@@ -5,8 +5,10 @@ from random import Random
 import pytest
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.model.objects import Network, Object
+from covey.model.network_options import encrypted
+from covey.model.objects import Cluster, Network, Object
 from covey.model.specs import (
+    ClusterSpec,
     ContainerSpec,
     IpamConfig,
     NetworkAttachmentSpec,
@@ -15,6 +17,7 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.validation.networks import check_network
+from manager.control.clusters import update_cluster
 from manager.control.networks import create_network, finish_removal, remove_network
 from manager.control.networks.settings import check_settings
 from manager.control.services import create_service
@@ -140,3 +143,31 @@ def test_copied_settings_must_suit_the_driver() -> None:
     assert net.spec.options == lan.options
     with pytest.raises(InvalidArgument, match="opt: 'parent' is not an option of overlay networks"):
         created(tables, NetworkSpec(name="other", config_from="lan"))
+
+
+ENCRYPTING = Cluster(id="c", spec=ClusterSpec(encrypt_networks=True))
+
+
+def test_a_cluster_that_encrypts_does_so_for_every_overlay_network() -> None:
+    tables = stored(ENCRYPTING)
+    assert created(tables, BASE).spec == BASE
+    for spec in (
+        NetworkSpec("plain"),
+        NetworkSpec("in", ingress=True),
+        NetworkSpec("copy", config_from="base"),
+    ):
+        assert encrypted(created(tables, spec).spec.options)
+    lan = NetworkSpec("lan", driver="macvlan", ipam=(IpamConfig("192.0.2.0/24"),), options={"parent": "eth0"})
+    assert created(tables, lan).spec == lan
+    with pytest.raises(InvalidArgument, match="--encrypt-networks; remove the option"):
+        created(tables, NetworkSpec("off", options={"encrypted": "false"}))
+
+
+def test_no_update_of_the_cluster_ends_its_encryption() -> None:
+    tables = stored(ENCRYPTING)
+    version = tables.get(Cluster, "c").meta.version
+    assert update_cluster(Draft(tables), version, ClusterSpec()).spec.encrypt_networks, (
+        "as from an older client"
+    )
+    with pytest.raises(FailedPrecondition, match="fixed when a cluster is created"):
+        update_cluster(Draft(tables), version, ClusterSpec(encrypt_networks=False))

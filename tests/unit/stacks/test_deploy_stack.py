@@ -11,6 +11,7 @@ from covey.model.autoscaling import with_replicas
 from covey.model.objects import Cluster, FileContent, Network, Revision, Service
 from covey.model.specs import (
     Autoscale,
+    ClusterSpec,
     ContainerSpec,
     EndpointSpec,
     FileReference,
@@ -201,6 +202,16 @@ def test_networks_cannot_be_changed_or_taken_over(world: World) -> None:
     change(world.tables, Network(id="mine", spec=NetworkSpec("mine")))
     with pytest.raises(AlreadyExists, match="network mine: it exists, and was not made by a stack"):
         world.deploy(stack(networks=(NetworkSpec("mine", LABELS),)))
+
+
+def test_encryption_by_the_cluster_is_no_difference_from_the_file(world: World) -> None:
+    world.tables = Tables()
+    change(
+        world.tables, Cluster(id="c", feature_level=FEATURE_LEVEL, spec=ClusterSpec(encrypt_networks=True))
+    )
+    world.deploy(stack(service("web")))
+    assert {"encrypted": ""} in [each.spec.options for each in world.tables.all(Network)]
+    assert not world.deploy(stack(service("web"))).warnings
 
 
 def test_a_large_stack_is_divided(world: World) -> None:

@@ -8,8 +8,13 @@ from click import echo
 
 from covey import limits
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
-from covey.cli.app import print_notes, run
-from covey.cli.cluster_options import network_options, settings_in_fields, settings_options
+from covey.cli.app import print_notes, print_warnings, run
+from covey.cli.cluster_options import (
+    network_options,
+    plaintext_warnings,
+    settings_in_fields,
+    settings_options,
+)
 from covey.cli.options import EnumChoice, ParsedType, example, given_options, output_format_of_host, stale
 from covey.cli.show.jsonable import json_array
 from covey.cli.store_options import etcd_options, store_options
@@ -79,6 +84,7 @@ def init(host: Host, /, force_new_cluster: bool, **options: Any) -> None:
             echo(f"    covey join --token {made.worker_token} {join_address(info)}\n")
             echo("To add a manager, run `covey join-token manager` and follow the instructions.")
         print_notes(address_notes(info))
+        print_warnings(plaintext_warnings(info.data_address, encrypt_networks=options["encrypt_networks"]))
         if made.unlock_key:
             echo(f"\n{key_text(made.unlock_key)}")
         elif options["autolock"]:
@@ -225,6 +231,7 @@ def _info_lines(info: DaemonInfo, cluster: Cluster | None, nodes: list[Node], se
             f"Services: {services}",
             f"Address pools: {', '.join(cluster.spec.address_pools)} in /{cluster.spec.subnet_prefix_length}",
             f"IPv6 address pools: {', '.join(ipv6_pools(cluster))}",
+            f"Encrypted networks: {'all' if cluster.spec.encrypt_networks else 'those with --opt encrypted'}",
             f"Autolock: {'on' if cluster.spec.autolock else 'off'}",
         ]
     for process in info.processes:

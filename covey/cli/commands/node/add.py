@@ -8,7 +8,12 @@ from click import echo
 
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
 from covey.cli.app import as_usage_error, print_notes, print_warnings, run
-from covey.cli.cluster_options import network_options, settings_in_fields, settings_options
+from covey.cli.cluster_options import (
+    network_options,
+    plaintext_warnings,
+    settings_in_fields,
+    settings_options,
+)
 from covey.cli.hosts.node_return import wait_until_back
 from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, return_timeout
 from covey.cli.hosts.package_file import PackageFile, common_version, is_newer
@@ -35,7 +40,7 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
 @click.command(
     cls=PackageCommand,
     epilog=example(
-        "covey node add --init --package covey.deb root@192.0.2.1",
+        "covey node add --init --encrypt-networks --package covey.deb root@192.0.2.1",
         "covey -H ssh://root@192.0.2.1 node add --package covey.deb --role manager admin@192.0.2.2",
     ),
 )
@@ -96,6 +101,7 @@ async def _create(
     if info.cluster_id and info.role is NodeRole.MANAGER:
         await wait_until_back(remote.host, remote, info.version, timeout_ns)
         echo(f"{info.node_name} is a manager of cluster {info.cluster_id} already. Nothing was changed.")
+        await _check_encryption(remote.host, info.node_id, is_asked="encrypt_networks" in options)
         _refuse_old_code(remote, info, packages)
         return
     _refuse_other_cluster(remote, info, "")
@@ -104,12 +110,15 @@ async def _create(
         made = await daemon.init(**options)
         if made.unlock_key:  # at once, because nobody has it if a later step fails
             echo(f"\n{key_text(made.unlock_key)}\n")
-        print_notes(address_notes(await daemon.info()))
+        info = await daemon.info()
+    print_notes(address_notes(info))
+    print_warnings(plaintext_warnings(info.data_address, encrypt_networks=options.get("encrypt_networks")))
     await wait_until_back(remote.host, remote, info.version, timeout_ns)
     echo(
         f"{info.node_name} is the first manager of cluster {made.cluster_id}. To use it, and to add hosts:\n"
     )
     echo(f"    export COVEY_HOST={login}\n")
+    await _check_encryption(remote.host, made.node_id)
 
 
 async def _join(
@@ -140,6 +149,7 @@ async def _join(
         echo(
             f"{info.node_name} is a {enum_text(info.role)} of this cluster already, with Covey {info.version}."
         )
+        await _check_encryption(host, info.node_id)
         _refuse_old_code(remote, info, packages)
         return
     if namesakes := [node.id for node in nodes if node_name(node).lower() == info.node_name.lower()]:
@@ -154,6 +164,23 @@ async def _join(
         print_notes(address_notes(await daemon.info()))
     await wait_until_back(host, remote, info.version, timeout_ns)
     echo(f"{info.node_name} joined the cluster as a {enum_text(joined.role)}, and is ready.")
+    await _check_encryption(host, joined.node_id)
+
+
+async def _check_encryption(host: Host, node_id: str, *, is_asked: bool = False) -> None:
+    """Raise an error if the cluster does not encrypt although that `is_asked`, or if it does and the node cannot."""
+    async with connect(host) as cluster:
+        encrypts, node = (await cluster.cluster()).spec.encrypt_networks, await cluster.get_node(node_id)
+    if is_asked and not encrypts:
+        raise FailedPrecondition(
+            "this cluster was created without --encrypt-networks, which cannot be added later; create its networks, "
+            "including the ingress network, with `--opt encrypted`"
+        )
+    if encrypts and not node.description.networking.encryption:
+        raise FailedPrecondition(
+            f"{node_name(node)} cannot encrypt, so it serves no overlay network of this cluster; "
+            f"`covey node inspect --pretty {node.id}` says why"
+        )
 
 
 async def _install(remote: RemoteHost, packages: Sequence[PackageFile], cluster_id: str) -> DaemonInfo:
