@@ -168,4 +168,5 @@ def _describe_limit(autoscale: Autoscale, recommended: int, decided: int, peak_a
     if decided == autoscale.min_replicas:
         return f"{decided} is the minimum"
     left_s = max(autoscale.window_ns // 1_000_000 - peak_age_ms, 0) // 1000 + 1
-    return f"the window of {duration_text(autoscale.window_ns)} keeps {decided} for {duration_text(left_s * 10**9)} more"
+    left, window = duration_text(left_s * 10**9), duration_text(autoscale.window_ns)
+    return f"it stays at {decided} for another {left}, until the load has been lower for {window}"

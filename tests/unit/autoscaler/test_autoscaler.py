@@ -99,7 +99,7 @@ def test_it_grows_at_the_next_look_and_shrinks_after_the_window() -> None:
     assert cluster.go(30) == len(cluster.running(cluster.id)) == 5
     cluster.cpus = 0.1
     assert cluster.go(50) == 5
-    assert "the window of 1m keeps 5 for 1" in cluster.why()
+    assert "it stays at 5 for another 1" in cluster.why()
     assert cluster.go(15) == len(cluster.running(cluster.id)) == 2
     assert cluster.why().endswith("so 1 task\n2 is the minimum")
     assert cluster.counts == [2, 5, 2]

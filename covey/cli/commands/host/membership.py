@@ -164,7 +164,7 @@ def join(host: Host, /, manager: str, token: str, **options: Any) -> None:
     "-f",
     "--force",
     is_flag=True,
-    help="Leave even if this node is a manager. If it is the last manager, the cluster is lost.",
+    help="Leave even if the other managers cannot be told. If this is the last manager, the cluster is lost.",
 )
 @click.pass_obj
 def leave(host: Host, force: bool) -> None:
