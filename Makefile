@@ -13,7 +13,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 .PHONY: help setup demo test check bench campaign faults overload clients client-programs newest deb vm soak fuzz sim \
-	everything nightly proto docs screenshots clean lock gates python fuzzer
+	everything nightly proto docs site screenshots clean lock gates python fuzzer
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -95,6 +95,9 @@ docs: python  ## regenerate the reference pages, and add to the list of what is 
 	@$(BIN)/python docs/reference/generate.py
 	@$(BIN)/python -m tests.compat.surface
 
+site:  ## the manual as a web site, in build/site; a broken link fails it
+	@deploy/site/build.sh
+
 screenshots: setup  ## the pictures in docs/images (as root); TO=folder takes all pages of the dashboard instead
 	@$(BIN)/python -m tests.support.monitoring.screenshots $(TO)
 
@@ -105,7 +108,8 @@ clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 	@rm -rf build dist .hypothesis .mypy_cache .ruff_cache .import_linter_cache .grimp_cache
 	@find . -path ./.venv -prune -o -name __pycache__ -type d -print0 | xargs -0 rm -rf
 
-lock: python  ## resolve the dependencies anew: requirements.lock, and the lock files of hosts and of make fuzz
+lock: python  ## resolve the dependencies anew: requirements.lock, and the lock files of hosts, make fuzz and make site
 	@$(COMPILE) pyproject.toml --group dev -o requirements.lock
 	@$(COMPILE) pyproject.toml --extra acme --extra etcd --extra notify --extra otel --group build -o requirements-host.lock
 	@$(COMPILE) --group fuzz -o requirements-fuzz.lock
+	@$(COMPILE) --group site -o requirements-site.lock

@@ -17,3 +17,15 @@ jobs:
       system: ${{ matrix.system }}
       command: .ci/run
       minutes: 50
+  site:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: make site
+      - uses: actions/upload-artifact@v4
+        with:
+          name: site
+          path: build/site
