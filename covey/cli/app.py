@@ -13,6 +13,7 @@ from covey.errors import CoveyError, InvalidArgument, Unavailable
 from covey.io.collector import resume_collections
 from covey.version import VERSION
 
+from .completion import COMPLETION_VARIABLE
 from .docker_compat import normalized, with_own_names
 from .lazy_group import LazyCommand, LazyGroup, imported, summaries
 from .plugins import find_plugin, installed_plugins
@@ -21,83 +22,84 @@ T = TypeVar("T")
 
 OK, REFUSED, USAGE, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 130
 
-_COMMANDS = {
-    "init": LazyCommand("host.membership", "Create a cluster, with this host as its first manager."),
-    "join": LazyCommand("host.membership", "Join this host to a cluster."),
-    "leave": LazyCommand("host.membership", "Remove this host from its cluster, and stop its tasks."),
-    "info": LazyCommand(
-        "host.membership", "Show the state of this node and, on a manager, an overview of the cluster."
-    ),
-    "version": LazyCommand("host.membership", "Show the versions of this command and of coveyd."),
-    "join-token": LazyCommand(
-        "host.membership", "Show the token that lets a host join as a worker or as a manager."
-    ),
-    "unlock": LazyCommand("host.autolock", "Unlock this manager after a restart."),
-    "unlock-key": LazyCommand("host.autolock", "Show the key that unlocks managers after a restart."),
-    "cluster": LazyCommand(
-        "cluster.group", "Manage the cluster: status, settings, client certificates, backup and restore."
-    ),
-    "node": LazyCommand("node.group", "Manage the nodes of the cluster."),
-    "service": LazyCommand("service.group", "Manage services."),
-    "network": LazyCommand("network", "Manage networks."),
-    "route": LazyCommand(
-        "route.group", "Show routes, and manage their certificates. Services get routes by --route."
-    ),
-    "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
-    "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
-    "volume": LazyCommand("volume.group", "Manage volumes."),
-    "backup": LazyCommand(
-        "backup", "Manage the scheduled backups of volumes and databases. Services get them by --backup."
-    ),
-    "stack": LazyCommand("stack.group", "Manage stacks, which are made from stack files (Compose)."),
-    "inspect": LazyCommand("inspect_anything", "Show the details of objects of any kind as JSON."),
-    "run": LazyCommand("container.run", "Run a command once, in a new container on some node."),
-    "ps": LazyCommand("container.one_offs", "List the one-off tasks that run."),
-    "logs": LazyCommand(
-        "container.one_off_logs", "Show the logs of a one-off task, a service or a single task."
-    ),
-    "stop": LazyCommand("container.one_offs", "Stop one-off tasks, and wait until they have ended."),
-    "start": LazyCommand("container.one_offs", "Run one-off tasks again that have ended."),
-    "rm": LazyCommand("container.one_offs", "Remove one-off tasks, with their containers and logs."),
-    "rename": LazyCommand("container.one_off_changes", "Give a one-off task another name, also in DNS."),
-    "update": LazyCommand(
-        "container.one_off_changes",
-        "Change the restart policy or the limits of one-off tasks, without restarting them.",
-    ),
-    "pause": LazyCommand("container.one_off_changes", "Freeze the processes of one-off tasks."),
-    "unpause": LazyCommand("container.one_off_changes", "Let paused one-off tasks go on."),
-    "diff": LazyCommand(
-        "container.file_changes", "List the files that a container has added (A), changed (C) or deleted (D)."
-    ),
-    "container": LazyCommand(
-        "container.one_offs", "Manage one-off tasks by Docker's long names for the commands."
-    ),
-    "compose": LazyCommand("compose.group", "Run the Compose project of this folder as a stack."),
-    "exec": LazyCommand("container.sessions", "Run a command in the container of a task."),
-    "attach": LazyCommand("container.sessions", "Show what a container writes from now on."),
-    "top": LazyCommand("container.sessions", "List the processes in a container."),
-    "cp": LazyCommand(
-        "container.copy_files", "Copy files from a task to this machine, or the other way round."
-    ),
-    "stats": LazyCommand(
-        "container.stats",
-        "Show what running tasks use: of services, of single tasks, or of the whole cluster.",
-    ),
-    "port-forward": LazyCommand(
-        "container.port_forward", "Forward ports of this machine to a task, until the command is interrupted."
-    ),
-    "image": LazyCommand(
-        "image.group", "Manage images: those that the cluster keeps, and those on the nodes."
-    ),
-    "build": LazyCommand("image.build", "Build an image from a Dockerfile, and load it into the cluster."),
-    "login": LazyCommand("image.registry_logins", "Log the whole cluster in at a registry."),
-    "logout": LazyCommand("image.registry_logins", "Remove the cluster's login at a registry."),
-    "system": LazyCommand(
-        "system.group", "Check the cluster for problems, free disk space, and set up hosts."
-    ),
-    "migrate": LazyCommand("migrate", "Move the services and data of a Docker Swarm into this cluster."),
-    "events": LazyCommand("events", "Print what happens in the cluster, as it happens."),
+_MORE = "More commands"  # the last heading, which also has the plugins
+_SECTIONS = {
+    "Common commands": {
+        "service": LazyCommand("service.group", "Create, update, scale and inspect services."),
+        "stack": LazyCommand("stack.group", "Deploy and manage stacks: apps described by Compose files."),
+        "compose": LazyCommand("compose.group", "Run the Compose project of this folder as a stack."),
+        "node": LazyCommand("node.group", "Add, list, drain and remove the hosts of the cluster."),
+        "build": LazyCommand(
+            "image.build", "Build an image from a Dockerfile, and load it into the cluster."
+        ),
+        "run": LazyCommand("container.run", "Run a command once, in a new container on some node."),
+        "logs": LazyCommand(
+            "container.one_off_logs", "Show the logs of a one-off task, a service or a single task."
+        ),
+        "exec": LazyCommand("container.sessions", "Run a command in the container of a task."),
+        "info": LazyCommand(
+            "host.membership", "Show the state of this node, and an overview of the cluster."
+        ),
+    },
+    "Networks, data and images": {
+        "route": LazyCommand("route.group", "Show the HTTPS routes to services, and manage certificates."),
+        "network": LazyCommand("network", "Manage networks."),
+        "volume": LazyCommand("volume.group", "Manage volumes."),
+        "backup": LazyCommand("backup", "Manage the scheduled backups of volumes and databases."),
+        "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
+        "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
+        "image": LazyCommand("image.group", "Manage the images in the cluster and on its nodes."),
+        "login": LazyCommand("image.registry_logins", "Log the whole cluster in to a registry."),
+        "logout": LazyCommand("image.registry_logins", "Log the whole cluster out of a registry."),
+    },
+    "Set up and maintain a cluster": {
+        "init": LazyCommand("host.membership", "Create a cluster, with this host as its first manager."),
+        "join": LazyCommand("host.membership", "Join this host to a cluster."),
+        "join-token": LazyCommand("host.membership", "Show the token that lets a host join the cluster."),
+        "leave": LazyCommand("host.membership", "Remove this host from its cluster, and stop its tasks."),
+        "cluster": LazyCommand(
+            "cluster.group", "Check, configure, upgrade, back up and restore the cluster."
+        ),
+        "system": LazyCommand("system.group", "Check for problems, free disk space, and set up hosts."),
+        "migrate": LazyCommand("migrate", "Move services and data from a Docker Swarm into this cluster."),
+        "unlock": LazyCommand("host.autolock", "Unlock this manager after a restart."),
+        "unlock-key": LazyCommand("host.autolock", "Show the key that unlocks managers after a restart."),
+    },
+    "Inspect and debug": {
+        "events": LazyCommand("events", "Print what happens in the cluster, as it happens."),
+        "stats": LazyCommand(
+            "container.stats", "Show the CPU, memory, network and disk use of running tasks."
+        ),
+        "inspect": LazyCommand("inspect_anything", "Show the details of objects of any kind as JSON."),
+        "top": LazyCommand("container.sessions", "List the processes in a container."),
+        "attach": LazyCommand("container.sessions", "Show what a container writes from now on."),
+        "diff": LazyCommand(
+            "container.file_changes", "List the files that a container has added, changed or deleted."
+        ),
+        "cp": LazyCommand("container.copy_files", "Copy files between a task and this machine."),
+        "port-forward": LazyCommand("container.port_forward", "Forward ports of this machine to a task."),
+    },
+    "One-off tasks (containers started by `covey run`)": {
+        "ps": LazyCommand("container.one_offs", "List running one-off tasks."),
+        "stop": LazyCommand("container.one_offs", "Stop one-off tasks, and wait until they have ended."),
+        "start": LazyCommand("container.one_offs", "Start one-off tasks again after they have ended."),
+        "rm": LazyCommand("container.one_offs", "Remove one-off tasks, with their containers and logs."),
+        "rename": LazyCommand("container.one_off_changes", "Give a one-off task another name, also in DNS."),
+        "update": LazyCommand(
+            "container.one_off_changes", "Change the restart policy or the limits of one-off tasks."
+        ),
+        "pause": LazyCommand("container.one_off_changes", "Freeze the processes of one-off tasks."),
+        "unpause": LazyCommand("container.one_off_changes", "Resume paused one-off tasks."),
+        "container": LazyCommand(
+            "container.one_offs", "Manage one-off tasks with the commands of `docker container`."
+        ),
+    },
+    _MORE: {
+        "completion": LazyCommand("completion", "Print the script for Tab completion in bash, zsh or fish."),
+        "version": LazyCommand("host.membership", "Show the versions of this command and of coveyd."),
+    },
 }
+_COMMANDS = {name: lazy for section in _SECTIONS.values() for name, lazy in section.items()}
 
 
 class RootGroup(LazyGroup):
@@ -114,6 +116,15 @@ class RootGroup(LazyGroup):
     def listed(self, ctx: click.Context) -> dict[str, click.Command]:
         """Return the commands as lists show them. Those of other packages are imported for that."""
         return {**summaries(_COMMANDS), **{name: load() for name, load in installed_plugins().items()}}
+
+    def heading_of(self, name: str) -> str:
+        """Return the heading under which a command is listed."""
+        return next((heading for heading, section in _SECTIONS.items() if name in section), _MORE)
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the commands before the options, so that the common ones are on the first screen."""
+        self.format_commands(ctx, formatter)
+        click.Command.format_options(self, ctx, formatter)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -148,7 +159,8 @@ def _host(ctx: click.Context, param: click.Parameter, value: str) -> Host:
     cls=RootGroup,
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog=(
-        "\b\nExit codes: 0 success; 1 refused or failed; 2 wrong usage; "
+        "`covey COMMAND --help` shows the options of a command, and examples.\n\n"
+        "\b\nExit codes: 0 success; 1 refused or failed; 2 wrong usage;\n"
         "3 cannot connect to coveyd or a manager; 130 interrupted."
     ),
 )
@@ -245,6 +257,11 @@ def run_command(arguments: list[str] | None = None) -> int:
         if not _is_text(argument):
             print_error(f"the argument {argument!r} is not valid UTF-8")
             return USAGE
+    if request := os.environ.get(COMPLETION_VARIABLE):
+        from .completion.shells import answer  # here, because only the Tab key needs it
+
+        if answer(covey, request):
+            return OK
     try:
         result = covey.main(arguments, prog_name="covey", standalone_mode=False)
     except click.exceptions.Exit as ending:

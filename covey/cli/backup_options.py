@@ -11,13 +11,13 @@ BACKUP_OPTIONS = (
         ParsedType("settings", BACKUP.checked),
         "Save the named local volumes at these times, as in '30 2 * * * keep-daily=7 keep-weekly=4'. Also: keep-last, "
         "-hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h, shrink-guard=off, check-data=off, "
-        "dump-covers=/PATH for the volumes that a dump stands for, and data=external for dumps of data that outlives the "
+        "dump-covers=/PATH for the volumes that a dump replaces, and data=external for dumps of data that outlives the "
         "task without a named volume. none ends it.",
     ),
     SingleOption(
         "--backup-database",
         ParsedType("kind", BACKUP_DATABASE.checked),
-        "Save a dump of the task's database in place of its files, whose copy may not open: postgres, mariadb, redis or "
+        "Save a dump of the database, since a copy of its files may be unusable: postgres, mariadb, redis or "
         "sqlite:PATH. Other files in its volumes are saved too. none saves only files.",
     ),
     SingleOption(

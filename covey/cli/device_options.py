@@ -53,7 +53,7 @@ SINGLE_DEVICE_OPTIONS = (
     SingleOption(
         "--blkio-weight",
         BoundedInt(0, bounds_of("blkio_weight")[1]),
-        "Share of a task in the time of busy disks, 10 to 1000; 0: the default.",
+        "Relative weight of a task when a disk is busy, 10 to 1000; 0: the default.",
     ),
 )
 

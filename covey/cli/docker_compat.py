@@ -10,12 +10,13 @@ import click
 
 from .compose_words import COMPOSE_FLAGS, COMPOSE_INSTEAD
 from .docker_words import COMMANDS_HERE, FLAGS, INSTEAD, OF_CONTAINERS
+from .help_layout import SectionedCommand, SectionedGroup
 
 _ALSO = {"list": "ls", "remove": "rm", "up": "deploy", "down": "rm"}
 _TRUTH = {"true": True, "1": True, "t": True, "false": False, "0": False, "f": False}
 
 
-class DockerCompatGroup(click.Group):
+class DockerCompatGroup(SectionedGroup):
     """A command group that accepts Docker's spelling."""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
@@ -41,7 +42,7 @@ class DockerCompatGroup(click.Group):
         return name, command, normalized(command, rest, group)
 
 
-class OneOffCommand(click.Command):
+class OneOffCommand(SectionedCommand):
     """A command that exits with the code of a container's command. So wrong usage is 125, as with `docker run`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -2,18 +2,15 @@
 
 from collections.abc import Mapping
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
 from .docker_compat import DockerCompatGroup
 
-if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
-
 
 class LazyCommand(NamedTuple):
-    """A command that is not imported yet. A test compares the summary with the command's help."""
+    """A command that is not imported yet. The summary is its `short_help`, and must fit on its line of 80 columns."""
 
     module: str  # of `covey.cli.commands`
     summary: str
@@ -23,12 +20,13 @@ def imported(name: str, lazy: LazyCommand) -> click.Command:
     """Import a command."""
     command = getattr(import_module(f"covey.cli.commands.{lazy.module}"), name.replace("-", "_"))
     assert isinstance(command, click.Command)
+    command.short_help = lazy.summary
     return command
 
 
 def summaries(lazy: Mapping[str, LazyCommand]) -> dict[str, click.Command]:
     """Return commands that have only what lists show of them."""
-    return {name: click.Command(name, help=each.summary) for name, each in lazy.items()}
+    return {name: click.Command(name, short_help=each.summary) for name, each in lazy.items()}
 
 
 class LazyGroup(DockerCompatGroup):
@@ -43,24 +41,3 @@ class LazyGroup(DockerCompatGroup):
         """Return the command with this name."""
         lazy = self._lazy.get(name)
         return imported(name, lazy) if lazy else super().find_command(ctx, name)
-
-    def listed(self, ctx: click.Context) -> dict[str, click.Command]:
-        """Return the commands as lists show them: of lazy ones, only the summary."""
-        return {name: self.commands[name] for name in self.list_commands(ctx)}
-
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the list of commands for the help."""
-        _List(commands=self.listed(ctx)).format_commands(ctx, formatter)
-
-    def shell_complete(self, ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
-        """Complete the name of a command, or an option of this group."""
-        names = _List(commands=self.listed(ctx), add_help_option=False)
-        options = click.Command.shell_complete(self, ctx, incomplete)
-        return [*names.shell_complete(click.Context(names), incomplete), *options]
-
-
-class _List(click.Group):
-    """Commands in the order in which they are given."""
-
-    def list_commands(self, ctx: click.Context) -> list[str]:
-        return list(self.commands)

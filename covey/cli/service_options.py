@@ -166,8 +166,8 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--update-canary",
         ParsedType("settings", CANARY.checked),
-        "Let updates start so many new tasks (or all) beside the old ones, and wait for `covey service promote`. "
-        "With ,promote=5m they go on after so long of health; with ,preview=NAME the new tasks get traffic only by "
+        "Let updates start this many new tasks (or all) beside the old ones, and wait for `covey service promote`. "
+        "With ,promote=5m they go on after 5 healthy minutes; with ,preview=NAME the new tasks get traffic only by "
         "that name. 0 for none.",
     ),
     SingleOption(
@@ -197,7 +197,7 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--linger",
         ParsedType("duration", LINGER.checked),
-        "How long a task that will stop goes on serving at its own address, for proxies that poll for tasks: a "
+        "How long a stopping task keeps serving at its own address, for proxies that poll for tasks: a "
         "duration, or auto to go by the service's labels. [default: auto]",
     ),
     SingleOption(
@@ -235,7 +235,7 @@ SINGLE_OPTIONS = (
         "Time between two health checks during the start period. [default: the image's, or 5s]",
     ),
     SingleOption("--no-healthcheck", FLAG, "Disable the health check of the image."),
-    SingleOption("-t --tty", FLAG, "Give the container a terminal, as programs for people expect it."),
+    SingleOption("-t --tty", FLAG, "Give the container a terminal, for interactive programs."),
     SingleOption("--read-only", FLAG, "Mount the root filesystem of the container read-only."),
     SingleOption(
         "--init",
@@ -327,18 +327,18 @@ REPEATED_OPTIONS = (
         "--secret",
         SECRET,
         str,
-        "Show a secret to the tasks at /run/secrets/NAME: NAME, or source=NAME,target=PATH,mode=0400,version=1. "
+        "Mount a secret as the file /run/secrets/NAME: NAME, or source=NAME,target=PATH,mode=0400,version=1. "
         "With source=NAME,env=VARIABLE it is an environment variable instead.",
         "NAME",
-        "Take a secret from the tasks.",
+        "Remove a secret from the tasks.",
     ),
     RepeatedOption(
         "--config",
         CONFIG,
         str,
-        "Show a config to the tasks at /NAME: NAME, or source=NAME,target=PATH,mode=0400,version=1.",
+        "Mount a config as the file /NAME: NAME, or source=NAME,target=PATH,mode=0400,version=1.",
         "NAME",
-        "Take a config from the tasks.",
+        "Remove a config from the tasks.",
     ),
     RepeatedOption(
         "--network",

@@ -12,6 +12,7 @@ import click
 import msgspec
 
 from covey.cli.app import covey
+from covey.cli.help_layout import command_sections, option_sections, summary
 from covey.version import VERSION
 from node.__main__ import main as coveyd
 from node.settings import DEFAULT_FILE, DaemonSettings, setting_flags
@@ -67,15 +68,18 @@ def manual_pages(context: click.Context, section: int) -> Iterator[tuple[str, st
         found = {each: command.get_command(context, each) for each in command.list_commands(context)}
         below = {each: child for each, child in found.items() if child and not child.hidden}
     lines = [f'.TH {name.upper()} {section} "" "Covey {VERSION}"', ".nh", ".ad l"]
-    lines += [".SH NAME", f"{name} \\- {_roff(command.get_short_help_str(200))}", ".SH SYNOPSIS"]
+    lines += [".SH NAME", f"{name} \\- {_roff(summary(command))}", ".SH SYNOPSIS"]
     lines += [_roff(" ".join([context.command_path, *command.collect_usage_pieces(context)]))]
     lines += [".SH DESCRIPTION", *_paragraphs(command.help), *_paragraphs(command.epilog), ".SH OPTIONS"]
-    for parameter in command.get_params(context):
-        if record := parameter.get_help_record(context):
-            lines += [".TP", f"\\fB{_roff(record[0])}\\fR", _roff(record[1])]
+    for heading, rows in option_sections(context).items():
+        lines += [] if heading == "Options" else [f".SS {_roff(heading)}"]
+        for flags, text in rows:
+            lines += [".TP", f"\\fB{_roff(flags)}\\fR", _roff(text)]
     lines += [".SH COMMANDS"] if below else []
-    for each, child in below.items():
-        lines += [".TP", f".BR {name}-{each} ({section})", _roff(child.get_short_help_str(200))]
+    for heading, rows in command_sections(context).items():
+        lines += [] if heading == "Commands" else [f".SS {_roff(heading)}"]
+        for each, text in rows:
+            lines += [".TP", f".BR {name}-{each} ({section})", _roff(text)]
     lines += [".SH SEE ALSO", ".BR covey (1),", ".BR coveyd (8),", f"{DOCS}/docs/index.md"]
     yield name, "\n".join(lines) + "\n"
     for each, child in below.items():

@@ -68,28 +68,28 @@ def _shown(value: object) -> str:
 def commands_page() -> str:
     """Every command of `covey`, from the command tree itself: usage, options, examples."""
     from covey.cli.app import covey
+    from covey.cli.help_layout import command_sections, option_sections
 
     lines = ["# The `covey` command", "", _NOTE.format(source="covey/cli"), ""]
     lines += [
         "Flags mean what they mean in Docker, with [a few differences](../how-to/come-from-docker-swarm.md#behaviour)."
     ]
     lines += ["The options of `covey` itself and of `covey compose` go before the name of the command."]
-    lines += ["See also [exit codes](exit-codes.md)."]
+    lines += ["See also [exit codes](exit-codes.md) and [Tab completion](../how-to/complete-commands.md)."]
+    anchors = {
+        path[1]: "-".join(path) for path, _ in reversed(list(_commands(covey, ("covey",)))) if path[1:]
+    }
+    for heading, rows in command_sections(click.Context(covey)).items():
+        lines += _help_table(heading, ((f"[`{name}`](#{anchors[name]})", text) for name, text in rows))
     for path, command in _commands(covey, ("covey",)):
         # With the root's settings: a command remembers the help option of the first context it meets.
         context = click.Context(command, info_name=" ".join(path), **covey.context_settings)
         lines += ["", f"## {' '.join(path)}", "", inspect.cleandoc(command.help or ""), "", "```text"]
         lines += [" ".join([*path, *command.collect_usage_pieces(context)]), "```"]
-        options = [each for each in command.params if isinstance(each, click.Option) and not each.hidden]
-        if options:
-            lines += [
-                "",
-                "| Option | Meaning |",
-                "|---|---|",
-                *(_option_row(each, context) for each in options),
-            ]
         if command.epilog:
             lines += ["", "```text", command.epilog.replace("\b\n", ""), "```"]
+        for heading, rows in option_sections(context, with_help=False).items():
+            lines += _help_table(heading, ((f"`{flags}`", text) for flags, text in rows))
     return "\n".join(lines) + "\n"
 
 
@@ -108,10 +108,10 @@ def _commands(
             yield from _commands(below, (*path, name))
 
 
-def _option_row(option: click.Option, context: click.Context) -> str:
-    names, meaning = option.get_help_record(context) or ("", "")
-    cells = (f"`{names}`", meaning)
-    return "| " + " | ".join(cell.replace("|", "\\|").replace("\n", " ") for cell in cells) + " |"
+def _help_table(heading: str, rows: Iterable[tuple[str, str]]) -> Iterator[str]:
+    yield from ("", f"| {heading} | Meaning |", "|---|---|")
+    for cells in rows:
+        yield "| " + " | ".join(cell.replace("|", "\\|").replace("\n", " ") for cell in cells) + " |"
 
 
 # --- the life of a task ----------------------------------------------------------------------------

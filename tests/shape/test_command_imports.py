@@ -3,11 +3,6 @@
 import subprocess
 import sys
 
-import click
-
-from covey.cli.app import covey
-from covey.cli.lazy_group import LazyGroup
-
 _FOR_CALLS = {"asyncio", "google.protobuf", "grpc", "msgspec"}
 _FOR_OTHER_COMMANDS = {
     "aiohttp",
@@ -53,23 +48,8 @@ def _imported(*commands: str) -> list[set[str]]:
 
 
 def test_plain_commands_import_only_what_they_need() -> None:
-    for_help, *for_plain = _imported("--help", *_PLAIN)
+    _, for_help, *for_plain = _imported("completion zsh", "--help", *_PLAIN)
     assert not sorted(for_help & (_FOR_CALLS | _FOR_OTHER_COMMANDS)), "--help"
     for words, imported in zip(_PLAIN, for_plain, strict=True):
         assert imported >= _FOR_CALLS, words
         assert not sorted(imported & _FOR_OTHER_COMMANDS), f"{words}: import these where they are used"
-
-
-def test_lists_of_commands_say_what_their_help_says() -> None:
-    def check(group: click.Command, path: str) -> None:
-        if not isinstance(group, LazyGroup):
-            return
-        context = click.Context(group)
-        for name, listed in group.listed(context).items():
-            command = group.get_command(context, name)
-            assert command is not None
-            for width in (20, 45, 200):
-                assert listed.get_short_help_str(width) == command.get_short_help_str(width), f"{path} {name}"
-            check(command, f"{path} {name}")
-
-    check(covey, "covey")

@@ -51,7 +51,10 @@ def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:
     run(work)
 
 
-@backup.command(epilog=example("covey secret create backups restic.env", "covey backup destination backups"))
+@backup.command(
+    short_help="Set or show where backups are stored.",
+    epilog=example("covey secret create backups restic.env", "covey backup destination backups"),
+)
 @click.argument("secret", required=False)
 @click.option(
     "--rm", "remove", is_flag=True, help="Have no destination any more. The backups there are kept."
@@ -81,7 +84,8 @@ def destination(host: Host, secret: str | None, remove: bool) -> None:
 
 
 @backup.command(
-    epilog=example("openssl rand -base64 24 > new-password", "covey backup password new-password")
+    short_help="Change the password of all backups.",
+    epilog=example("openssl rand -base64 24 > new-password", "covey backup password new-password"),
 )
 @click.argument("file", type=click.File("rb"))
 @click.pass_obj
@@ -105,7 +109,11 @@ def password(host: Host, file: BinaryIO) -> None:
     _follow(host, lambda client: client.change_password(new))
 
 
-@backup.command("ls", epilog=example("covey backup ls", "covey backup ls shop_db"))
+@backup.command(
+    "ls",
+    short_help="List what has been backed up, or single backups.",
+    epilog=example("covey backup ls", "covey backup ls shop_db"),
+)
 @click.argument("names", nargs=-1, metavar="[SERVICE|SERIES]...")
 @click.option(
     "--format", "form", type=click.Choice(["table", "json"]), default="table", help="The form of the output."

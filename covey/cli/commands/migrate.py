@@ -11,9 +11,11 @@ from typing import Any
 import click
 from click import echo
 
+from covey.cli import option_headings
 from covey.cli.app import print_warnings, run
 from covey.cli.docker_compat import DockerCompatGroup
 from covey.cli.find_registry_login import registry_login_option
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.nodes import find_node
 from covey.cli.options import ParsedType, example
@@ -76,10 +78,11 @@ def migrate() -> None:
 
 
 @migrate.command(
+    short_help="Save a running swarm to a file, and list what cannot be moved.",
     epilog=example(
         "covey migrate export --from ssh://root@web1 --with-secrets swarm.export",
         "covey migrate export --from unix:///var/run/docker.sock --node db1=ssh://admin@db1 swarm.export",
-    )
+    ),
 )
 @_file
 @click.option(
@@ -211,6 +214,9 @@ def _contents(found: SwarmExport) -> str:
 
 @migrate.command(
     "import",
+    cls=SectionedCommand,
+    headings=option_headings.MIGRATE_IMPORT,
+    short_help="Create the services of an export here, and copy their volumes.",
     epilog=example(
         "covey migrate import --plan swarm.export",
         "covey migrate import --to web3=new1 swarm.export shop",

@@ -19,8 +19,10 @@ from covey.parse.pairs import key_value
 from covey.wording import networks as show
 from covey.wording import text
 
+from .. import option_headings
 from ..app import as_usage_error, for_each, print_notes, run
 from ..docker_compat import DockerCompatGroup
+from ..help_layout import SectionedCommand
 from ..options import (
     Filters,
     ParsedType,
@@ -59,11 +61,13 @@ def _ipam_driver(_ctx: click.Context, _parameter: click.Parameter, value: str) -
 
 
 @network.command(
+    cls=SectionedCommand,
+    headings=option_headings.NETWORK_CREATE,
     epilog=example(
         "covey network create net1",
         "covey network create --ipv6 both",
         "covey network create --subnet 10.5.0.0/16 --aux-address router=10.5.0.9 --opt mtu=1400 net2",
-    )
+    ),
 )
 @click.argument("name")
 @click.option(

@@ -3,6 +3,7 @@
 import click
 
 from covey import limits
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import ParsedType
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
@@ -13,7 +14,7 @@ from .remote_host import parse_login
 LOGIN = ParsedType("login", parse_login)
 
 
-class PackageCommand(click.Command):
+class PackageCommand(SectionedCommand):
     """A command that takes all that a shell makes of `--package dist/*.deb`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -54,7 +54,7 @@ def test_help_lists_each_name_once_with_the_command_that_runs(capsys: pytest.Cap
     rows = [line.split(None, 1) for line in printed("--help", capsys).splitlines() if line.strip()]
     for name in NAMES[:-2]:
         assert [row[1] for row in rows if row[0] == name] == ["A guest's help."]
-    assert [row[1] for row in rows if row[0] == "service"] == ["Manage services."]
+    assert [row[1] for row in rows if row[0] == "service"] == ["Create, update, scale and inspect services."]
 
 
 @pytest.mark.parametrize("installed", ["folder"], indirect=True)

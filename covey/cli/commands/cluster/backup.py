@@ -9,8 +9,10 @@ from typing import Any, TypeVar
 import click
 from click import echo
 
+from covey.cli import option_headings
 from covey.cli.address_options import advertise, data_path
 from covey.cli.app import print_warnings, run
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import ParsedType, example, given_options, stale
 from covey.cli.store_options import etcd_options, store_options
 from covey.client.cluster import connect
@@ -100,10 +102,12 @@ async def _encrypted(pieces: AsyncIterator[bytes], passphrase: str | None) -> As
 
 
 @click.command(
+    cls=SectionedCommand,
+    headings=option_headings.CLUSTER_RESTORE,
     epilog=example(
         "covey cluster restore /root/covey-backup",
         "covey cluster restore --store etcd://10.0.0.5 /root/covey-backup",
-    )
+    ),
 )
 @click.argument("file", type=FILE)
 @passphrase_option(

@@ -9,8 +9,10 @@ from click import echo
 from msgspec.structs import replace
 
 from covey import limits
+from covey.cli import option_headings
 from covey.cli.app import OK, REFUSED, run
 from covey.cli.cluster_options import settings_in_fields, settings_options
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import BoundedInt, ParsedType, example, given_options, output_format_of_one
 from covey.cli.show.jsonable import formatted
@@ -57,16 +59,12 @@ _LAZY = {
         "cluster.notifications", "Send a test to each receiver of notifications."
     ),
     "upgrade": LazyCommand("cluster.upgrade", "Upgrade all hosts through ssh, one at a time."),
-    "set-store": LazyCommand(
-        "cluster.store", "Change the endpoints and credentials of the etcd that has the cluster state."
-    ),
-    "rebalance": LazyCommand(
-        "cluster.rebalance", "Move tasks to better nodes, such as one that has come back."
-    ),
+    "set-store": LazyCommand("cluster.store", "Change how the managers connect to etcd."),
+    "rebalance": LazyCommand("cluster.rebalance", "Move tasks to better nodes, such as one that is back."),
     "ca": LazyCommand("cluster.ca", "Show the root certificate of the cluster, or rotate it."),
     "client-certificate": LazyCommand(
         "cluster.client_certificate",
-        "Create a certificate with which a person operates the cluster from another machine.",
+        "Create a certificate for access from another machine.",
     ),
 }
 
@@ -96,9 +94,11 @@ def status(host: Host, form: str | ListTemplate) -> int:
 
 
 @cluster.command(
+    cls=SectionedCommand,
+    headings=option_headings.CLUSTER_UPDATE,
     epilog=example(
         "covey cluster update --task-history-limit 2", "covey cluster update --dispatcher-heartbeat 5s"
-    )
+    ),
 )
 @settings_options
 @click.option(
@@ -111,7 +111,7 @@ def status(host: Host, form: str | ListTemplate) -> int:
     "--rebalance-after",
     "rebalance_after_ns",
     type=ParsedType("duration", duration_ns),
-    help="Move tasks to a node once it has been well for this long, as `covey cluster rebalance` does; 0: never.",
+    help="Move tasks to a node once it has been healthy for this long, as `covey cluster rebalance` does; 0: never.",
 )
 @click.option(
     "--ingress",
@@ -218,7 +218,11 @@ def _check_known(chosen: Mapping[str, Any], stored: ClusterSpec) -> None:
         )
 
 
-@cluster.command("accept-loss", epilog=example("covey cluster accept-loss"))
+@cluster.command(
+    "accept-loss",
+    short_help="Accept that the managers have lost changes, and go on.",
+    epilog=example("covey cluster accept-loss"),
+)
 @click.pass_obj
 def accept_loss(host: Host) -> None:
     """Go on without changes that the managers have lost.

@@ -37,13 +37,11 @@ from .project import OPTIONS_KEY, ComposeProject
 
 _LAZY = {
     "up": LazyCommand("compose.up", "Create, update and start the services of the project."),
-    "run": LazyCommand(
-        "compose.run", "Run a command once, in a new container of a service as the files have it."
-    ),
+    "run": LazyCommand("compose.run", "Run a command once, in a new container of a service."),
     "down": LazyCommand("compose.down", "Remove the services, networks, secrets and configs of the project."),
     "watch": LazyCommand(
         "compose.watch.command",
-        "Start the project, and sync, restart or rebuild its services when files change.",
+        "Start the project, and update its services when files change.",
     ),
 }
 _services = click.argument("keys", nargs=-1, metavar="[SERVICE]...")
@@ -184,7 +182,10 @@ def exec(
     return code
 
 
-@compose.command(epilog=example("covey compose stop", "covey compose stop web"))
+@compose.command(
+    short_help="Stop the services of the project.",
+    epilog=example("covey compose stop", "covey compose stop web"),
+)
 @take_over_option
 @_services
 @click.pass_context

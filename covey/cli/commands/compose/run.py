@@ -8,7 +8,7 @@ from typing import Any
 import click
 from msgspec.structs import replace
 
-from covey.cli import app
+from covey.cli import app, option_headings
 from covey.cli.docker_compat import OneOffCommand
 from covey.cli.options import example, given_options
 from covey.cli.run_task import run_one_off
@@ -46,6 +46,7 @@ _OF_SERVICES = (
 
 @click.command(
     cls=OneOffCommand,
+    headings=option_headings.COMPOSE_RUN,
     context_settings={"allow_interspersed_args": False},
     epilog=example(
         "covey compose run --rm web ./manage.py migrate", "covey compose run --rm -e DEBUG=1 web sh"

@@ -12,7 +12,9 @@ import click
 from click import echo
 from msgspec.structs import replace
 
+from covey.cli import option_headings
 from covey.cli.app import INTERRUPTED, SomeFailedError, as_usage_error, print_warnings, run
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
 from covey.cli.service_urls import print_routes, print_urls
@@ -56,7 +58,11 @@ ENDED_POLL_S = 1.0  # while the logs are followed
 
 
 @click.command(
-    epilog=example("covey compose up", "covey compose up -d --build", "covey compose up -d --scale web=3 web")
+    cls=SectionedCommand,
+    headings=option_headings.COMPOSE_UP,
+    epilog=example(
+        "covey compose up", "covey compose up -d --build", "covey compose up -d --scale web=3 web"
+    ),
 )
 @click.option(
     "-d", "--detach", "--wait", is_flag=True, help="Return when the services run, and leave them running."

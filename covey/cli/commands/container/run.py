@@ -8,7 +8,7 @@ from typing import Any
 import click
 from msgspec.structs import replace
 
-from covey.cli import app
+from covey.cli import app, option_headings
 from covey.cli.docker_compat import OneOffCommand, misplaced_option
 from covey.cli.find_registry_login import registry_login_option
 from covey.cli.find_task import find_task
@@ -66,6 +66,7 @@ volume_option = click.option(
 
 @click.command(
     cls=OneOffCommand,
+    headings=option_headings.RUN,
     context_settings={"allow_interspersed_args": False},
     epilog=example(
         "covey run --rm -it alpine:3 sh",

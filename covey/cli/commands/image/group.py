@@ -42,17 +42,13 @@ from covey.v1.images_pb2 import Image, ListImages, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
 _LAZY = {
-    "load": LazyCommand(
-        "image.transfers", "Load the images of an archive into the cluster, so that all nodes can run them."
-    ),
+    "load": LazyCommand("image.transfers", "Load the images of an archive into the cluster."),
     "save": LazyCommand(
         "image.transfers",
-        "Write images of the cluster to an archive, which Docker, skopeo and Covey can load.",
+        "Write images of the cluster to an archive.",
     ),
     "tag": LazyCommand("image.transfers", "Give an image of the cluster one more name."),
-    "push": LazyCommand(
-        "image.transfers", "Push an image of the cluster to a registry, under its name or as TARGET."
-    ),
+    "push": LazyCommand("image.transfers", "Push an image of the cluster to a registry."),
 }
 
 
@@ -65,7 +61,10 @@ def image() -> None:
     """
 
 
-@image.command(epilog=example("covey image ls", "covey image ls --node node1 --filter dangling=true"))
+@image.command(
+    short_help="List the images in the cluster and on its nodes.",
+    epilog=example("covey image ls", "covey image ls --node node1 --filter dangling=true"),
+)
 @click.argument("reference", required=False)
 @filters("reference label dangling", dangling=("true", "false"))
 @output_format
@@ -120,7 +119,10 @@ def _find(images: Sequence[ShownImage], wanted: str) -> tuple[ShownImage, Listed
 
 
 @image.command(
-    epilog=example("covey image inspect web:1", "covey image inspect --format '{{.Config.Cmd}}' 4edc04093ea7")
+    short_help="Show the details of one or more images.",
+    epilog=example(
+        "covey image inspect web:1", "covey image inspect --format '{{.Config.Cmd}}' 4edc04093ea7"
+    ),
 )
 @click.argument("references", nargs=-1, required=True, metavar="IMAGE...")
 @inspect_options
@@ -184,7 +186,10 @@ def pull(host: Host, reference: str, nodes: Sequence[str]) -> None:
     _check_all(run(lambda: ask(host, nodes, request, report)))
 
 
-@image.command(epilog=example("covey image rm nginx:1.27", "covey image rm --node node1 4edc04093ea7"))
+@image.command(
+    short_help="Remove images from the cluster and its nodes.",
+    epilog=example("covey image rm nginx:1.27", "covey image rm --node node1 4edc04093ea7"),
+)
 @click.argument("references", nargs=-1, required=True, metavar="IMAGE...")
 @click.option("-f", "--force", is_flag=True, help="Remove an image that has several names by its id.")
 @of_nodes

@@ -248,6 +248,7 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
 
 
 @node.command(
+    short_help="Drain a node, or change its labels, role or routes.",
     epilog=example(
         "covey node update --availability drain w1",
         "covey node update --availability drain --plan w1",
@@ -255,7 +256,7 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
         "covey node update --availability drain --move-volumes w1",
         "covey node update --label-add disk=ssd w1",
         "covey node update --routes deny w1",
-    )
+    ),
 )
 @click.argument("name", metavar="NODE")
 @click.option(
@@ -364,7 +365,10 @@ def limits_of_denial(denied: Node, cluster: Cluster) -> list[str]:
     ]
 
 
-@node.command(epilog=example("covey node promote w1", "covey node promote w1 w2"))
+@node.command(
+    short_help="Turn workers into managers.",
+    epilog=example("covey node promote w1", "covey node promote w1 w2"),
+)
 @click.argument("nodes", nargs=-1, required=True, metavar="NODE...")
 @role_detach
 @click.pass_obj
@@ -376,7 +380,7 @@ def promote(host: Host, nodes: tuple[str, ...], detach: bool) -> None:
     change_roles(host, nodes, NodeRole.MANAGER, detach)
 
 
-@node.command(epilog=example("covey node demote m3"))
+@node.command(short_help="Turn managers into workers.", epilog=example("covey node demote m3"))
 @click.argument("nodes", nargs=-1, required=True, metavar="NODE...")
 @role_detach
 @click.pass_obj
@@ -387,6 +391,7 @@ def demote(host: Host, nodes: tuple[str, ...], detach: bool) -> None:
 
 @node.command(
     name="set-address",
+    short_help="Change the address of this node, or those of its managers.",
     epilog=example(
         "covey node set-address --advertise-addr 10.0.0.7",
         "covey node set-address --data-path-addr eth1",

@@ -157,7 +157,11 @@ def disable(host: Host) -> None:
     run(work)
 
 
-@acme.command("show", epilog=example("covey route acme show"))
+@acme.command(
+    "show",
+    short_help="Show the CA, the account and the DNS settings.",
+    epilog=example("covey route acme show"),
+)
 @output_format_of_one
 @click.pass_obj
 def show(host: Host, form: str | ListTemplate) -> None:

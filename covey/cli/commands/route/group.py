@@ -42,7 +42,9 @@ for _command in (acme, ca, logs, renew):
 
 
 @route.command(
-    "ls", epilog=example("covey route ls", "covey route ls --filter service=web --format '{{.Host}}'")
+    "ls",
+    short_help="List the routes, with their tasks and certificates.",
+    epilog=example("covey route ls", "covey route ls --filter service=web --format '{{.Host}}'"),
 )
 @filters("host service")
 @output_format

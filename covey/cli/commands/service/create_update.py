@@ -8,10 +8,12 @@ import click
 from click import echo
 from msgspec.structs import replace
 
+from covey.cli import option_headings
 from covey.cli.app import as_usage_error, print_notes, print_warnings, run
 from covey.cli.cluster_warnings import warn_of_cluster
 from covey.cli.docker_compat import misplaced_option
 from covey.cli.find_registry_login import registry_login_option
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, ParsedType, detach, example, given_options
 from covey.cli.plan_option import plan_option, request_and_print_plan
 from covey.cli.service_options import create_options, env_file_option, flattened, update_options, variables_of
@@ -48,11 +50,15 @@ ALONGSIDE_ROLLBACK = ("rollback", "planned", "detach", "quiet")
 
 
 @click.command(
+    cls=SectionedCommand,
+    headings=option_headings.SERVICE,
     context_settings={"ignore_unknown_options": False, "allow_interspersed_args": False},
     epilog=example(
         "covey service create --name web --replicas 3 -p 8080:80 nginx:1.27",
-        "covey service create --name db --mount source=data,target=/data --constraint node.labels.disk==ssd db:1",
-        "covey service create --name sums --mode replicated-job --replicas 10 --max-concurrent 2 alpine:3 sh -c 'echo 2'",
+        "covey service create --name shop --route shop.example.com=8080 shop:1",
+        "covey service create --name db --mount source=data,target=/data redis:7",
+        "covey service create --name fast --constraint node.labels.disk==ssd redis:7",
+        "covey service create --name once --mode replicated-job alpine:3 echo done",
         "covey service create --plan --name web --replicas 30 nginx:1.27",
     ),
 )
@@ -123,12 +129,15 @@ def create(host: Host, /, **options: Any) -> None:
 
 
 @click.command(
+    cls=SectionedCommand,
+    headings=option_headings.SERVICE,
     epilog=example(
         "covey service update --image nginx:1.28 --update-parallelism 2 web",
-        "covey service update --env-add LEVEL=debug --publish-rm 80 --publish-add 9090:80 web",
+        "covey service update --env-add LEVEL=debug web",
+        "covey service update --publish-rm 80 --publish-add 9090:80 web",
         "covey service update --plan --replicas 5 --limit-memory 256m web",
         "covey service update --force web",
-    )
+    ),
 )
 @click.argument("service", metavar="SERVICE")
 @click.option("--image", type=IMAGE, help="New image of the service.")

@@ -8,9 +8,11 @@ import click
 from click import echo
 from msgspec.structs import replace
 
+from covey.cli import option_headings
 from covey.cli.app import SomeFailedError, print_notes, print_warnings, run
 from covey.cli.cluster_warnings import warn_of_cluster
 from covey.cli.find_registry_login import find_registry_login
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, detach, example
 from covey.cli.plan_option import plan_option
 from covey.cli.service_urls import print_routes, print_urls
@@ -63,13 +65,15 @@ class ReadStack:
 
 
 @click.command(
+    cls=SectionedCommand,
+    headings=option_headings.STACK_DEPLOY,
     epilog=example(
         "covey stack deploy -c stack.yml shop",
         "covey stack deploy -c compose.yaml --build shop",
         "covey stack deploy -c base.yml -c production.yml --prune shop",
         "covey stack deploy -c stack.yml --allow host-network home",
         "covey stack deploy --plan -c stack.yml shop",
-    )
+    ),
 )
 @_name
 @compose_files

@@ -20,7 +20,7 @@ compose_files = click.option(
     multiple=True,
     required=True,
     metavar="FILE",
-    help="Stack file, or - for standard input. Later files are laid over earlier ones.",
+    help="Stack file, or - for standard input. Later files override earlier ones.",
 )
 
 

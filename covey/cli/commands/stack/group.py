@@ -39,14 +39,12 @@ from covey.wording import text
 from .makers import check_maker, take_over_option
 
 _LAZY = {
-    "config": LazyCommand(
-        "stack.files", "Print stack files as one, with everything filled in that they take from elsewhere."
-    ),
+    "config": LazyCommand("stack.files", "Print stack files merged into one, with variables filled in."),
     "logs": LazyCommand("stack.logs", "Show the logs of all services of a stack."),
     "deploy": LazyCommand("stack.deploy", "Create or update a stack from its files."),
     "diff": LazyCommand(
         "stack.deploy",
-        "Show what deploying stack files would change, and on which nodes, without changing anything.",
+        "Show what deploying stack files would change.",
     ),
 }
 
@@ -127,7 +125,10 @@ async def services_of(cluster: ClusterClient, name: str) -> Iterable[ServiceDeta
     return found
 
 
-@stack.command(epilog=example("covey stack rm shop", "covey stack rm -d shop blog"))
+@stack.command(
+    short_help="Remove stacks, with their services, secrets, configs and networks.",
+    epilog=example("covey stack rm shop", "covey stack rm -d shop blog"),
+)
 @click.argument("names", nargs=-1, required=True, metavar="STACK...")
 @click.option(
     "-d", "--detach", is_flag=True, help="Return at once instead of waiting until all tasks have ended."

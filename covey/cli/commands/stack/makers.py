@@ -10,7 +10,7 @@ from covey.model.states import FileKind
 take_over_option = click.option(
     "--take-over",
     is_flag=True,
-    help="Also act on a stack that the other of `covey stack` and `covey compose` has made.",
+    help="Let `covey stack` act on a stack that `covey compose` made, or the other way round.",
 )
 
 

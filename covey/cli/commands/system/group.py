@@ -20,14 +20,10 @@ CLEAN, PROBLEMS, INCOMPLETE = 0, 1, 2
 _LAZY = {
     "install": LazyCommand("system.install_host", "Set up this host to run coveyd."),
     "dial-stdio": LazyCommand(
-        "system.dial_stdio", "Join standard input and output with the socket of a process on this host."
+        "system.dial_stdio", "Connect standard input and output to Covey, for `-H ssh://HOST`."
     ),
-    "report": LazyCommand(
-        "system.report", "Gather what is needed to find out what is wrong into FILE, an archive (.tar.gz)."
-    ),
-    "df": LazyCommand(
-        "system.disk", "Show what images, containers, volumes and logs take on the disks of all nodes."
-    ),
+    "report": LazyCommand("system.report", "Collect state and logs in an archive, for troubleshooting."),
+    "df": LazyCommand("system.disk", "Show the disk space used by images, containers, volumes and logs."),
     "prune": LazyCommand("system.disk", "Remove unused networks, and unused images from all nodes."),
 }
 

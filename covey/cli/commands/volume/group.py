@@ -52,12 +52,10 @@ PAIR = ParsedType("key=value", key_value)
 _LAZY = {
     "backup": LazyCommand("volume.archives", "Write the files of a volume to a tar archive."),
     "move": LazyCommand("volume.moves", "Move volumes to another node, with the tasks that use them."),
-    "use": LazyCommand(
-        "volume.moves", "Send tasks to the copy of their volume on another node. Nothing is copied."
-    ),
+    "use": LazyCommand("volume.moves", "Send tasks to the copy of their volume on another node."),
     "restore": LazyCommand(
         "volume.archives",
-        "Replace all files of a volume by those of a tar archive: FILE, or standard input.",
+        "Replace all files of a volume with those of a tar archive.",
     ),
     "revert": LazyCommand("volume.archives", "Undo a restore: bring back the files that it has set aside."),
 }
@@ -85,11 +83,12 @@ def _fail_if(found: NodeAnswers) -> None:
 
 
 @volume.command(
+    short_help="Create a volume on every node.",
     epilog=example(
         "covey volume create data",
         "covey volume create --node w1 --label tier=db data",
         "covey volume create -o type=nfs -o device=:/export/wiki -o o=addr=10.1.0.9,nfsvers=4 wiki",
-    )
+    ),
 )
 @click.argument("name", required=False, default="")
 @click.option(
@@ -240,7 +239,10 @@ def inspect(
     run(work)
 
 
-@volume.command(epilog=example("covey volume rm data", "covey volume rm --node w1 data"))
+@volume.command(
+    short_help="Remove volumes and their files from all nodes.",
+    epilog=example("covey volume rm data", "covey volume rm --node w1 data"),
+)
 @click.argument("names", nargs=-1, required=True, metavar="VOLUME...")
 @click.option(
     "-f",
@@ -320,7 +322,10 @@ def _sure(name: str, copies: Sequence[NodeVolume]) -> bool:
     return click.confirm("Remove all of them? (--node chooses one, --force does not ask)", err=True)
 
 
-@volume.command(epilog=example("covey volume prune", "covey volume prune --all --filter label!=keep"))
+@volume.command(
+    short_help="Remove the anonymous volumes that no task uses, with their files.",
+    epilog=example("covey volume prune", "covey volume prune --all --filter label!=keep"),
+)
 @click.option(
     "-a",
     "--all",

@@ -1,0 +1,99 @@
+"""The headings in the help of commands with many options. `help_layout.Headings` says how they are written.
+
+A test fails if a command with ten or more options has no headings, or if one of its options is under none.
+"""
+
+from .help_layout import OTHER_OPTIONS, Headings
+
+COMMON = "Common options"
+
+_CONTAINER: Headings = {
+    "Container": "args entrypoint env-file user group workdir hostname init tty stop-* label container-label",
+    "Image": "pull with-registry-auth no-resolve-image",
+    "Files and backups": "mount tmpfs secret config data-wait backup*",
+    "Network and DNS": "allow-from route-login network-* ip ip6 endpoint-mode affinity drain-time linger "
+    "host add-host dns*",
+    "Placement and scaling": "mode constraint placement-pref place replicas-max-per-node autoscale",
+    "CPU, memory and disks": "limit-* reserve-* generic-resource shm-size ulimit oom-score-adj blkio-weight "
+    "device-read-* device-write-*",
+    "Health checks": "health-* no-healthcheck",
+    "Starts and restarts": "depends-on restart*",
+    "Updates": "update-*",
+    "Rollbacks": "rollback-*",
+    "Jobs": "schedule max-concurrent time-limit",
+    "Logs": "log-*",
+    "Security and access to the node": "read-only no-new-privileges cap-* security-opt sysctl device privileged "
+    "pid ipc",
+    OTHER_OPTIONS: "quiet",
+}
+SERVICE: Headings = {
+    COMMON: "name image replicas env publish route network mount secret force rollback plan detach",
+    **_CONTAINER,
+}
+RUN: Headings = {COMMON: "rm interactive tty detach name like env publish volume network", **_CONTAINER}
+
+_ETCD: Headings = {"Cluster state in etcd": "store*"}
+_NEW_CLUSTER: Headings = {
+    "This node": "availability listen-addr data-path-addr",
+    "Networks of a new cluster": "default-addr-pool* data-path-port tunnel-rotation",
+    "Settings of a new cluster": "autolock cert-expiry dispatcher-heartbeat task-history-limit",
+}
+INIT: Headings = {
+    COMMON: "advertise-addr encrypt-networks",
+    **_NEW_CLUSTER,
+    **_ETCD,
+    OTHER_OPTIONS: "force-new-cluster",
+}
+NODE_ADD: Headings = {
+    COMMON: "package role init encrypt-networks advertise-addr",
+    **_NEW_CLUSTER,
+    OTHER_OPTIONS: "timeout",
+}
+CLUSTER_RESTORE: Headings = {
+    COMMON: "passphrase-file advertise-addr",
+    **_ETCD,
+    OTHER_OPTIONS: "data-path-addr",
+}
+CLUSTER_UPDATE: Headings = {
+    COMMON: "backup notify*",
+    "Tasks and nodes": "data-wait rebalance-after task-history-limit dispatcher-heartbeat",
+    "Routes": "route-* new-node-routes",
+    "Security": "autolock cert-expiry tunnel-rotation ingress",
+}
+NETWORK_CREATE: Headings = {
+    COMMON: "driver subnet opt internal label",
+    "Addresses": "ipv4 ipv6 gateway ip-range aux-address",
+    "Special networks": "ingress config-*",
+    "Accepted for Docker's scripts": "attachable scope ipam-driver",
+}
+
+_PERMISSIONS: Headings = {"Permissions": "allow revoke take-over"}
+STACK_DEPLOY: Headings = {
+    COMMON: "compose-file build prune rollback-on-failure plan detach",
+    "Images": "resolve-image with-registry-auth",
+    **_PERMISSIONS,
+    OTHER_OPTIONS: "quiet",
+}
+COMPOSE_UP: Headings = {
+    COMMON: "detach build watch scale dry-run",
+    "What is replaced or removed": "pull force-recreate renew-anon-volumes no-deps remove-orphans yes",
+    "Logs": "timestamps no-log-prefix",
+    **_PERMISSIONS,
+}
+COMPOSE_RUN: Headings = {
+    COMMON: "rm env detach build no-deps",
+    "Container": "name entrypoint user workdir volume label interactive no-tty",
+    "Ports": "publish service-ports",
+    **_PERMISSIONS,
+}
+BUILD: Headings = {
+    COMMON: "tag file build-arg target platform no-cache pull",
+    "What the steps can use": "secret ssh build-context network add-host shm-size",
+    OTHER_OPTIONS: "label iidfile quiet",
+}
+MIGRATE_IMPORT: Headings = {
+    COMMON: "plan to passphrase-file with-registry-auth",
+    "How to reach the swarm": "from node",
+    "Volumes": "volume copy-live",
+    OTHER_OPTIONS: "use-existing start-anyway",
+}
