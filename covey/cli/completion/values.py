@@ -68,10 +68,10 @@ def _value_type(parameter: click.Parameter, path: tuple[str, ...]) -> click.Para
         kinds.discard("service")  # it takes the keys of its files, which are not the names in the cluster
     if path[:1] == ("service",):
         kinds.discard("one-off")
-    return Names(sorted(kinds), with_replicas=word.endswith("=REPLICAS")) if kinds else parameter.type
+    return OfferedName(sorted(kinds), with_replicas=word.endswith("=REPLICAS")) if kinds else parameter.type
 
 
-class Names(click.ParamType[str]):
+class OfferedName(click.ParamType[str]):
     """The name of an object in the cluster, of one of these `kinds`."""
 
     name = "name"

@@ -8,7 +8,7 @@ import pytest
 from covey.cli.app import OK, covey, run_command
 from covey.cli.completion import COMPLETION_VARIABLE
 from covey.cli.completion.shells import SHELLS, completer
-from covey.cli.completion.values import WORDS, Names, completing
+from covey.cli.completion.values import WORDS, OfferedName, completing
 from tests.compat.surface.commands import tree
 
 COMMANDS = {path.removeprefix("covey "): command for path, command in tree()}
@@ -81,7 +81,7 @@ def test_whatever_takes_a_service_or_a_node_offers_names() -> None:
         for each in completing(command, words).params:
             named = re.search(r"SERVICE|NODE|TASK", each.metavar or "") or each.name in ("node", "service")
             is_target = words[0] in ("service", "node") and isinstance(each, click.Argument)
-            if (named or is_target) and not isinstance(each.type, Names):
+            if (named or is_target) and not isinstance(each.type, OfferedName):
                 without.add(f"{path} {each.name}")
     assert without == {"service create image", "service create args", "node add login"}, (
         "see completion/values.py"
