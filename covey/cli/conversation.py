@@ -11,6 +11,7 @@ from covey import limits
 from covey.client.node_calls import NodeCall
 from covey.errors import Interrupted
 from covey.io.waiting import cancel_and_wait, within
+from covey.model.signals import signal_number
 from covey.v1.exec_pb2 import Exited
 
 from . import terminal
@@ -43,7 +44,8 @@ async def converse(
                 number = signal.SIGKILL
             elif interrupts == INTERRUPTS_TO_KILL - 1:
                 print_notes(["the command goes on; press Ctrl-C once more to kill it"])
-        if not await within(EXEC_SIGNAL_S, call.signal(number)):
+        on_linux = signal_number(signal.Signals(number).name)  # macOS has other numbers
+        if not await within(EXEC_SIGNAL_S, call.signal(on_linux)):
             talking.cancel()  # the command reads nothing, and the signal waits behind its input
         if number == signal.SIGHUP:  # our terminal is gone
             await asyncio.sleep(EXEC_SIGNAL_S)

@@ -3,14 +3,14 @@
 import asyncio
 import errno
 import os
-import select
 import stat
 import termios
 import tty
-from collections.abc import AsyncGenerator, Callable, Iterator
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import contextmanager
 
 from covey import limits
+from covey.io.standard_streams import is_ready, wait_ready
 
 _STDIN = 0
 _WRITE_BYTES = 4096  # as much as a pipe takes without waiting once it takes anything (PIPE_BUF, pipe(7))
@@ -48,7 +48,7 @@ async def read_input() -> AsyncGenerator[bytes, None]:
     waits = True
     while True:
         if waits:
-            waits = await _ready(_STDIN, writing=False)
+            waits = await wait_ready(_STDIN, writing=False)
         try:
             data = os.read(_STDIN, limits.archive_message_bytes)
         except BlockingIOError:
@@ -69,28 +69,10 @@ async def write_output(data: bytes, *, stderr: bool = False) -> None:
     fd = 2 if stderr else 1
     left = memoryview(data)
     most = len(left) if stat.S_ISREG(os.fstat(fd).st_mode) else _WRITE_BYTES
-    poll = select.poll()
-    poll.register(fd, select.POLLOUT)
     while left:
-        if not poll.poll(0):
-            await _ready(fd, writing=True)
+        if not is_ready(fd, writing=True):
+            await wait_ready(fd, writing=True)
         try:
             left = left[os.write(fd, left[:most]) :]
         except BlockingIOError:  # somebody else has set it so
-            await _ready(fd, writing=True)
-
-
-async def _ready(fd: int, *, writing: bool) -> bool:
-    """Wait until `fd` can be read or written. Returns False if that is always so, as for files."""
-    loop = asyncio.get_running_loop()
-    ready = asyncio.Event()
-    add: Callable[[int, Callable[[], None]], object] = loop.add_writer if writing else loop.add_reader
-    try:
-        add(fd, ready.set)
-    except PermissionError:
-        return False
-    try:
-        await ready.wait()
-    finally:
-        (loop.remove_writer if writing else loop.remove_reader)(fd)
-    return True
+            await wait_ready(fd, writing=True)

@@ -23,6 +23,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.io.encrypted_file import Encryptor
+from covey.io.linux import require_linux
 from covey.model.backups import STATE, STATE_FILE, slot_name, source_text, time_text
 from covey.model.states import FileKind
 
@@ -48,6 +49,7 @@ def recover(context: click.Context, /, destination: DestinationFile, name: str, 
     the newest backup of the cluster's state, or the one that is named, and goes on as `covey cluster restore`. Then
     restore images and data with `covey backup restore`.
     """
+    require_linux("covey cluster recover", "run it on the host that is to become the manager")
     passphrase = secrets.token_urlsafe(32)  # so that the cluster's keys are on no disk in plain text
     with tempfile.NamedTemporaryFile(prefix="covey-state-") as file:
         run(lambda: _fetch_state(destination, name, file, passphrase))

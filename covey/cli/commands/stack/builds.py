@@ -4,14 +4,13 @@ import dataclasses
 import os
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
-from functools import partial
 
 from click import echo
 from msgspec.structs import replace
 
 from covey.builds.builder import find_builder
 from covey.builds.builder_process import Build
-from covey.builds.cluster_transfers import cluster_base, cluster_images
+from covey.builds.cluster_transfers import cluster_images
 from covey.cli.app import print_notes, print_warnings
 from covey.cli.service_urls import forwards_or_warning
 from covey.client.host import Host
@@ -30,6 +29,7 @@ from covey.model.states import PullPolicy
 from covey.parse import build_options
 
 from ..image.build import load_built
+from ..image.build_platform import build_for_nodes, nodes_platform
 from .build_order import bases_in_dockerfile, build_order, service_contexts
 from .files import warnings_before_errors
 
@@ -189,13 +189,13 @@ def build_services(
         return {}
     builds = _builds(name, loaded, keys, bases, ComposeBuild(args=dict(args), no_cache=no_cache, pull=pull))
     builder = find_builder(os.environ)
-    cluster_images(host)  # a cluster that does not answer shows before a long build
+    platform = nodes_platform(host)
     forwards = forwards_or_warning(host)
     by_image, ids = {build.names[0]: build for build in builds.values()}, dict[str, str]()
     for image, build in by_image.items():
         if not quiet:
             echo(f"Building {image} with {builder.program}", err=True)
-        ids[image] = builder.build(build, image, forwards, quiet=quiet, bases=partial(cluster_base, host))
+        ids[image] = build_for_nodes(host, builder, build, platform, forwards, quiet=quiet)
     wanted = {key: build for key, build in builds.items() if key in keys}
     digests = {
         image: load_built(host, builder, ids[image], build.names, quiet=quiet)[1]

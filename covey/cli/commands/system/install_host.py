@@ -10,6 +10,7 @@ from click import echo
 from covey.cli.options import example
 from covey.errors import FailedPrecondition
 from covey.io import debian_package
+from covey.io.linux import require_linux
 
 _HERE = Path(__file__).resolve()
 # Those of an installed package, and of a checkout.
@@ -50,6 +51,9 @@ def install(unit_dir: Path, force: bool) -> int:
 
     The exit code is 1 if packages are missing or too old.
     """
+    require_linux(
+        "covey system install", "run it on the host, or set that up from here with `covey node add`"
+    )
     unit = unit_dir / _UNIT
     if not debian_package.is_in_use():
         _write_unit(unit, unit_text(_coveyd()), force=force)
