@@ -9,6 +9,7 @@ from importlib import import_module
 import click
 
 from covey.errors import CoveyError, PermissionDenied
+from covey.io.linux import require_linux
 
 
 class DevCommand(click.Command):
@@ -41,6 +42,7 @@ class DevGroup(click.Group):
     def invoke(self, ctx: click.Context) -> object:
         """Run the subcommand."""
         try:
+            require_linux("covey dev", "run it in a virtual machine with Debian")
             return super().invoke(ctx)
         except CoveyError as error:
             raise click.ClickException(str(error)) from error

@@ -21,6 +21,7 @@ import covey.wire  # before grpc  # noqa: F401
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import host_key, logs, process
+from covey.io.linux import require_linux
 from covey.io.syscalls import forbid_core_dumps
 from covey.io.waiting import cancel_and_wait
 from covey.metrics.page_server import serving_metrics
@@ -84,6 +85,7 @@ def main(config: Path | None, stop_tasks: bool, wait: bool, **flags: Any) -> Non
     Example: coveyd --node-name web1 --insecure-registry 192.0.2.7:5000
     """
     try:
+        require_linux("a node", "add a Linux host to a cluster with `covey node add`")
         if os.geteuid() != 0:
             raise FailedPrecondition(
                 "coveyd must run as root, because it creates namespaces, mounts and cgroups"

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.io.linux import is_linux
 from covey.model.names import listed
 
 from .buildah import BaseSource, Buildah
@@ -109,6 +110,8 @@ def find_builder(environment: Mapping[str, str]) -> Builder:
     remedy = (
         f"start Docker, or unset {_CHOICE}" if choice == "docker" else "install buildah (apt install buildah)"
     )
+    if not is_linux():
+        remedy = "buildah needs Linux, so install Docker and start it"
     raise FailedPrecondition(f"this machine has no builder: {', and '.join(reasons)}; {remedy}")
 
 

@@ -13,9 +13,8 @@ from .standard_streams import wait_ready
 async def read_pieces(fd: int, size: int = limits.archive_message_bytes) -> AsyncIterator[bytes]:
     """Yield all that can be read from a descriptor, at most `size` bytes at a time."""
     while True:
-        await wait_ready(
-            fd, writing=False
-        )  # a thread that waits for input would keep the command from ending
+        # A thread that waits for input would keep the command from ending.
+        await wait_ready(fd, writing=False)
         try:
             piece = await asyncio.to_thread(os.read, fd, size)
         except OSError as error:

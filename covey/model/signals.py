@@ -1,10 +1,15 @@
 """Signals as people and images write them."""
 
 import re
-from signal import Signals
 
 from covey.errors import InvalidArgument
 
+# The numbers of Linux, where containers run. The module `signal` has those of this machine, which may be a Mac.
+_NAMES = (
+    "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU URG "
+    "XCPU XFSZ VTALRM PROF WINCH IO PWR SYS"
+)
+_NUMBERS = {name: number for number, name in enumerate(_NAMES.split(), 1)} | {"IOT": 6, "CLD": 17, "POLL": 29}
 _RTMIN, _RTMAX = 34, 64  # glibc's SIGRTMIN and SIGRTMAX, see signal(7)
 _REAL_TIME = re.compile(r"RTM(IN|AX)([+-][0-9]{1,2})?")
 
@@ -18,8 +23,8 @@ def signal_number(text: str) -> int:
         number = (_RTMIN if match[1] == "IN" else _RTMAX) + int(match[2] or 0)
         if _RTMIN <= number <= _RTMAX:
             return number
-    elif f"SIG{name}" in Signals.__members__:
-        return Signals[f"SIG{name}"]
+    elif name in _NUMBERS:
+        return _NUMBERS[name]
     raise InvalidArgument(
         f"stop-signal: {text!r} is not a signal; write one like SIGTERM, TERM, 15 or SIGRTMIN+3"
     )

@@ -15,6 +15,7 @@ import shlex
 import signal
 import socket
 import subprocess
+import tempfile
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import ExitStack, aclosing, asynccontextmanager, suppress
 from datetime import UTC, datetime
@@ -26,6 +27,7 @@ from msgspec import Struct
 from covey import limits
 from covey.backups.destination import Repository, sftp_server
 from covey.errors import Conflict, Corrupt, CoveyError, NotFound, Unauthenticated, Unavailable
+from covey.io.linux import is_linux
 from covey.io.piped_process import PipedProcess
 from covey.io.process import find_program, require_program
 from covey.io.syscalls import memfd_create
@@ -239,7 +241,9 @@ class Restic:
                 options += ["--new-password-file", _in_memory(new_password, files)]
             # `--pdeathsig`: restic has the credentials and a lock, so it must not outlive this process. `nice`: tasks
             # and Raft need the processor more urgently.
-            wrapper = [require_program("setpriv", "util-linux"), "--pdeathsig", "INT", "nice"]
+            wrapper = (
+                [require_program("setpriv", "util-linux"), "--pdeathsig", "INT", "nice"] if is_linux() else []
+            )
             command = [*wrapper, _find_restic(), *argv, *options]
             restic = PipedProcess(
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=_env(repository)
@@ -367,6 +371,10 @@ def _in_memory(text: str, files: ExitStack) -> str:
     The path names this process by its id, not as `/proc/self`, because ssh closes the file descriptors that it
     inherits.
     """
+    if not is_linux():  # the `covey` command on a laptop: a temporary file that only its user can read
+        file = files.enter_context(tempfile.NamedTemporaryFile(buffering=0))  # noqa: SIM115
+        file.write(text.encode())
+        return file.name
     fd = memfd_create("restic")
     files.callback(os.close, fd)
     os.fchmod(fd, 0o600)
