@@ -52,7 +52,9 @@ def _import_commands() -> None:
     import_module(f"{__package__}.commands")  # which adds them to the group
 
 
-@click.group(name="dev", cls=DevGroup)
+@click.group(
+    name="dev", cls=DevGroup, short_help="Run a whole cluster on this machine, to try Covey or test it."
+)
 def dev() -> None:
     """Run a whole cluster of real nodes on this machine, for trying out, demos and tests.
 

@@ -162,7 +162,7 @@ def ls(only: str | None, form: str, quiet: bool) -> None:
     "--node", default="m1", show_default=True, help="Node whose coveyd the `covey` command connects to."
 )
 def env(where: ClusterPaths, node: str) -> None:
-    """Print the environment variables that connect `covey` and `docker` to a node.
+    """Print the variables that connect `covey` and `docker` to a node.
 
     Example: eval "$(covey dev env)"
     """
@@ -282,7 +282,7 @@ def heal(where: ClusterPaths, node: str) -> None:
 def slow(
     where: ClusterPaths, names: tuple[str, ...], delay: str, jitter: str, loss: str, rate: str | None
 ) -> None:
-    """Make the links of nodes slow and lossy, until `covey dev heal` or a power loss.
+    """Make the links of nodes slow and lossy. That lasts until `covey dev heal` or a power loss.
 
     The values hold for each direction, and replace earlier ones. A packet between two slow nodes passes both links.
 

@@ -50,12 +50,18 @@ exit 1
 """
 
 _needed_sudo = set[RemoteAddress]()  # so that a command with many connections is refused only once
+_batch_options = set[str]()
 
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class _SudoNotTriedError(Exception):
     """The socket does not refuse the user, so sudo would not help."""
+
+
+def never_prompt() -> None:
+    """Make each later ssh of this process fail where it would ask. Without a terminal, it would try empty passwords."""
+    _batch_options.add("BatchMode=yes")
 
 
 def ssh_to(
@@ -69,6 +75,7 @@ def ssh_to(
     for option in (
         f"ConnectTimeout={limits.ssh_connect_timeout_s}",
         *options,
+        *_batch_options,
         *(sharing_options() if shared else ()),
     ):
         flags += ["-o", option]

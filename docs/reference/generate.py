@@ -435,7 +435,7 @@ def _metric_row(name: str, kind: str, labels: Iterable[str], meaning: str) -> st
 # --- single containers -----------------------------------------------------------------------------
 
 _DIFFERENCES_INTRO = """\
-These differences of [single containers](../how-to/use-docker-clients.md#run-single-containers) are meant.
+These differences of [single containers](../how-to/use-docker-clients.md#run-single-containers) are intentional.
 `tests/clients/test_like_dockerd.py` sends the same calls to Docker 20.10 and to Covey, and fails at any other difference
 in status codes, inspections, lists, logs or files. It does not compare times, addresses or the wording of errors. For
 options that Covey refuses, see [the fields of a new container](docker-api.md#fields-of-a-new-container).

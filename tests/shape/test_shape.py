@@ -242,7 +242,7 @@ def test_words_that_do_not_belong_here() -> None:
     assert not found
 
 
-@pytest.mark.parametrize("lock", ["requirements.lock", "requirements-host.lock", "requirements-fuzz.lock"])
+@pytest.mark.parametrize("lock", sorted(path.name for path in ROOT.glob("requirements*.lock")))
 def test_lock_files_have_hashes_and_name_no_index(lock: str) -> None:
     text = (ROOT / lock).read_text()
     entries = re.split(r"\n(?=[A-Za-z0-9])", text)
@@ -286,7 +286,7 @@ def test_changelog_keeps_its_shape() -> None:
         assert line == "## Unreleased" or re.fullmatch(r"## \d+\.\d+\.\d+ \(\d{4}-\d{2}-\d{2}\)", line), line
     sections = {line for line in lines if line.startswith("### ")}
     assert sections <= {
-        "### When you upgrade",
+        "### Before you upgrade",
         "### Added",
         "### Changed",
         "### Deprecated",

@@ -7,6 +7,7 @@ import click
 from click import echo
 
 from covey import limits
+from covey.cli import option_headings
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
 from covey.cli.app import print_notes, print_warnings, run
 from covey.cli.cluster_options import (
@@ -15,6 +16,7 @@ from covey.cli.cluster_options import (
     settings_in_fields,
     settings_options,
 )
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, ParsedType, example, given_options, output_format_of_host, stale
 from covey.cli.show.jsonable import json_array
 from covey.cli.store_options import etcd_options, store_options
@@ -44,7 +46,9 @@ availability = click.option(
 
 
 @click.command(
-    epilog=example("covey init", "covey init --advertise-addr 10.0.0.1 --default-addr-pool 10.64.0.0/12")
+    cls=SectionedCommand,
+    headings=option_headings.INIT,
+    epilog=example("covey init", "covey init --advertise-addr 10.0.0.1 --default-addr-pool 10.64.0.0/12"),
 )
 @advertise
 @listen

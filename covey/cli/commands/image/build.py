@@ -10,7 +10,9 @@ from click import echo
 from covey.builds.builder import Builder, find_builder
 from covey.builds.builder_process import Build
 from covey.builds.cluster_transfers import send_built
+from covey.cli import option_headings
 from covey.cli.app import as_usage_error, print_notes
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import ParsedType, example
 from covey.cli.service_urls import forwards_or_warning
 from covey.cli.show.transfer_progress import ImageDisplay
@@ -24,11 +26,13 @@ from .build_platform import build_for_nodes, nodes_platform
 
 
 @click.command(
+    cls=SectionedCommand,
+    headings=option_headings.BUILD,
     epilog=example(
         "covey build -t web:2 .",
         "covey build -t web:2 -f docker/Dockerfile --target app --build-arg VERSION=2 .",
         "covey build -t web:2 --secret id=token,env=TOKEN - <context.tar",
-    )
+    ),
 )
 @click.argument("context", metavar="PATH|URL|-")
 @click.option(

@@ -6,6 +6,7 @@ from typing import Any
 import click
 from click import echo
 
+from covey.cli import option_headings
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
 from covey.cli.app import as_usage_error, print_notes, print_warnings, run
 from covey.cli.cluster_options import (
@@ -39,6 +40,7 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
 
 @click.command(
     cls=PackageCommand,
+    headings=option_headings.NODE_ADD,
     epilog=example(
         "covey node add --init --encrypt-networks --package covey.deb root@192.0.2.1",
         "covey -H ssh://root@192.0.2.1 node add --package covey.deb --role manager admin@192.0.2.2",
@@ -56,7 +58,7 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
     "--init",
     "is_first",
     is_flag=True,
-    help="Create a cluster with this host. Only then the options below apply.",
+    help="Create a cluster, with this host as its first manager.",
 )
 @network_options
 @settings_options
