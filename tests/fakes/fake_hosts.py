@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 from covey.version import VERSION
+from tests.support.waiting import TIMEOUT_S
 
 OLD_VERSION = "0.2.0-20260101.120000+debian13"
 PACKAGED_UNIT = "{ path=/usr/bin/coveyd ; argv[]=/usr/bin/coveyd }"
@@ -140,7 +141,7 @@ class FakeHosts:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=240,
+            timeout=4 * TIMEOUT_S,
             check=False,
         )
         assert done.returncode == code, done.stdout

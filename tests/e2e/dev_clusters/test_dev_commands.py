@@ -11,13 +11,14 @@ import pytest
 
 from devcluster import cgroups, mounts
 from devcluster.paths import ClusterPaths
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
 
 def dev(*arguments: str) -> subprocess.CompletedProcess[str]:
     argv = [sys.executable, "-m", "covey.cli", "dev", *arguments]
-    return subprocess.run(argv, capture_output=True, text=True, timeout=240, check=False)
+    return subprocess.run(argv, capture_output=True, text=True, timeout=4 * TIMEOUT_S, check=False)
 
 
 def done(*arguments: str) -> str:

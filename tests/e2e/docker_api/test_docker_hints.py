@@ -13,6 +13,7 @@ import pytest
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.commands.hints import check_covey_commands
 from tests.support.docker_api.docker_command import DOCKER_COMMANDS, docker, shown
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(400)]
 
@@ -146,7 +147,7 @@ def test_the_hint_for_export_works(dev: DevCluster) -> None:
     dev.until("the file", lambda: "/new" in dev.covey("diff", "made").split())
     assert "made" in dev.covey("container", "ls")
     covey = [sys.executable, "-m", "covey.cli", "-H", f"unix://{dev.paths.socket('m1')}", "cp", "made:/", "-"]
-    archive = subprocess.run(covey, capture_output=True, check=True, timeout=120).stdout
+    archive = subprocess.run(covey, capture_output=True, check=True, timeout=2 * TIMEOUT_S).stdout
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         assert "new" in [Path(name).name for name in files.getnames()]
 

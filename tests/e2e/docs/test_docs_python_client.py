@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.root
 
@@ -22,7 +23,7 @@ def test_the_example_creates_scales_and_removes_a_service(dev: DevCluster) -> No
         env=os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"},
         capture_output=True,
         text=True,
-        timeout=150,
+        timeout=3 * TIMEOUT_S,
     )
     assert (done.returncode, done.stdout, done.stderr) == (0, printed, "")
     assert dev.rows("service", "ls") == []

@@ -17,6 +17,7 @@ from tests.support.clusters.dev_cluster import ANSWER, DevCluster, boot_hosts, r
 from tests.support.commands.pages import BLOCK, ROOT
 from tests.support.networks.link_frames import frames, is_tunnel
 from tests.support.routes.acme_cluster import Ca, fetch, running_ca, until_all_serve
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
@@ -50,7 +51,9 @@ def follow_the_readme(dev: DevCluster, ca: Ca, hosts: FakeHosts) -> None:
     for example, value in ours.items():
         assert example in script
         script = script.replace(example, value)
-    subprocess.run(["bash", "-euc", script], env=os.environ | hosts.variables, timeout=300, check=True)
+    subprocess.run(
+        ["bash", "-euc", script], env=os.environ | hosts.variables, timeout=5 * TIMEOUT_S, check=True
+    )
 
 
 def test_three_hosts_serve_an_app_and_send_nothing_in_the_clear(blank: DevCluster, tmp_path: Path) -> None:

@@ -30,6 +30,7 @@ from tests.support.images.image_archives import (
     written,
 )
 from tests.support.images.registry import registry
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 MB = 1_000_000
@@ -58,7 +59,7 @@ def command(dev: DevCluster, *arguments: str) -> list[str]:
 
 def piped(dev: DevCluster, *arguments: str, given: bytes = b"") -> "subprocess.CompletedProcess[bytes]":
     return subprocess.run(
-        command(dev, *arguments), input=given, capture_output=True, timeout=120, check=False
+        command(dev, *arguments), input=given, capture_output=True, timeout=2 * TIMEOUT_S, check=False
     )
 
 
@@ -320,7 +321,7 @@ def test_an_upload_that_is_killed_leaves_nothing_half_done(
             else:
                 dev.kill("m1" if victim == "manager" else node, victim)
             load.send_signal(signal.SIGCONT)
-            _, said = load.communicate(timeout=120)
+            _, said = load.communicate(timeout=2 * TIMEOUT_S)
         finally:
             load.kill()
     dev.power_on()

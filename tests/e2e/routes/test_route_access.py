@@ -14,6 +14,7 @@ from tests.e2e.routes.test_route_proxies import haproxies
 from tests.integration.proxy.test_route_access import as_user
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.routes.route_clients import RouteClient
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
@@ -51,7 +52,7 @@ def test_a_route_admits_only_its_addresses_and_users(dev: DevCluster, tmp_path: 
     command = ["grep", "-rlisF", "-D", "skip", "--exclude-dir=images", *(f"-e{each}" for each in marks)]
     places = [str(find(name)) for name in dev.config.nodes for find in (dev.paths.state, dev.paths.log)]
     assert not subprocess.run(
-        [*command, *places], capture_output=True, text=True, check=False, timeout=120
+        [*command, *places], capture_output=True, text=True, check=False, timeout=2 * TIMEOUT_S
     ).stdout
     dev.covey("service", "rm", "web")
     dev.covey("secret", "rm", "staff")

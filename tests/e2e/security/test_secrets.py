@@ -26,6 +26,7 @@ from covey.model.states import FileKind, ServiceModeKind
 from devcluster import cgroups, nodes
 from devcluster.queries import TaskLine
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
@@ -35,7 +36,7 @@ SCRIPT = "tr -d '\\n' </run/secrets/db | wc -c; grep -c password= /app.conf; exe
 def places(dev: DevCluster, text: str) -> set[str]:
     """Where the text is on the nodes: files below their directories, and command lines and environments."""
     argv = ["grep", "-rlF", "--devices=skip", "-e", text, str(dev.paths.root)]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=2 * TIMEOUT_S, check=False)
     found = set(done.stdout.splitlines())
     for pid in cgroups.processes(dev.paths.cluster_cgroup):
         for name in ("cmdline", "environ"):

@@ -14,6 +14,7 @@ from tests.support.clusters.dev_cluster import DevCluster, boot_hosts, remove_cl
 from tests.support.clusters.locked_managers import key_in
 from tests.support.clusters.managers import SeveralManagers
 from tests.support.releases.released import ROOT
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -102,7 +103,9 @@ def upgrade_all(hosts: FakeHosts, dev: SeveralManagers) -> None:
     )
     assert "there is no login for m3" in hosts.covey(*upgrade, code=1)
 
-    subprocess.run(["sh", hosts.folder / "m3/postinst"], check=True, timeout=120)  # now it is locked
+    subprocess.run(
+        ["sh", hosts.folder / "m3/postinst"], check=True, timeout=2 * TIMEOUT_S
+    )  # now it is locked
     dev.until("m3 to be unreachable", lambda: "Unreachable" in dev.covey("node", "ls", node="m1"))
     assert "another manager is unreachable (m3)" in hosts.covey(*upgrade, "--skip", "m3", code=1)
     leader, earlier = dev.leader(), len(hosts.installations())

@@ -19,6 +19,7 @@ from covey.cli.hosts.package_file import read_package
 from covey.version import find_version
 from node.settings import DaemonSettings
 from tests.support import repository
+from tests.support.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.root
 
@@ -37,7 +38,12 @@ for top in ("covey", "manager", "agent", "gateway", "node", "devcluster"):
 def run(*argv: object, cwd: Path | None = None, packages: Path | str = "") -> str:
     environment = os.environ | {"PYTHONPATH": str(packages)}
     done = subprocess.run(
-        [str(each) for each in argv], cwd=cwd, env=environment, capture_output=True, text=True, timeout=240
+        [str(each) for each in argv],
+        cwd=cwd,
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=4 * TIMEOUT_S,
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from devcluster.paths import ClusterPaths
+from tests.support.waiting import TIMEOUT_S
 
 ROOT = Path(__file__).parents[3]
 PAGES = sorted(
@@ -22,7 +23,7 @@ BLOCK = re.compile(
     r"^```(?P<info>(?:sh|bash|console|shell)\b[^\n]*)\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL
 )
 CLUSTER_NAME = re.compile(r"--name first\b")
-PAGE_TIMEOUT_S = 240
+PAGE_TIMEOUT_S = 4 * TIMEOUT_S
 
 
 def blocks(page: Path) -> tuple[list[str], list[str]]:

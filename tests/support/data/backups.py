@@ -11,6 +11,7 @@ from covey.io.process import open_pidfd, parent_of
 from covey.io.syscalls import pidfd_send_signal
 from devcluster import members
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.waiting import TIMEOUT_S
 
 PASSWORD = "the-password-of-the-owner"
 
@@ -20,7 +21,7 @@ def plain_restic(
 ) -> "subprocess.CompletedProcess[bytes]":
     env = {"RESTIC_REPOSITORY": str(repository), "RESTIC_PASSWORD": password, "PATH": os.environ["PATH"]}
     return subprocess.run(
-        ["restic", "--no-cache", *arguments], env=env, capture_output=True, check=False, timeout=120
+        ["restic", "--no-cache", *arguments], env=env, capture_output=True, check=False, timeout=2 * TIMEOUT_S
     )
 
 

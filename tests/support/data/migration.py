@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.commands import warm_covey
+from tests.support.waiting import TIMEOUT_S
 
 PASSPHRASE = "a passphrase"
 # user::rw-, user:1234:r--, group::r--, mask::r--, other::---, as the kernel stores it
@@ -59,7 +60,7 @@ class Migration:
             ["bash", "-ec", "\n".join(commands)],
             env=self.variables,
             check=True,
-            timeout=240,
+            timeout=4 * TIMEOUT_S,
             stdout=subprocess.DEVNULL,
         )
 

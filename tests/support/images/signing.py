@@ -8,6 +8,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.support.waiting import TIMEOUT_S
+
 ACCEPT = [{"type": "insecureAcceptAnything"}]
 
 
@@ -55,7 +57,7 @@ class Signer:
 
     def run(self, *argv: str) -> bytes:
         variables = {**os.environ, "GNUPGHOME": str(self.folder)}
-        done = subprocess.run(argv, env=variables, capture_output=True, timeout=120, check=False)
+        done = subprocess.run(argv, env=variables, capture_output=True, timeout=2 * TIMEOUT_S, check=False)
         assert done.returncode == 0, done.stderr
         return done.stdout
 

@@ -28,9 +28,7 @@ E2E = "tests/e2e/"
 CPU_BOUND = ("tests/properties/", "tests/scenarios/", "tests/sim/")
 _NICE = 10
 _NICE_TIMEOUT_S = 3_000  # in the campaign: beside its clusters, that priority gets a tenth of the usual share
-_CAMPAIGN_TIMEOUT_S = (
-    900  # `make everything` runs up to five things at once, so work takes a multiple of its time
-)
+_CAMPAIGN_SLOWDOWN = 3  # `make everything` runs up to five things at once
 _SECONDS = Path(__file__).with_name("seconds.json")
 _SECONDS_RECORDED_MIN = 20
 _RUN = "campaign" if LONG else "test"
@@ -72,8 +70,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if LONG and item.nodeid.startswith(CPU_BOUND):
             item.add_marker(pytest.mark.timeout(_NICE_TIMEOUT_S), append=False)
-        elif LONG and item.get_closest_marker("timeout") is None:
-            item.add_marker(pytest.mark.timeout(_CAMPAIGN_TIMEOUT_S))
+        elif LONG:
+            own = item.get_closest_marker("timeout")
+            alone_s = float(own.args[0] if own else item.config.getini("timeout"))
+            item.add_marker(pytest.mark.timeout(_CAMPAIGN_SLOWDOWN * alone_s), append=False)
 
 
 @pytest.hookimpl(wrapper=True)
