@@ -5,7 +5,7 @@
 #   deploy/deb/build-for.sh debian12|debian13 [FOLDER]    where the package goes [dist]
 #
 # For another release than its own, this needs root: it runs build.sh in a small system of that release, which
-# debootstrap makes once, in build/. The architecture is always this machine's.
+# debootstrap makes once, in build/. That system has this machine's architecture, whichever ARCH the package is for.
 set -euo pipefail
 umask 022
 checkout=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
@@ -42,7 +42,8 @@ copy_checkout() {
 
 [[ $system && ${releases[$system]:-} ]] || fail "cannot build for '$system'; choose debian12 or debian13, or run \`make deb\` on that system"
 [[ $system != "$(this_system)" ]] || exec deploy/deb/build.sh "$output"
-((EUID == 0)) || fail "a build for another release needs root: sudo make deb FOR=$system"
+[[ -z ${ARCH:-} ]] || ARCH=$(target_architecture) # refuses a wrong one before the minutes of debootstrap
+((EUID == 0)) || fail "a build for another release needs root: sudo make deb FOR=$system${ARCH:+ ARCH=$ARCH}"
 command -v debootstrap >/dev/null || fail "there is no debootstrap; first: apt-get install debootstrap"
 mkdir -p build "$output"
 exec {lock}>"$root.lock"

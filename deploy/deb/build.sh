@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
-# Builds the Debian package of this checkout, for the release and the architecture of this machine. For `make deb`.
+# Builds the Debian package of this checkout, for the release of this machine. For `make deb`.
 # It needs python3-venv and a package index, but no root. It prints the path of the package. See also build-for.sh.
 #
-#   deploy/deb/build.sh [FOLDER]    where the package goes [dist]
+#   [ARCH=amd64|arm64] deploy/deb/build.sh [FOLDER]    where the package goes [dist]
+#
+# Nothing is emulated for another architecture: only the wheels differ. A release has the same versions of Python and
+# libc on all architectures, and Python's bytecode is portable.
 #
 # The package has a virtual environment in /usr/lib/covey/package. `postinst` says how the programs run from it.
 set -euo pipefail
@@ -18,15 +21,20 @@ plugins=/usr/local/lib/covey # for packages that add commands; upgrades leave it
 fail() { printf 'build.sh: %s\n' "$*" >&2; exit 1; }
 
 command -v dpkg-deb >/dev/null || fail "there is no dpkg-deb; build the package on the Debian or Ubuntu release that it is for"
+architecture=$(target_architecture)
 /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null ||
     fail "/usr/bin/python3 must be 3.11 or newer, with venv; on Debian 12, Ubuntu 24.04 or newer: apt-get install python3-venv"
 python=$(realpath /usr/bin/python3)
+libc=$(getconf GNU_LIBC_VERSION | cut -d' ' -f2)
 
 mkdir -p build "$output"
 work=$(mktemp -d "$checkout/build/deb.XXXX")
 trap 'rm -rf "$work"' EXIT
 tree=$work/tree
 venv=$tree$home
+site=$venv/lib/${python##*/}/site-packages
+native=$venv # the same projects for this machine's architecture, for the steps that run Covey
+[[ $architecture == "$(dpkg --print-architecture)" ]] || native=$work/native
 
 project() { "$python" -c 'import sys, tomllib; print(tomllib.load(sys.stdin.buffer)["project"][sys.argv[1]])' "$1" <pyproject.toml; }
 
@@ -41,19 +49,32 @@ version() {
 
 install_python_packages() (
     "$python" -m venv "$work/tools"
-    "$python" -m venv --without-pip "$venv"
+    "$python" -m venv --without-pip "$native"
     pip=("$work/tools/bin/python" -m pip -q --disable-pip-version-check --no-input)
-    "${pip[@]}" download --no-deps --only-binary :all: --require-hashes -r requirements-host.lock -d "$work/wheels"
+    download=(download --no-deps --only-binary :all: --require-hashes -r requirements-host.lock -d "$work/wheels")
+    install=(install --find-links wheels --only-binary :all: --no-compile 'covey[acme,etcd,notify,otel]')
+    "${pip[@]}" "${download[@]}"
+    if [[ $native != "$venv" ]]; then
+        mapfile -t platforms < <(wheel_platforms "$architecture" "$libc" | sed 's/^/--platform=/')
+        "${pip[@]}" "${download[@]}" "${platforms[@]}" ||
+            fail "cannot download the wheels for $architecture with libc $libc; check that your package index has them"
+    fi
     # From here on, pip sees only these wheels. Those that only build Covey's are not installed.
     unset "${!PIP_@}" PYTHONPATH
     export PIP_CONFIG_FILE=/dev/null PIP_NO_INDEX=1
     cd "$work"
     "${pip[@]}" wheel --find-links wheels --no-deps -w wheels "$checkout"
-    "${pip[@]}" --python "$venv/bin/python" install --find-links wheels --no-compile 'covey[acme,etcd,notify,otel]'
+    "${pip[@]}" --python "$native/bin/python" "${install[@]}"
+    if [[ $native != "$venv" ]]; then
+        "$python" -m venv --without-pip "$venv"
+        "${pip[@]}" "${install[@]}" "${platforms[@]}" --target "$site"
+        mv "$site"/bin/{covey,coveyd} "$venv/bin/"
+        rm -r "${site:?}/bin"
+    fi
 )
 
 make_relocatable() { # Nothing may name the folder of this build.
-    local program site=$venv/lib/${python##*/}/site-packages
+    local program
     mv "$venv/bin" "$work/bin"
     mkdir "$venv/bin"
     ln -s "$python" "$venv/bin/python"
@@ -91,25 +112,25 @@ add_documents() {
     cp -r deploy/{stacks,monitoring,portainer} "$tree$docs/examples/"
     find "$tree$docs" \( -name __pycache__ -o -name generate.py \) -prune -exec rm -r {} +
     chmod -R u=rwX,go=rX "$tree$docs"
-    "$venv/bin/python" -I -B deploy/deb/documents.py "$tree"
+    "$native/bin/python" -I -B deploy/deb/documents.py "$tree"
     gzip -9n <CHANGELOG.md >"$tree$docs/changelog.gz"
     printf 'covey (%s) unstable; urgency=medium\n\n  * Built from the source; changelog.gz lists what has changed.\n\n -- %s  %s\n' \
         "$version" "$(maintainer)" "$(date -uRd "@$time")" | gzip -9n >"$tree$docs/changelog.Debian.gz"
 }
 
 check_imports() { # Some of these are imported only when a feature is first used.
-    "$venv/bin/python" -I -B -c 'import acme.client, aetcd, apprise, dns.update, grpc, lexicon.config, numpy, opentelemetry.sdk, re2, sys, watchfiles
+    "$native/bin/python" -I -B -c 'import acme.client, aetcd, apprise, dns.update, grpc, lexicon.config, numpy, opentelemetry.sdk, re2, sys, watchfiles
 __import__("backports.zstd" if sys.version_info < (3, 14) else "compression.zstd")'
 }
 
-completion() { env "_${1^^}_COMPLETE=$2_source" "$venv/bin/python" -I "$venv/bin/$1"; }
+completion() { env "_${1^^}_COMPLETE=$2_source" "$native/bin/python" -I "$native/bin/$1"; }
 
-libraries() { # The packages of the system's libraries that the wheels use. pip chose the wheels by the version of libc.
-    local libc
-    libc=$(getconf GNU_LIBC_VERSION)
-    find "$venv" -name '*.so' -exec ldd {} + | awk '$3 ~ "^(/usr)?/lib" { print $3 }' | grep -vF "$tree" |
+# The packages of the system's libraries that the wheels use. pip chose the wheels by the version of libc.
+# ldd reads only this machine's wheels; tests/vm/test_arm64.py checks that those for arm64 need no more.
+libraries() {
+    find "$native" -name '*.so' -exec ldd {} + | awk '$3 ~ "^(/usr)?/lib" { print $3 }' | grep -vF "$work" |
         sed -E 's|.*(/[^/]+/[^/]+)$|*\1|' | sort -u | xargs -d '\n' dpkg-query --search | cut -d: -f1 | sort -u |
-        sed "s/^libc6$/& (>= ${libc#* })/" | paste -sd, | sed 's/,/, /g'
+        sed "s/^libc6$/& (>= $libc)/" | paste -sd, | sed 's/,/, /g'
 }
 
 add_control_files() {
@@ -140,7 +161,7 @@ END
 
 unset SOURCE_DATE_EPOCH # dpkg-deb would change the times of the files, by which Python trusts what is compiled
 time=$(source_time)
-version=$(version) architecture=$(dpkg --print-architecture)
+version=$(version)
 install_python_packages >&2
 make_relocatable >&2
 check_imports

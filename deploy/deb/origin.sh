@@ -2,6 +2,23 @@
 
 this_system() (. /etc/os-release && tr -cd 'a-z0-9.' <<<"$ID${VERSION_ID:-}")
 
+target_architecture() { # Debian's name of ARCH. By default, it is this machine's.
+    local own
+    own=$(dpkg --print-architecture)
+    case ${ARCH:-$own} in
+        amd64 | x86_64) echo amd64 ;;
+        arm64 | aarch64) echo arm64 ;;
+        "$own") echo "$own" ;;
+        *) fail "cannot build for ARCH='$ARCH'; choose amd64 or arm64. A Raspberry Pi needs a 64-bit system, and arm64" ;;
+    esac
+}
+
+wheel_platforms() { # ARCHITECTURE LIBC. The tags of wheels that run there, best first (PEP 600). pip infers no older ones.
+    local -A machines=([amd64]=x86_64 [arm64]=aarch64)
+    seq -f "manylinux_2_%g_${machines[$1]}" "${2#2.}" -1 5
+    echo "manylinux2014_${machines[$1]}"
+}
+
 source_time() { # That of the commit, unless files have changed since.
     local changes
     if [[ ${COVEY_DEB_TIME:-} ]]; then

@@ -12,6 +12,7 @@
 # With VM_HOST=second, `up`, `run` and `down` are for a second host, which needs the first. A cable joins their
 # interfaces eth0. VM_CPUS and VM_MEMORY (MiB) are its size. VM_BOOT_S is how long it may take to boot.
 set -euo pipefail
+unset ARCH # build.sh would take it
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 checkout=$(realpath "$here/../..")
 folder=$checkout/build/vm
