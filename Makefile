@@ -63,7 +63,7 @@ newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path
 	@tests/newest_python.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios sim integration)
 	@test "$$(id -u)" != 0 || tests/newest_python.sh tests/integration/runtime/test_stored_volumes.py
 
-deb:  ## build the Debian package of hosts into dist/, for the release of this machine or FOR=debian12|debian13
+deb:  ## build the Debian package of hosts into dist/, for the release of this machine or FOR=debian12|debian13; ARCH=amd64|arm64
 	@$(if $(FOR),deploy/deb/build-for.sh '$(FOR)',deploy/deb/build.sh)
 
 vm: setup  ## what only a host with systemd can show, in a virtual machine: without KVM, up to some hours (as root)
