@@ -148,7 +148,10 @@ class ProxyBed:
     def set_certificates(self, by_host: Mapping[str, bytes], thumbprint: str = "", **more: Any) -> None:
         certificates = ProxyCertificates(True, dict(by_host), thumbprint=thumbprint, **more)
         self._loop.call_soon_threadsafe(self.proxy.set_certificates, certificates)
-        wait_until("the certificates to be loaded", lambda: not self.wait(self.proxy.audit).findings)
+        timeout_s = TIMEOUT_S * (1 + len(by_host) / 500)  # each takes several commands
+        wait_until(
+            "the certificates to be loaded", lambda: not self.wait(self.proxy.audit).findings, timeout_s
+        )
 
     @property
     def pid(self) -> int:
