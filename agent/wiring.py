@@ -120,6 +120,11 @@ def _gateway_sockets(config: NodeConfig) -> GatewaySockets:
     )
 
 
+def _proxy(config: NodeConfig, networking: NodeNetworking) -> NodeProxy:
+    can_encrypt = bool(networking.encryption)
+    return NodeProxy(config.run, enabled=not config.no_routes, ipv6=has_ipv6(), can_encrypt=can_encrypt)
+
+
 async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: str) -> None:
     """Run the agent until SIGTERM, with what the probe of the network has found."""
     rng, local = SystemRandom(), LocalServer()
@@ -159,7 +164,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),
                 registries=config.registries,
-                proxy=NodeProxy(config.run, enabled=not config.no_routes, ipv6=has_ipv6()),
+                proxy=_proxy(config, networking),
             )
             session = _session(config, networking, stored, rng)
             agent = Agent(parts, session, NodeTasks(_node_facts(config)), stored)

@@ -17,6 +17,15 @@ _CONTAINER_BRIDGE = re.compile(  # of Docker, Podman, Kubernetes, libvirt, LXC, 
 )
 
 
+def own_addresses(interfaces: dict[str, str]) -> dict[str, str]:
+    """Return the IPv4 addresses by interface, except those of the bridges of containers."""
+    return {
+        name: each
+        for name, each in interfaces.items()
+        if ":" not in each and not _CONTAINER_BRIDGE.fullmatch(name)
+    }
+
+
 def choose_advertise_address(wanted: str, interfaces: dict[str, str], flag: str = "--advertise-addr") -> str:
     """Choose the address for other nodes: the given one, that of the given interface, or the host's only IPv4 address.
 
@@ -25,11 +34,7 @@ def choose_advertise_address(wanted: str, interfaces: dict[str, str], flag: str 
     """
     if wanted:
         return resolve(split_port(wanted)[0], interfaces, flag)
-    own = {
-        name: each
-        for name, each in interfaces.items()
-        if ":" not in each and not _CONTAINER_BRIDGE.fullmatch(name)
-    }
+    own = own_addresses(interfaces)
     candidates = sorted(set(own.values()))
     if len(candidates) == 1:
         return candidates[0]

@@ -7,6 +7,7 @@ from pathlib import Path
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import FEATURE_LEVEL
 from covey.identity.unlock_keys import new_unlock_key
+from covey.io.interfaces import addresses_by_interface
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2, types_pb2
 from covey.version import VERSION
@@ -14,10 +15,11 @@ from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import NodeDaemonService
 
 from . import lock_operations, manager_operations, moves, rejoin
+from .addresses import own_addresses
 from .daemon import Daemon
 from .host_addresses import Wanted
 from .membership import clone_problem, node_config
-from .new_cluster import cluster_spec
+from .new_cluster import cluster_spec, pools_beside
 from .store_options import store_access_from
 from .supervisor import Child, ChildState
 
@@ -52,9 +54,10 @@ class DaemonServer:
         settings = {name: getattr(request, name) for name in _SETTINGS if request.HasField(name)}
         if request.encrypt_networks:
             settings["encrypt_networks"] = True
-        spec = cluster_spec(
-            request.address_pools, request.subnet_prefix_length, request.vxlan_port, **settings
-        )
+        own = set(own_addresses(addresses_by_interface()).values())
+        preferred = request.preferred_address if len(own) > 1 and not request.listen_address else ""
+        pools = pools_beside(request.address_pools, own)
+        spec = cluster_spec(pools, request.subnet_prefix_length, request.vxlan_port, **settings)
         availability = _availability(request.availability)
         access = store_access_from(request.store) if request.HasField("store") else None
         unlock_key = new_unlock_key() if request.autolock else ""
@@ -62,7 +65,7 @@ class DaemonServer:
             "`covey init`",
             lambda: self._daemon.init(
                 spec,
-                request.advertise_address,
+                request.advertise_address or preferred,
                 request.data_address,
                 availability,
                 access,

@@ -3,8 +3,8 @@
 Pure, except that keys and ids are random, and that a backup is read from its file.
 """
 
-from collections.abc import Sequence
-from ipaddress import IPv4Network, IPv6Network, ip_network
+from collections.abc import Iterable, Sequence
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from pathlib import Path
 from random import Random
 
@@ -25,6 +25,7 @@ from covey.identity import (
     sign_request,
 )
 from covey.ids import new_id
+from covey.model.addressing import DEFAULT_POOLS, UPPER_POOL
 from covey.model.bootstrap import ClusterBootstrap, ClusterContent
 from covey.model.objects import Cluster, JoinSecrets, Network, Node, NodeDescription, RootCa, UnlockKeys
 from covey.model.root_rotation import certificates_pem, trusted_roots
@@ -34,6 +35,8 @@ from covey.validation.networks import with_encryption
 
 INGRESS_NAME = "ingress"
 _VXLAN_PORTS = range(1024, 49_152)  # as in Docker Swarm: neither privileged nor ephemeral
+# The first networks of the default pool get their subnets here, where many providers have their private networks.
+_FIRST_SUBNETS = IPv4Network("10.0.0.0/12")
 
 
 class NewCluster(Struct, frozen=True):
@@ -41,6 +44,14 @@ class NewCluster(Struct, frozen=True):
 
     bootstrap: ClusterBootstrap
     identity: NodeIdentity
+
+
+def pools_beside(pools: Sequence[str], host_addresses: Iterable[str]) -> Sequence[str]:
+    """Return the given pools, with another default for IPv4 if the usual one would hide the host's network."""
+    own = [ip_address(each) for each in host_addresses]
+    if any(":" not in each for each in pools) or any(each in IPv4Network(UPPER_POOL) for each in own):
+        return pools
+    return (*pools, UPPER_POOL) if any(each in _FIRST_SUBNETS for each in own) else pools
 
 
 def cluster_spec(
@@ -136,7 +147,7 @@ def create_cluster(
 
 def _ingress(spec: ClusterSpec, network_id: str) -> Network:
     """Return the network of the routing mesh. If the user chose address pools, its subnet comes from them."""
-    of_default_pools = spec.address_pools == (limits.address_pool_default,)
+    of_default_pools = spec.address_pools in DEFAULT_POOLS
     ipam = (IpamConfig(subnet=limits.ingress_subnet_default),) if of_default_pools else ()
     ingress = NetworkSpec(name=INGRESS_NAME, ingress=True, ipam=ipam)
     return Network(id=network_id, spec=with_encryption(ingress, spec))

@@ -60,10 +60,13 @@ log = logging.getLogger(__name__)
 class NodeProxy:
     """See `Proxy`. Unless it is `enabled`, it only stops an HAProxy that ran before the node opted out."""
 
-    def __init__(self, run: Path, *, enabled: bool = True, ipv6: bool = True) -> None:
+    def __init__(
+        self, run: Path, *, enabled: bool = True, ipv6: bool = True, can_encrypt: bool = True
+    ) -> None:
         self._process = HaproxyProcess(run)
         self._api = RuntimeApi(self._process.socket)
         self._enabled, self._ipv6 = enabled, ipv6
+        self._can_encrypt, self._lacks_tunnels = can_encrypt, False
         self._served: ServedRoutes | None = None
         self._live = reachable_tasks(NetworkTable())
         self._log = RequestReader(self._process.socket, lambda: self._live.names)
@@ -89,8 +92,9 @@ class NodeProxy:
             return
         if table is not None and served is not None:
             self._live = reachable_tasks(table)  # servers that drain are looked at again soon in any case
-        if served != self._served or not self._has_table:
-            self._served, self._has_table = served, True
+        lacks_tunnels = bool(served and table and table.peers) and not self._can_encrypt
+        if (served, lacks_tunnels) != (self._served, self._lacks_tunnels) or not self._has_table:
+            self._served, self._lacks_tunnels, self._has_table = served, lacks_tunnels, True
             self._wanted += 1
             self._changed.set()
 
@@ -220,6 +224,14 @@ class NodeProxy:
             self._draining, self._refused = frozenset(), {}
             await self._process.stop(at_once=False)
             return None
+        if self._lacks_tunnels:  # at a closed port, clients try the next node; after a 503 they do not
+            self._forget_process()
+            await self._process.stop(at_once=False)
+            raise ProxyFault(
+                conditions.PROXY_FAILED,
+                "this node serves no routes, because the ingress network is encrypted and the node cannot encrypt",
+                "`covey node inspect --pretty NODE` says why; correct that, and restart coveyd there",
+            )
         await self._ensure_running(served, has_keys=certificates is not None)
         state, has_more = await asyncio.to_thread(self._apply, served, certificates)
         self._draining = frozenset(

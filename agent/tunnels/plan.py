@@ -184,7 +184,8 @@ def _device(
         )
         if changes != SetPeer(name, key):
             yield changes
-    if not have.up or have.mtu != want.mtu:
+    # A device loses its addresses when a sysctl switches IPv6 off for the whole host. This step switches it on again.
+    if not have.up or have.mtu != want.mtu or want.addresses - have.addresses:
         yield SetDeviceLink(name, want.mtu)
     yield from (AddTunnelAddress(name, each) for each in sorted(want.addresses - have.addresses))
     yield from (RemoveTunnelAddress(name, each) for each in sorted(have.addresses - want.addresses))

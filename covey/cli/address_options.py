@@ -9,7 +9,7 @@ advertise = click.option(
     "--advertise-addr",
     "advertise_address",
     metavar="ADDRESS",
-    help="Address or interface by which other nodes reach this one. Required if the host has several.",
+    help="Address or interface by which other nodes reach this one. A first manager with several may need it.",
 )
 listen = click.option(
     "--listen-addr",

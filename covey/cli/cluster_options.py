@@ -67,7 +67,7 @@ network_options = several(
         type=ParsedType("subnet", subnet),
         multiple=True,
         help="Address pool for the subnets of networks, IPv4 or IPv6. It cannot be changed later. [default: "
-        "10.0.0.0/8, and a unique local /48]",
+        "10.0.0.0/8, or 10.128.0.0/9 if this host is in 10.0.0.0/12; and a unique local /48]",
     ),
     click.option(
         "--default-addr-pool-mask-length",

@@ -130,8 +130,12 @@ class DaemonClient:
         tunnel_rotation_ns: int | None = None,
         autolock: bool = False,
         encrypt_networks: bool = False,
+        preferred_address: str = "",
     ) -> Initialised:
-        """Create a cluster with this host as its first manager. Empty values and None mean the defaults."""
+        """Create a cluster with this host as its first manager. Empty values and None mean the defaults.
+
+        A host with several addresses advertises `preferred_address`, unless another argument chooses one.
+        """
         if encrypt_networks and not (info := await self.info()).feature_level:
             raise FailedPrecondition(
                 f"coveyd {info.version} does not know --encrypt-networks; upgrade and restart it first"
@@ -151,6 +155,7 @@ class DaemonClient:
             tunnel_rotation_ns=tunnel_rotation_ns,
             autolock=autolock,
             encrypt_networks=encrypt_networks,
+            preferred_address=preferred_address,
         )
         timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)

@@ -14,6 +14,10 @@ IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 NUMBERS = 1 << 32
 """How many there are."""
 
+UPPER_POOL = "10.128.0.0/9"
+DEFAULT_POOLS = ((limits.address_pool_default,), (UPPER_POOL,))
+"""What `covey init` chooses from. Both contain the default subnet of the ingress network."""
+
 
 def is_ipv6(text: str) -> bool:
     """Return whether an address or a subnet is IPv6."""

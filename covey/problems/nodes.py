@@ -1,5 +1,6 @@
 """The problems of nodes."""
 
+from collections import Counter
 from collections.abc import Iterator
 
 from covey import limits
@@ -21,9 +22,11 @@ from .facts import ProblemFacts, down_key
 def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the nodes that are down. One that was drained, or has left, may be so on purpose."""
     ahead = {node.id for node in nodes_ahead(facts.down.values(), facts.cluster.epoch)}
+    names = Counter(node_name(node).lower() for node in facts.nodes) if facts.down else Counter[str]()
     for node in facts.down.values():
         name, has_left = node_name(node), node_reason(node.status) == NodeReason.LEFT
         is_meant = has_left or node.spec.availability is Availability.DRAIN
+        word = name if names[name.lower()] == 1 else node.id
         silence = ProblemKind.MASS_SILENCE if node.status.keeps_tasks else ""
         yield ClusterProblem(
             down_key(node.id),
@@ -32,7 +35,7 @@ def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             f"Node {name} is down",
             node.status.message,
             ("" if has_left else "check that coveyd runs there and can reach the managers; ")
-            + f"`covey node rm {name}` removes it if it is gone for good",
+            + f"`covey node rm {word}` removes it if it is gone for good",
             began_at_ns=_down_since(node),
             caused_by=ProblemKind.LOG_LOST if node.id in ahead else silence,
             node_id=node.id,

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import InvalidArgument, Refused, ResourceExhausted
 from covey.model import network_options
-from covey.model.addressing import IPNetwork, ipv6_pools, is_ipv6
+from covey.model.addressing import DEFAULT_POOLS, IPNetwork, ipv6_pools, is_ipv6
 from covey.model.objects import Cluster, Network, Node, Subnet
 from covey.model.specs import IpamConfig, NetworkSpec
 
@@ -193,7 +193,7 @@ def _ingress_default(network: Network, in_use: InUse, cluster: Cluster) -> str:
 
     Where people have chosen the pools, it is taken from them: they may have chosen them to avoid that subnet.
     """
-    if not network.spec.ingress or cluster.spec.address_pools != (limits.address_pool_default,):
+    if not network.spec.ingress or cluster.spec.address_pools not in DEFAULT_POOLS:
         return ""
     return "" if in_use.overlaps(limits.ingress_subnet_default) else limits.ingress_subnet_default
 

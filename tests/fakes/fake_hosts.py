@@ -24,6 +24,7 @@ export HOST="$HOSTS/$2"
 [ -d "$HOST" ] || { echo "ssh: Could not resolve hostname $2" >&2; exit 255; }
 shift 2
 echo "Welcome, says a login script"
+export SSH_CONNECTION="192.0.2.200 50000 $(cat "$HOST/address" 2>/dev/null) 22"
 export COVEY_HOST="unix://$(cat "$HOST/socket")"
 [ $FAKE_UID = 0 ] || [ "$(/usr/bin/id -u)" != 0 ] || exec setpriv --bounding-set=-all --inh-caps=-all sh -c "$*"
 exec sh -c "$*"
@@ -39,7 +40,7 @@ echo "/usr/lib/covey/$(cat "$HOST/running")/bin/python"
 echo "sudo ${HOST##*/}" >>"$HOSTS/calls"
 [ "$1" = -n ] && [ -e "$HOST/nopasswd" ] || { echo "sudo: a password is required" >&2; exit 1; }
 shift
-FAKE_UID=0 exec "$@"
+SSH_CONNECTION= FAKE_UID=0 exec "$@"
 """,
     "dpkg": '[ "$1" = --print-architecture ] || exec /usr/bin/dpkg "$@"\necho amd64',
     "dpkg-query": 'case "$2" in *Status*) cat "$HOST/status" ;; *) cat "$HOST/version" ;; esac',
@@ -65,6 +66,7 @@ fi
 case " $* " in
     *" satisfy "*) case "$last" in *python3.99*) echo "Depends: $last but it is not installable"; exit 100 ;; esac ;;
     *" install "*)
+        case "$*" in *--install-recommends*) ;; *) echo "routes would lack haproxy"; exit 100 ;; esac
         echo "install ${{HOST##*/}}" >>"$HOSTS/calls"
         dpkg-deb --field "$last" Version >"$HOST/version"
         echo '{PACKAGED_UNIT}' >"$HOST/unit"

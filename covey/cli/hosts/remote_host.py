@@ -24,7 +24,7 @@ _ERROR_BYTES_MAX = 2_000
 _AS_ROOT = f"""
 [ "$(id -u)" != 0 ] || exec sh -c "$0" sh "$@"
 sudo -n sh -c : </dev/null || exit {_NO_SUDO}
-exec sudo -n sh -c "$0" sh "$@"
+exec sudo -n sh -c "SSH_CONNECTION='$SSH_CONNECTION'; $0" sh "$@"
 """
 # Login scripts may print something, so each fact has a mark.
 _FACTS = """
@@ -32,6 +32,7 @@ exec 2>/dev/null
 echo
 echo "covey:system=$(. /etc/os-release && echo "$PRETTY_NAME")"
 echo "covey:hostname=$(uname -n)"
+echo "covey:ssh_address=$(echo "$SSH_CONNECTION" | cut -d' ' -f3)"
 echo "covey:architecture=$(command -v apt-get >/dev/null && dpkg --print-architecture)"
 echo "covey:package_state=$(dpkg-query --show --showformat='${db:Status-Status}' covey)"
 echo "covey:package_version=$(dpkg-query --show --showformat='${Version}' covey)"
@@ -66,12 +67,12 @@ tail -n 3 "$folder/log" >&2
 echo "$planned" | tail -n 10 >&2
 exit 1
 """
-# apt writes to a file, so that it finishes if the connection is lost.
+# apt writes to a file, so that it finishes if the connection is lost. Routes and backups need what is recommended.
 _INSTALL = f"""{_PATIENTLY}
 cat >"$folder/covey.deb" && chmod -R a+rX "$folder" || exit
 echo "$1  $folder/covey.deb" | sha256sum --check --status || {{ echo "the copy is not complete" >&2; exit 1; }}
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-options="-o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
+options="--install-recommends -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
 patiently "$folder/log" apt-get -qy --no-remove $options install "$folder/covey.deb" && exit
 tail -n 15 "$folder/log" >&2
 exit 1
@@ -94,7 +95,7 @@ class RemoteHost:
 
     Without apt it has no `architecture`, and without systemd no `unit_state`. `stored_cluster_id` is from the usual
     state directory, which outlasts the package. `installation` is the name of the package's newest folder, and
-    `program` the path of what the unit runs, which is in such a folder.
+    `program` the path of what the unit runs, which is in such a folder. `ssh_address` is the host's end of the login.
     """
 
     login: RemoteAddress
@@ -108,6 +109,7 @@ class RemoteHost:
     stored_cluster_id: str = ""
     installation: str = ""
     program: str = ""
+    ssh_address: str = ""
 
     @classmethod
     async def inspect(cls, login: RemoteAddress) -> Self:

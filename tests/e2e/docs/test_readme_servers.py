@@ -60,6 +60,9 @@ def test_three_hosts_serve_an_app_and_send_nothing_in_the_clear(blank: DevCluste
     dev, hosts = blank, FakeHosts(tmp_path)
     for node in dev.config.nodes:
         hosts.add_blank(node, dev.paths.socket(node))
+    # As many providers rent it: with a second address, in a private network.
+    hosts.set("m1", address=address_of("m1"))
+    dev.exec("m1", "sh", "-c", "ip link add eth1 up type bridge && ip address add 10.0.0.2/24 dev eth1")
     with running_ca(dev, tmp_path, lifetime_s=86_400) as ca:
         ca.point(HOST, address_of("m2"))
         follow_the_readme(dev, ca, hosts)
@@ -67,6 +70,7 @@ def test_three_hosts_serve_an_app_and_send_nothing_in_the_clear(blank: DevCluste
 
     dev.covey("network", "create", "later")
     assert "encrypted" in dev.covey("network", "inspect", "later")
+    assert "10.128.0.0/9" in dev.covey("info")
     unheard = set(dev.config.nodes)
 
     def ask_m1() -> set[str]:

@@ -140,6 +140,10 @@ def test_tunnels_survive_their_agent_and_are_restarted(dev: DevCluster) -> None:
     os.kill(pid, signal.SIGKILL)
     dev.until("another one", lambda: tunnels(dev, "w2") not in ([], [pid]))
     until_all_reach_all(dev)
+    # As `sysctl -p` does on a host without IPv6. It takes the address from the device.
+    switch_off = "echo 1 | tee /proc/sys/net/ipv6/conf/covey_t*/disable_ipv6 && echo done"
+    assert "done" in dev.exec("w2", "sh", "-c", switch_off)
+    until_all_reach_all(dev)
     dev.covey("service", "rm", "web", "client")
     dev.until("no tunnel to be left", lambda: not any(tunnels(dev, node) for node in dev.config.nodes))
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from agent.proxy.config import ROUTES
 from agent.proxy.io.haproxy_process import HaproxyProcess
@@ -17,6 +18,7 @@ from covey import limits
 from covey.errors import Unavailable
 from covey.model import conditions
 from covey.model.specs import RouteSettings
+from covey.model.tables import PeerRow
 from tests.support.routes.proxy_bed import ProxyBed, route, table_of
 from tests.support.routes.route_clients import ask, echoes, posting
 from tests.support.waiting import wait_until
@@ -318,3 +320,14 @@ def test_the_most_routes_are_served_and_can_all_be_replaced(bed: ProxyBed) -> No
     bed.apply(table_of({"b": ([route(host) for host in (*hosts, "more.test")], [1])}))
     assert "more routes than the 1000" in bed.proxy.conditions()[0].cause
     assert bed.client.get(f"https://{hosts[-1]}").task == "1"
+
+
+def test_a_node_that_cannot_reach_an_encrypted_ingress_network_closes_its_ports(bed: ProxyBed) -> None:
+    bed.stop_agent()
+    bed.start_agent(can_encrypt=False)
+    plain = table_of({"shop": ([route("shop.test")], [1])})
+    bed.apply(plain)
+    assert bed.api.is_listening()
+    bed.apply(replace(plain, peers=(PeerRow("other"),)))
+    assert not bed.api.is_listening()
+    assert "cannot encrypt" in bed.proxy.conditions()[0].cause

@@ -110,11 +110,11 @@ class ProxyBed:
 
         return asyncio.run_coroutine_threadsafe(run(), self._loop).result(TIMEOUT_S)
 
-    def start_agent(self, *, enabled: bool = True) -> None:
+    def start_agent(self, *, enabled: bool = True, can_encrypt: bool = True) -> None:
         async def start() -> None:
             self._running = asyncio.create_task(self.proxy.run(lambda: True))
 
-        self.proxy = NodeProxy(self.run, enabled=enabled)
+        self.proxy = NodeProxy(self.run, enabled=enabled, can_encrypt=can_encrypt)
         self.wait(start)
 
     def stop_agent(self) -> None:

@@ -6,9 +6,11 @@ from pathlib import Path
 import pytest
 
 from covey import limits
+from covey.cli.hosts.login_address import nat_notes, preferred_address
 from covey.cli.hosts.package_file import common_version, is_newer, read_package
 from covey.cli.hosts.remote_host import RemoteHost, parse_login
 from covey.cli.hosts.upgrade_order import blocking_managers, in_order, why_not_back
+from covey.client.daemon import DaemonInfo
 from covey.client.ssh_logins import one_login_per_host
 from covey.client.ssh_tunnel import READY, open_tunnel
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
@@ -236,3 +238,24 @@ def test_a_node_is_back_when_it_is_ready_reachable_and_on_the_version() -> None:
     assert why_not_back(node("m2", NodeState.DOWN), status(), "0.4.0") == "it is down"
     assert why_not_back(node("m2"), status("m2"), "0.4.0") == "its manager is unreachable"
     assert why_not_back(node("w1"), status(), "0.5.0") == "it runs 0.4.0, not 0.5.0"
+
+
+@pytest.mark.parametrize(
+    ("reached", "preferred"), [("10.0.0.2", "10.0.0.2"), ("127.0.0.1", ""), ("fd00::2", "")]
+)
+def test_the_address_that_ssh_reached_is_known_through_sudo(
+    hosts: FakeHosts, reached: str, preferred: str
+) -> None:
+    hosts.set("h1", address=reached, nopasswd="")
+    remote = inspect("admin@h1")
+    assert preferred_address(remote, encrypt_networks=True) == preferred
+    assert not preferred_address(remote, encrypt_networks=False)
+
+
+@pytest.mark.parametrize(
+    ("reached", "advertised", "notes"),
+    [("10.0.0.2", "10.0.0.2", 1), ("10.0.0.2", "192.0.2.1", 0), ("192.0.2.1", "10.0.0.2", 0)],
+)
+def test_a_nat_is_pointed_out(reached: str, advertised: str, notes: int) -> None:
+    remote = RemoteHost(parse_login("root@192.0.2.1"), ssh_address=reached)
+    assert len(list(nat_notes(remote, DaemonInfo(advertise_address=advertised)))) == notes

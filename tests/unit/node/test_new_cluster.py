@@ -9,7 +9,7 @@ from covey.identity import new_key, parse_token, root_digest
 from covey.model import bootstrap
 from covey.model.states import Availability, NodeRole
 from manager.ca.admission import join_token
-from node.new_cluster import NewCluster, cluster_spec, create_cluster
+from node.new_cluster import NewCluster, cluster_spec, create_cluster, pools_beside
 
 NOW_NS = 1_700_000_000_000_000_000
 
@@ -86,3 +86,16 @@ def test_settings_are_checked_before_there_is_a_cluster() -> None:
     )
     with pytest.raises(InvalidArgument, match="dispatcher-heartbeat: '0s' is out of range"):
         cluster_spec((), 0, 0, heartbeat_period_ms=0)
+
+
+@pytest.mark.parametrize(
+    ("given", "own", "pool"),
+    [
+        ((), ("192.0.2.1", "10.77.1.1"), "10.0.0.0/8"),
+        ((), ("192.0.2.1", "10.0.0.2"), "10.128.0.0/9"),
+        (("fd00:5::/48",), ("10.1.0.2",), "10.128.0.0/9"),
+        (("10.0.0.0/8",), ("10.0.0.2",), "10.0.0.0/8"),
+    ],
+)
+def test_the_default_pool_avoids_the_hosts_network(given: tuple[str], own: tuple[str], pool: str) -> None:
+    assert cluster_spec(pools_beside(given, own), 0, 0).address_pools == (pool,)

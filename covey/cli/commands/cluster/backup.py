@@ -25,7 +25,7 @@ from covey.io import encrypted_file, files
 from covey.io.text_files import read_text
 from covey.model.names import listed
 from covey.model.pause import RESUME_COMMAND, pause_words
-from covey.model.quantity import size_text
+from covey.model.quantity import data_size
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -76,7 +76,7 @@ async def save_backup(host: Host, file: Path, passphrase: str | None) -> None:
             with files.replace_file(path) as written:
                 async for piece in _encrypted(manager.backup(), passphrase):
                     await asyncio.to_thread(written.write, piece)
-                size = size_text(written.tell())
+                size = data_size(written.tell())
         except OSError as error:
             raise FailedPrecondition(f"cannot write {file}: {error.strerror or error}") from error
     if passphrase:

@@ -15,6 +15,7 @@ from covey.cli.cluster_options import (
     settings_in_fields,
     settings_options,
 )
+from covey.cli.hosts.login_address import nat_notes, preferred_address
 from covey.cli.hosts.node_return import wait_until_back
 from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, return_timeout
 from covey.cli.hosts.package_file import PackageFile, common_version, is_newer
@@ -29,7 +30,7 @@ from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.names import node_name
-from covey.model.states import NodeRole
+from covey.model.states import Availability, NodeRole
 from covey.wording.text import enum_text
 
 from ..host.autolock import key_text
@@ -43,7 +44,7 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
     headings=option_headings.NODE_ADD,
     epilog=example(
         "covey node add --init --encrypt-networks --package covey.deb root@192.0.2.1",
-        "covey -H ssh://root@192.0.2.1 node add --package covey.deb --role manager admin@192.0.2.2",
+        "covey -H ssh://root@192.0.2.1 node add --package covey.deb admin@192.0.2.2",
     ),
 )
 @click.argument("login", type=LOGIN, metavar="[USER@]HOST[:PORT]")
@@ -86,7 +87,8 @@ def add(
     if not is_first and (extra := given.keys() - _OF_ANY_NODE):
         flags = ", ".join(each.opts[0] for each in context.command.params if each.name in extra)
         raise click.UsageError(
-            f"{flags}: only a new cluster takes this, with --init; see `covey cluster update`"
+            f"{flags}: only a new cluster takes this, with --init; leave it out, as a host that joins gets the "
+            "cluster's settings"
         )
     with one_login_per_host(), sigterm_interrupts():
         if is_first:
@@ -103,21 +105,24 @@ async def _create(
     if info.cluster_id and info.role is NodeRole.MANAGER:
         await wait_until_back(remote.host, remote, info.version, timeout_ns)
         echo(f"{info.node_name} is a manager of cluster {info.cluster_id} already. Nothing was changed.")
+        _warn_of_unused(remote, info, options)
         await _check_encryption(remote.host, info.node_id, is_asked="encrypt_networks" in options)
         _refuse_old_code(remote, info, packages)
         return
     _refuse_other_cluster(remote, info, "")
     info = await _install(remote, packages, "")
     async with connect_daemon(remote.host) as daemon:
-        made = await daemon.init(**options)
+        preferred = preferred_address(remote, encrypt_networks="encrypt_networks" in options)
+        made = await daemon.init(preferred_address=preferred, **options)
         if made.unlock_key:  # at once, because nobody has it if a later step fails
             echo(f"\n{key_text(made.unlock_key)}\n")
         info = await daemon.info()
-    print_notes(address_notes(info))
+    print_notes([*address_notes(info), *nat_notes(remote, info)])
     print_warnings(plaintext_warnings(info.data_address, encrypt_networks=options.get("encrypt_networks")))
     await wait_until_back(remote.host, remote, info.version, timeout_ns)
     echo(
-        f"{info.node_name} is the first manager of cluster {made.cluster_id}. To use it, and to add hosts:\n"
+        f"{info.node_name} is the first manager of cluster {made.cluster_id}, at {info.advertise_address}. "
+        "To use it, and to add hosts:\n"
     )
     echo(f"    export COVEY_HOST={login}\n")
     await _check_encryption(remote.host, made.node_id)
@@ -131,10 +136,7 @@ async def _join(
     timeout_ns: int,
     options: dict[str, Any],
 ) -> None:
-    try:
-        manager = await node_info(host)
-    except Unavailable as error:
-        raise Unavailable(f"{error}; for the first host of a new cluster, use --init") from error
+    manager = await _manager_info(host)
     async with connect(host) as cluster:
         nodes = await cluster.nodes()
         token = await cluster.join_token(NodeRole.WORKER if role is None else role, False)
@@ -151,6 +153,7 @@ async def _join(
         echo(
             f"{info.node_name} is a {enum_text(info.role)} of this cluster already, with Covey {info.version}."
         )
+        _warn_of_unused(remote, info, options)
         await _check_encryption(host, info.node_id)
         _refuse_old_code(remote, info, packages)
         return
@@ -163,10 +166,41 @@ async def _join(
         )
     async with connect_daemon(remote.host) as daemon:
         joined = await daemon.join(token, join_address(manager), **options)
-        print_notes(address_notes(await daemon.info()))
+        info = await daemon.info()
+    print_notes([*address_notes(info), *nat_notes(remote, info)])
     await wait_until_back(host, remote, info.version, timeout_ns)
     echo(f"{info.node_name} joined the cluster as a {enum_text(joined.role)}, and is ready.")
     await _check_encryption(host, joined.node_id)
+
+
+async def _manager_info(host: Host) -> DaemonInfo:
+    remedy = "for the first host of a new cluster, use --init, and on public addresses --encrypt-networks"
+    try:
+        info = await node_info(host)
+    except Unavailable as error:
+        raise Unavailable(f"{error}; {remedy}") from error
+    if not info.cluster_id:
+        raise FailedPrecondition(
+            f"{host.remote or 'this host'} is in no cluster that a host could join; {remedy}"
+        )
+    return info
+
+
+def _warn_of_unused(remote: RemoteHost, info: DaemonInfo, options: dict[str, Any]) -> None:
+    """Warn that options do not change a host that is a node already."""
+    harmless = {
+        "advertise_address": info.advertise_address,
+        "data_address": info.data_address,
+        "availability": Availability.ACTIVE,
+        "encrypt_networks": True,  # `_check_encryption` compares it
+    }
+    if any(harmless.get(name) != value for name, value in options.items()):
+        print_warnings(
+            [
+                f"the options were not applied: the node keeps its settings and the address {info.advertise_address}. To "
+                f"change them, see `covey -H {remote.login} node set-address`, `node update` and `cluster update`"
+            ]
+        )
 
 
 async def _check_encryption(host: Host, node_id: str, *, is_asked: bool = False) -> None:
@@ -175,13 +209,14 @@ async def _check_encryption(host: Host, node_id: str, *, is_asked: bool = False)
         encrypts, node = (await cluster.cluster()).spec.encrypt_networks, await cluster.get_node(node_id)
     if is_asked and not encrypts:
         raise FailedPrecondition(
-            "this cluster was created without --encrypt-networks, which cannot be added later; create its networks, "
-            "including the ingress network, with `--opt encrypted`"
+            "this cluster was created without --encrypt-networks, which cannot be added later. If it is still empty, "
+            f"delete it with `covey -H {host.remote} leave --force`, and run this command again. Otherwise create its "
+            "networks, including the ingress network, with `--opt encrypted`"
         )
     if encrypts and not node.description.networking.encryption:
         raise FailedPrecondition(
-            f"{node_name(node)} cannot encrypt, so it serves no overlay network of this cluster; "
-            f"`covey node inspect --pretty {node.id}` says why"
+            f"{node_name(node)} is in the cluster, but cannot encrypt, so it serves no routes and no overlay network. "
+            f"`covey node inspect --pretty {node.id}` says why; correct that, and restart coveyd there"
         )
 
 
