@@ -7,6 +7,8 @@ subnet plus the number. So such a subnet must leave at least 32 bits for it.
 import ipaddress
 from collections.abc import Iterable
 
+from covey import limits
+
 from .objects import Cluster, Subnet
 
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network

@@ -8,8 +8,8 @@ from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
+import msgspec
 import pytest
-from msgspec.structs import replace
 
 from agent.proxy.config import ROUTES
 from agent.proxy.io.haproxy_process import HaproxyProcess
@@ -328,6 +328,6 @@ def test_a_node_that_cannot_reach_an_encrypted_ingress_network_closes_its_ports(
     plain = table_of({"shop": ([route("shop.test")], [1])})
     bed.apply(plain)
     assert bed.api.is_listening()
-    bed.apply(replace(plain, peers=(PeerRow("other"),)))
+    bed.apply(msgspec.structs.replace(plain, peers=(PeerRow("other"),)))
     assert not bed.api.is_listening()
     assert "cannot encrypt" in bed.proxy.conditions()[0].cause
