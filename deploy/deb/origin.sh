@@ -13,7 +13,7 @@ target_architecture() { # Debian's name of ARCH. By default, it is this machine'
     esac
 }
 
-wheel_platforms() { # ARCHITECTURE LIBC. The tags of wheels that run there, best first (PEP 600). pip infers no older ones.
+wheel_platforms() { # ARCHITECTURE LIBC. All tags of wheels that run there (PEP 600): pip infers no older ones.
     local -A machines=([amd64]=x86_64 [arm64]=aarch64)
     seq -f "manylinux_2_%g_${machines[$1]}" "${2#2.}" -1 5
     echo "manylinux2014_${machines[$1]}"
