@@ -180,7 +180,7 @@ class RemoteHost:
 
     async def _misfit(self, package: PackageFile) -> str:
         if package.architecture != self.architecture:
-            return f"is for {package.architecture}; run `make deb` on a machine with {self.architecture}"
+            return f"is for {package.architecture}; build one with `make deb ARCH={self.architecture}`"
         if self.has(package):
             return ""
         arguments = package.depends, package.version, self._version

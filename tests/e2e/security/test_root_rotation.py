@@ -140,8 +140,8 @@ def test_people_are_named_and_get_new_certificates(dev: SeveralManagers, tmp_pat
     dev.covey(*issue, str(tmp_path / "anna"), "anna")
     assert elsewhere.run("docker", "node", "ls").returncode == 0
 
-    assert "each of them: anna" in dev.refused(*ROTATE)
-    assert "each of them: anna" in docker(dev.paths.docker_socket("m1"), "swarm", "ca", "--rotate").stderr
+    assert "with its flags: anna" in dev.refused(*ROTATE)
+    assert "with its flags: anna" in docker(dev.paths.docker_socket("m1"), "swarm", "ca", "--rotate").stderr
     assert "on a manager" in elsewhere.run("covey", *ROTATE, "--revoke-clients").stderr
     assert "on a manager" in elsewhere.run("docker", "swarm", "ca", "--rotate").stderr
     dev.covey(*ROTATE, "--revoke-clients", timeout_s=180)
