@@ -10,6 +10,7 @@ side decides so, because the `covey` over there may be older.
 import asyncio
 import os
 import shlex
+import shutil
 import signal
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncIterator, Sequence
@@ -28,6 +29,11 @@ from .ssh_logins import SSH_FAILED, note_failed_login, pause_after_failed_login,
 _TUNNEL_READ_BYTES = 64 * 1024
 _SOCKET_PARENT_BYTES_MAX = 70  # the whole path of a socket has at most 104 bytes on macOS, and 108 on Linux
 _SSH_END_TIMEOUT_S = 5.0  # a ProxyCommand can outlive ssh, and keep its pipes open
+
+# An alias may be meant for interactive logins, of which one may be open.
+_NOT_INTERACTIVE = ("RemoteCommand=none", "ExitOnForwardFailure=no")
+# ssh shares our terminal, for its prompts. Ctrl-C must not end it: commands need the tunnel to pass that on.
+_IGNORING_KEYS = ("/bin/sh", "-c", 'trap "" INT QUIT; exec "$@"', "sh")
 
 READY = b"covey: connected\n"
 """What `dial-stdio` writes first. Login scripts may have written something before."""
@@ -76,7 +82,7 @@ def ssh_to(
         f"ConnectTimeout={limits.ssh_connect_timeout_s}",
         *options,
         *_batch_options,
-        *(sharing_options() if shared else ()),
+        *(_NOT_INTERACTIVE + sharing_options() if shared else ()),
     ):
         flags += ["-o", option]
     flags += ["-l", address.user] if address.user else []
@@ -138,12 +144,12 @@ async def _connect(stack: AsyncExitStack, address: RemoteAddress, process: str) 
 async def _tunnel(address: RemoteAddress, process: str, *, sudo: bool) -> AsyncIterator[Path]:
     await pause_after_failed_login(address)
     through_sudo = ssh_to(address, shlex.join(["sh", "-c", _THROUGH_SUDO, process]))
-    try:
-        ssh = await asyncio.create_subprocess_exec(
-            *(through_sudo if sudo else ssh_command(address, process)), stdin=PIPE, stdout=PIPE, stderr=PIPE
-        )
-    except OSError as error:
-        raise Unavailable(f"{address}: cannot run ssh: {error.strerror}; install an ssh client") from error
+    if not shutil.which("ssh"):
+        raise Unavailable(f"{address}: cannot run ssh: it is not in PATH; install an ssh client")
+    command = through_sudo if sudo else ssh_command(address, process)
+    ssh = await asyncio.create_subprocess_exec(
+        *_IGNORING_KEYS, *command, stdin=PIPE, stdout=PIPE, stderr=PIPE
+    )
     assert ssh.stdin is not None
     assert ssh.stdout is not None
     words = bytearray()

@@ -1,6 +1,9 @@
 """`covey node add` and `cluster upgrade` through the real ssh and sshd. apt and systemd are fakes."""
 
+import os
 import shlex
+import signal
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -8,12 +11,12 @@ import pytest
 from tests.fakes.fake_hosts import FakeHosts, build_package
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.hosts.real_sshd import RealSshd
-from tests.support.waiting import wait_until
+from tests.support.waiting import TIMEOUT_S, wait_until
 
 pytestmark = pytest.mark.root
 
 
-def test_each_host_sees_one_connection(dev: DevCluster, tmp_path: Path) -> None:
+def reached_by_ssh(dev: DevCluster, tmp_path: Path) -> tuple[FakeHosts, RealSshd]:
     hosts = FakeHosts(tmp_path)
     variables = shlex.join(f"{name}={value}" for name, value in hosts.variables.items())
     sshd = RealSshd(
@@ -24,6 +27,26 @@ def test_each_host_sees_one_connection(dev: DevCluster, tmp_path: Path) -> None:
     hosts.add_program("ssh", sshd.ssh)
     for name in dev.config.nodes:
         hosts.add_installed(name, dev.paths.socket(name))
+    return hosts, sshd
+
+
+def test_ctrl_c_reaches_a_task_through_an_alias_for_interactive_logins(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    hosts, _ = reached_by_ssh(dev, tmp_path)
+    with (tmp_path / "sshd/ssh_config").open("a") as config:
+        config.write("\nRemoteCommand tmux attach\n")
+    script = "trap 'exit 7' INT; echo ready; for i in $(seq 300); do sleep 1; done"
+    run = ["covey", "-H", "ssh://m1", "run", "--rm", "--entrypoint", "sh", dev.tools, "-c", script]
+    command, variables = ["env", "--default-signal=INT", *run], os.environ | hosts.variables
+    with subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, start_new_session=True) as running:
+        assert running.stdout.readline() == b"ready\n"
+        os.killpg(running.pid, signal.SIGINT)  # as a terminal sends it
+        assert running.wait(TIMEOUT_S) == 7
+
+
+def test_each_host_sees_one_connection(dev: DevCluster, tmp_path: Path) -> None:
+    hosts, sshd = reached_by_ssh(dev, tmp_path)
     hosts.set("w1", running="installed.old")
     package = ("--package", build_package(tmp_path))
     hosts.covey("-H", "ssh://m1", "cluster", "upgrade", *package, *dev.config.nodes)

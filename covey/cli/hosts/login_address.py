@@ -18,12 +18,24 @@ def preferred_address(remote: RemoteHost, *, encrypt_networks: bool) -> str:
 
 def nat_notes(remote: RemoteHost, info: DaemonInfo) -> Iterator[str]:
     """Point out a host that is reached at an address which it does not have, and which its node does not advertise."""
-    outside = remote.login.name
-    if _is_usable(outside) and outside != remote.ssh_address == info.advertise_address:
-        yield (
-            f"{outside} is behind a NAT, and tells other nodes to use {info.advertise_address}. If they cannot reach "
-            f"that address, run `covey -H {remote.login} node set-address --advertise-addr {outside}`"
+    if remote.ssh_address != info.advertise_address:
+        return
+    if _is_usable(outside := remote.login.name):
+        is_translated = outside != remote.ssh_address
+    else:  # a name, or an alias of ssh
+        outside, is_translated = (
+            "PUBLIC_ADDRESS",
+            _is_public(remote.ssh_client) and not _is_public(remote.ssh_address),
         )
+    if is_translated:
+        yield (
+            f"{remote.login.name} is behind a NAT, and tells other nodes to use {info.advertise_address}. If they "
+            f"cannot reach it, run `covey -H {remote.login} node set-address --advertise-addr {outside}`"
+        )
+
+
+def _is_public(address: str) -> bool:
+    return _is_usable(address) and IPv4Address(address).is_global
 
 
 def _is_usable(address: str) -> bool:

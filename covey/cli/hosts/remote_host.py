@@ -32,6 +32,7 @@ exec 2>/dev/null
 echo
 echo "covey:system=$(. /etc/os-release && echo "$PRETTY_NAME")"
 echo "covey:hostname=$(uname -n)"
+echo "covey:ssh_client=${SSH_CONNECTION%% *}"
 echo "covey:ssh_address=$(echo "$SSH_CONNECTION" | cut -d' ' -f3)"
 echo "covey:architecture=$(command -v apt-get >/dev/null && dpkg --print-architecture)"
 echo "covey:package_state=$(dpkg-query --show --showformat='${db:Status-Status}' covey)"
@@ -95,7 +96,8 @@ class RemoteHost:
 
     Without apt it has no `architecture`, and without systemd no `unit_state`. `stored_cluster_id` is from the usual
     state directory, which outlasts the package. `installation` is the name of the package's newest folder, and
-    `program` the path of what the unit runs, which is in such a folder. `ssh_address` is the host's end of the login.
+    `program` the path of what the unit runs, which is in such a folder. `ssh_address` is the host's end of the login, and
+    `ssh_client` ours, as the host sees it.
     """
 
     login: RemoteAddress
@@ -110,6 +112,7 @@ class RemoteHost:
     installation: str = ""
     program: str = ""
     ssh_address: str = ""
+    ssh_client: str = ""
 
     @classmethod
     async def inspect(cls, login: RemoteAddress) -> Self:

@@ -1,6 +1,7 @@
 """Packages, logins and the order of an upgrade: what `covey node add` and `cluster upgrade` do without a cluster."""
 
 import asyncio
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -259,3 +260,21 @@ def test_the_address_that_ssh_reached_is_known_through_sudo(
 def test_a_nat_is_pointed_out(reached: str, advertised: str, notes: int) -> None:
     remote = RemoteHost(parse_login("root@192.0.2.1"), ssh_address=reached)
     assert len(list(nat_notes(remote, DaemonInfo(advertise_address=advertised)))) == notes
+
+
+@pytest.mark.parametrize(("client", "notes"), [("1.2.3.4", 1), ("10.0.0.9", 0)])
+def test_behind_a_name_a_public_client_reveals_the_nat(client: str, notes: int) -> None:
+    remote = RemoteHost(parse_login("h1"), ssh_address="10.0.0.2", ssh_client=client)
+    assert len(list(nat_notes(remote, DaemonInfo(advertise_address="10.0.0.2")))) == notes
+
+
+def test_ctrl_c_does_not_end_the_tunnel(hosts: FakeHosts) -> None:
+    async def echoed() -> bytes:
+        async with open_tunnel(parse_login("root@h1"), "manager") as path:
+            reader, writer = await asyncio.open_unix_connection(path)
+            with closing(writer):
+                writer.write(b"still there\n")
+                return await reader.readline()
+
+    hosts.add_program("ssh", f"echo {READY.decode().strip()}; kill -INT $$; exec cat")
+    assert asyncio.run(echoed()) == b"still there\n"

@@ -49,4 +49,4 @@ def test_other_forms_are_refused_with_the_text(text: str) -> None:
 def test_the_host_of_ssh_is_never_an_option() -> None:
     command = ssh_command(RemoteAddress("ssh", "m1", 2222, "anna"), "manager")
     assert command[-6:] == ["--", "m1", "covey", "system", "dial-stdio", "manager"]
-    assert " ".join(command).startswith("ssh -T -o ConnectTimeout=10 -l anna -p 2222 -- ")
+    assert " -l anna -p 2222 -- m1 " in " ".join(command)
