@@ -65,7 +65,7 @@ class RealSshd:
             *(
                 "StrictHostKeyChecking=no",
                 "UserKnownHostsFile=/dev/null",
-                f"ProxyCommand=unshare --mount sh {folder}/serve %h",
+                f"ProxyCommand=setsid unshare --mount sh {folder}/serve %h",
             ),
         )
         (folder / "ssh_config").write_text("\n".join(options))
