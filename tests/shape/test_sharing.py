@@ -19,11 +19,12 @@ def test_each_process_takes_its_own_kind_first_and_long_files_before_short_ones(
     assert sorted([short, long, unit], key=partial(rank, prefers_e2e=False)) == [unit, long, short]
 
 
-def test_in_the_campaign_a_test_has_more_time_unless_it_sets_its_own(monkeypatch) -> None:
+def test_in_the_campaign_a_test_has_three_times_its_usual_limit(monkeypatch) -> None:
     plain, own = (
         Mock(nodeid="tests/e2e/test_a.py::test", get_closest_marker=Mock(return_value=each))
-        for each in (None, 5)
+        for each in (None, Mock(args=(5,)))
     )
+    plain.config.getini.return_value = "300"
     monkeypatch.setattr(sharing, "LONG", True)
     sharing.pytest_collection_modifyitems([plain, own])
-    assert (plain.add_marker.call_args.args[0].args, own.add_marker.called) == ((900,), False)
+    assert [each.add_marker.call_args.args[0].args for each in (plain, own)] == [(900,), (15,)]

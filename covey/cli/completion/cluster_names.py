@@ -20,6 +20,7 @@ from pathlib import Path
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host, Staleness
 from covey.client.ssh_tunnel import never_prompt
+from covey.io.collector import resume_collections
 from covey.model.names import node_name
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
@@ -87,6 +88,7 @@ def _child(host: Host, kinds: Sequence[str], timeout_s: float, writer: Connectio
     os.environ.pop(COMPLETION_VARIABLE, None)
     os.environ["SSH_ASKPASS_REQUIRE"] = "never"
     never_prompt()
+    resume_collections()
 
     async def read() -> list[str]:
         # Stale reads need no quorum, and who repairs a cluster wants the names of its nodes.
