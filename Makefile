@@ -82,7 +82,7 @@ sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_
 	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
 
-everything: setup client-programs fuzzer  ## all tests but vm and bench, with short searches, on one commit: two hours at most (as root, on an idle machine)
+everything: setup client-programs fuzzer  ## all tests but vm and bench, with short searches, on one commit: two to three hours (as root, on an idle machine)
 	@$(BIN)/python -m tests.everything everything
 
 nightly: setup fuzzer  ## faults, fuzz, soak and 3,000 seeds of sim, at their full lengths and with new seeds: three hours (as root)
