@@ -6,10 +6,14 @@ import socket
 import threading
 from collections import Counter
 from collections.abc import Iterable
+from itertools import cycle
 from pathlib import Path
 
 from covey.io import netns
 from covey.model.addressing import is_ipv6
+
+# The kernel chooses UDP ports at random. One that it repeats is the same flow again, and is not balanced.
+_SOURCE_PORTS = cycle(range(61_000, 65_000))
 
 
 class Server:
@@ -105,6 +109,7 @@ def ask_udp(path: Path, to: str, port: int = 80, times: int = 1) -> Counter[tupl
     for _ in range(times):
         with netns.socket_inside(path, _family(to), socket.SOCK_DGRAM) as opened:
             opened.settimeout(3)
+            opened.bind(("", next(_SOURCE_PORTS)))
             opened.connect((to, port))
             opened.send(b"?")
             name, seen = opened.recv(100).decode().split()
