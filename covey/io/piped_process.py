@@ -1,6 +1,5 @@
 """A program to which data is written, or from which it is read, by an event loop and without a thread."""
 
-import asyncio
 import fcntl
 import os
 import signal
@@ -10,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from covey import limits
+from covey.io.standard_streams import wait_ready
 
 from .linux import is_linux
 from .process import wait_ended, wait_readable
@@ -54,7 +54,7 @@ class PipedProcess:
             try:
                 rest = rest[os.write(self._child.stdin.fileno(), rest) :]
             except BlockingIOError:
-                await _wait_writable(self._child.stdin.fileno())
+                await wait_ready(self._child.stdin.fileno(), writing=True)
 
     def end_input(self) -> None:
         """Tell it that it has all the data."""
@@ -92,18 +92,3 @@ def _unnamed_file() -> int:
         return memfd_create("stderr")  # which also works on a full disk
     with tempfile.TemporaryFile() as file:
         return os.dup(file.fileno())
-
-
-async def _wait_writable(fd: int) -> None:
-    loop = asyncio.get_running_loop()
-    ready: asyncio.Future[None] = loop.create_future()
-
-    def fire() -> None:
-        if not ready.done():
-            ready.set_result(None)
-
-    loop.add_writer(fd, fire)
-    try:
-        await ready
-    finally:
-        loop.remove_writer(fd)
