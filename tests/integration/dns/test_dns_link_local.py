@@ -10,6 +10,7 @@ import pytest
 from agent.dns.feed import Upstream
 from agent.dns.io import sockets
 from covey.io import netns
+from tests.support.networks.kernel_view import until_local
 
 pytestmark = pytest.mark.root
 
@@ -26,6 +27,7 @@ def host(tmp_path: Path) -> Iterator[Path]:
     netns.create(path := tmp_path / "host")
     try:
         subprocess.run(["nsenter", f"--net={path}", "ip", "-batch", "-"], input=LINK, text=True, check=True)
+        until_local(path, "fe80::53")
         yield path
     finally:
         netns.delete(path)

@@ -17,6 +17,7 @@ from covey.model.route_logins import login_digests
 from covey.model.specs import RouteSettings
 from covey.model.tables import NetworkTable
 from devcluster import namespaces
+from tests.support.networks.kernel_view import until_local
 from tests.support.routes.proxy_bed import USUAL, ProxyBed, route, table_of
 from tests.support.routes.route_clients import RouteClient, ask, posting
 from tests.support.waiting import wait_until
@@ -40,6 +41,7 @@ def client_at(bed: ProxyBed, address: str) -> RouteClient:
     """A connection to an address of the namespace comes from that address."""
     command = ["ip", "address", "replace", address, "dev", "lo", *(["nodad"] if ":" in address else [])]
     subprocess.run(namespaces.command(bed.namespace, command), check=True)
+    until_local(bed.namespace, address)
     return changed(bed.client, address=address)
 
 

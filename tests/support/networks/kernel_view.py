@@ -27,6 +27,7 @@ from agent.network.state import (
     Vxlan,
 )
 from covey.io import netns
+from tests.support.waiting import wait_until
 
 _TRIES = 100
 _UP, _ONLINK, _INVERTED = 1, 4, 2  # flags of a link, a route and a rule
@@ -164,3 +165,11 @@ def _rules(path: Path) -> Iterator[RoutingRule]:
             if mask := each.get("fwmask"):
                 inverted = bool(each["flags"] & _INVERTED)
                 yield RoutingRule(each.get("fwmark") or 0, mask, each.get("table"), Family(family), inverted)
+
+
+def until_local(namespace: Path, address: str) -> None:
+    """Wait until packets reach a new address. For IPv6, the kernel adds the route later, even with `nodad`."""
+    wait_until(
+        f"the route to {address}",
+        lambda: any(each.get("RTA_DST") == address for each in seen(namespace, "route", table=255)),
+    )
