@@ -18,7 +18,7 @@ from agent.tasks.restore import grace_period_ms
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
-from covey.io.waiting import Poll
+from covey.io.waiting import Poll, within
 from covey.model.objects import Network
 from covey.model.predefined import BRIDGE
 from covey.model.signals import signal_number
@@ -38,7 +38,6 @@ CONTAINERS_PER_MESSAGE = 50
 CONTAINER_END_NOTICE_S = 10.0
 CONTAINER_REMOVAL_CHECK_S = 0.5  # how often `docker wait` looks whether a container is gone
 
-FILES_REMOVAL_CHECK_S = 0.05
 _KILL = signal_number("KILL")
 _SIGNAL_MAX = 64
 _FOREVER_MS = 10**12
@@ -193,10 +192,9 @@ class ContainerOperations:
     async def wait(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Wait for the end of a container, and perhaps for its removal."""
         if owner_id := call.request.wait_container.one_off_id:
-            while True:
-                if owner_id not in self._node.runtime.kept.containers:
-                    return
-                await asyncio.sleep(FILES_REMOVAL_CHECK_S)
+            while owner_id in self._node.runtime.kept.containers:
+                await within(CONTAINER_REMOVAL_CHECK_S, self._node.events.removal.wait())
+            return
         container = await self._find(call)
         exit = await self._node.runtime.wait(container.id)
         while call.request.wait_container.removed:

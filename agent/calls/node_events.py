@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator, Mapping
 from agent.runtime.node_volumes import SetAside
 from covey import limits
 from covey.errors import ResourceExhausted
+from covey.io.waiting import Broadcast
 from covey.v1.containers_pb2 import ContainerEvent
 
 
@@ -23,6 +24,7 @@ class NodeEvents:
         self._last: deque[ContainerEvent] = deque(maxlen=limits.node_events_kept)
         self._watchers: set[asyncio.Queue[ContainerEvent]] = set()
         self._containers: dict[str, tuple[str, Mapping[str, str]]] = {}
+        self.removal = Broadcast()
 
     def learn(self, container_id: str, attributes: Mapping[str, str], shown_id: str = "") -> None:
         """Take what all events of a container say of it. `shown_id`: clients know it by another id."""
@@ -39,6 +41,7 @@ class NodeEvents:
         if container_id in self._containers and self._containers[container_id][0] == container_id:
             self.tell(container_id, "destroy")
         self._containers.pop(container_id, None)
+        self.removal.notify()
 
     def set_aside_removed(self, copy: SetAside, reason: str) -> None:
         """Tell that files which were set aside have been removed before their time."""

@@ -3,6 +3,7 @@
 # shell: runs skopeo and containers-storage
 
 import asyncio
+import hashlib
 import logging
 import os
 import shutil
@@ -73,6 +74,7 @@ class SkopeoImages:
         self._pulling: dict[str, asyncio.Task[LocalImage]] = {}  # each is named by that mark
         self._pull_slots = asyncio.Semaphore(limits.image_pulls_at_once)
         self._removal = asyncio.Lock()
+        self._listed = b"", StoreContents()  # the last list, with the digest of the index that it is from
         self._policy = policy
         self._is_prepared = False
         self.make_room: MakeRoom | None = None
@@ -142,9 +144,15 @@ class SkopeoImages:
         """See `Images.list`."""
         if not self._root.exists():
             return StoreContents()
+        before = await asyncio.to_thread(_index_digest, self._root)
+        if before and before == self._listed[0]:  # each `docker run` asks, and Compose several times
+            return self._listed[1]
         listed = await self._storage("images", "--json")
         layers = await self._storage("layers", "--json")
-        return contents(listed.stdout, layers.stdout, str(self._root))
+        found = contents(listed.stdout, layers.stdout, str(self._root))
+        if before == await asyncio.to_thread(_index_digest, self._root):
+            self._listed = before, found
+        return found
 
     async def configuration(self, image_id: str) -> bytes:
         """See `Images.configuration`."""
@@ -385,6 +393,15 @@ class SkopeoImages:
         if done.code != 0:
             raise Unavailable(f"the image store {self._root} has failed: {done.reason}; check its disk")
         return done
+
+
+def _index_digest(root: Path) -> bytes:
+    """Return a digest of the files in which the store lists its images and layers. Empty if they cannot be read."""
+    try:
+        lists = [(root / f"overlay-{kind}" / f"{kind}.json").read_bytes() for kind in ("images", "layers")]
+    except OSError:  # then the store's own program is asked, and reports what is wrong
+        return b""
+    return hashlib.sha256(b"".join(lists)).digest()
 
 
 async def _remove_downloads(directory: Path) -> None:

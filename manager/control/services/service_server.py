@@ -41,6 +41,7 @@ from .route_notes import route_warnings
 from .spec_checker import FindImageVolumes, RequireFeature, ResolveImage, SpecChecker
 
 WATCH_BATCH_MS = 50
+WATCH_ONE_OFF_SHARE = 0.03  # of the time that a one-off task has been watched, if that is the shorter pause
 WATCH_REST_FACTOR = 10  # pause after each update to a watcher, as a multiple of the time it took to send
 
 
@@ -317,13 +318,14 @@ class ServiceServer:
     ) -> AsyncIterator[pb.WatchServiceResponse]:
         if self._store.get(Service, request.service_id) is None:
             raise NotFound(f"there is no service {request.service_id!r}; `covey service ls` lists them")
-        watch = self._store.watch()
+        watch, since_s = self._store.watch(), time.monotonic()
         try:
-            touched, pause_s, lost = True, WATCH_BATCH_MS / 1000, 0
+            touched, pause_s, lost, is_one_off = True, WATCH_BATCH_MS / 1000, 0, False
             while (service := self._store.get(Service, request.service_id)) is not None:
                 if touched:
                     begun_s = time.monotonic()
-                    yield await self._progress(service)
+                    yield (response := await self._progress(service))
+                    is_one_off = response.detail.revision.spec.HasField("one_off")
                     # Changes that belong together are collected meanwhile. Each response for a service with thousands
                     # of tasks has megabytes, so the manager must also rest in between.
                     spent_s = time.monotonic() - begun_s
@@ -345,7 +347,9 @@ class ServiceServer:
                     continue
                 if not commits:
                     raise Unavailable("this manager is shutting down; run the command again")
-                await asyncio.sleep(pause_s)
+                # `run` waits for several short steps in a row, each with a new watch, so whole pauses would add up.
+                short_s = (time.monotonic() - since_s) * WATCH_ONE_OFF_SHARE
+                await asyncio.sleep(min(pause_s, short_s) if is_one_off else pause_s)
                 changes = [change for commit in commits for change in commit.changes]
                 touched = any(_concerns(change.before or change.after, service.id) for change in changes)
         finally:

@@ -209,3 +209,17 @@ def test_images_are_in_use_by_their_ids_and_by_what_they_were_asked_for_as(bed: 
         assert nobodys.bytes > 0
 
     run_case(bed, case)
+
+
+def test_the_list_is_made_anew_only_after_a_change_also_by_another_process(bed: Bed) -> None:
+    async def case(bed: Bed) -> None:
+        await bed.images.ensure(bed.web)
+        assert await bed.images.list() is await bed.images.list()
+        other = bed.new_images()
+        await other.ensure(bed.named("same:1"))
+        (image,) = (await bed.images.list()).images
+        assert image.names == (bed.named("same:1"), bed.web)
+        await other.remove(image)
+        assert await bed.images.list() == StoreContents()
+
+    run_case(bed, case)
