@@ -40,8 +40,8 @@ check: python  ## gates, and the shape, unit, property and scenario tests; the o
 gates: python  ## the linters and type checkers alone
 	@tests/gates.sh
 
-bench: setup  ## measure, and write performance.md and the README's figures (as root, on an idle machine)
-	@COVEY_BENCH_JSON=docs/reference/performance.json $(PYTEST) -s --tb=short --durations=0 --durations-min=5 tests/bench; \
+bench: setup  ## measure, and write performance.md and the README's figures (as root, on an idle machine); ONLY=files measures those
+	@COVEY_BENCH_JSON=docs/reference/performance.json $(PYTEST) -s --tb=short --durations=0 --durations-min=5 $(or $(ONLY),tests/bench); \
 		status=$$?; $(BIN)/python docs/reference/generate.py && exit $$status
 
 campaign: setup  ## the fixed cases that make test leaves out, and the longer forms of its own (as root)

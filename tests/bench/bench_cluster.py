@@ -11,9 +11,9 @@ from tests.support.clusters.dev_cluster import remove_cluster
 
 
 @contextmanager
-def dev_cluster(config: DevClusterConfig) -> Iterator[ClusterPaths]:
+def dev_cluster(config: DevClusterConfig, prefix: str = "b") -> Iterator[ClusterPaths]:
     """Start a dev cluster, and remove it afterwards."""
-    paths = ClusterPaths(f"b{config.managers}{config.workers}x{os.getpid()}")
+    paths = ClusterPaths(f"{prefix}{config.managers}{config.workers}x{os.getpid()}")
     try:
         cluster.up(paths, config, lambda _step: None)
         yield paths

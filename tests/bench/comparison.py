@@ -23,7 +23,7 @@ class Row:
 
 _AHEAD, _CLOSE, _BEHIND = "Covey is ahead", "Covey is level: the ranges overlap", "Covey is behind"
 _ONE, _THREE, _MANAGERS = "test_one_node.py", "test_three_nodes.py", "test_managers.py"
-_ROUTES, _BY_DOCKER = "test_route_speed.py", "`docker` on {}"
+_SINGLE, _ROUTES, _BY_DOCKER = "test_single_containers.py", "test_route_speed.py", "`docker` on {}"
 ROWS = (
     Row(_ONE, r"create (\d+) tasks", r"start \1 containers on one node", is_headline=True),
     Row(
@@ -35,12 +35,17 @@ ROWS = (
     Row(_MANAGERS, "the leader loses power, until a change is accepted", r"\g<0>", is_headline=True),
     Row(_ONE, "memory, 1 task", "memory of a manager node with 1 task", is_headline=True),
     Row(_ONE, r"memory, (\d+) tasks", r"memory of a manager node with \1 tasks", is_headline=True),
-    Row(_THREE, "memory of a worker, 1 task", "memory of a worker with 1 task"),
+    Row(_THREE, "memory, default settings", "memory of a default worker with 1 task"),
+    Row(_THREE, "idle, default settings", "CPU time at rest, a default worker with 1 task"),
     Row(_ONE, "idle, 1 task", "CPU time at rest, one node with 1 task", "{}: CPU time", is_headline=True),
     Row(_MANAGERS, "CPU time of an idle manager node.*", "CPU time at rest, one of three managers"),
     Row(
         _MANAGERS, "services created per second, one client", r"\g<0>", more_is_better=True, is_headline=True
     ),
+    Row(_SINGLE, "`docker run --rm IMAGE true`", r"\g<0>", is_headline=True),
+    Row(_SINGLE, "`docker stop`", r"\g<0>"),
+    Row(_SINGLE, "`docker start`", r"\g<0>"),
+    Row(_SINGLE, "`docker compose up --detach`", "`docker compose up` of five services"),
     Row("test_forming.py", "`init`", r"\g<0>"),
     Row("test_forming.py", "`join` of a worker", r"\g<0>"),
     Row(_ONE, "`exec` of `cat`, with the data", "`docker exec` with 100 MB of input", _BY_DOCKER),

@@ -1,6 +1,7 @@
 """Gives each benchmark its table, and prints it. With COVEY_BENCH_JSON=FILE, writes the run there after each test.
 
-So a benchmark that fails, or a run that is interrupted, loses no other figures.
+So a benchmark that fails, or a run that is interrupted, loses no other figures. The tables of files that are not part of
+the run stay in FILE, and say which run they are from.
 """
 
 import os
@@ -18,6 +19,7 @@ import pytest
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench import figures, pages
 from tests.bench.bench_cluster import dev_cluster
+from tests.bench.docker_packages import current
 from tests.bench.docker_swarm import docker_swarm
 from tests.bench.figures import QUICK, SKIPPED, Benchmark, Run
 from tests.bench.swarm import Swarm, covey_swarm
@@ -46,7 +48,7 @@ def versions(request: pytest.FixtureRequest) -> dict[str, str]:
 def clusters(request: pytest.FixtureRequest, versions: dict[str, str]) -> Iterator[tuple[Swarm, Swarm]]:
     """Covey and Docker Swarm, each with the nodes of the module's `CLUSTER`."""
     config: DevClusterConfig = request.module.CLUSTER
-    with dev_cluster(config) as paths, docker_swarm(config) as docker:
+    with dev_cluster(config) as paths, docker_swarm(config, current()) as docker:
         versions["Docker Engine"] = docker.get("/version")["Version"]
         both = covey_swarm(paths, config), docker
         for swarm in both:
@@ -76,6 +78,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in ours:
         item.stash[_TABLE] = Benchmark(item.path.name, item.name)
         run.benchmarks.append(item.stash[_TABLE])
+    if (file := Path(os.environ.get("COVEY_BENCH_JSON", ""))).is_file():
+        run.keep_others(pages.read(file))
 
 
 @pytest.hookimpl(wrapper=True)

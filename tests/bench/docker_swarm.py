@@ -1,7 +1,4 @@
-"""A real Docker Swarm to compare with: Debian's daemons, on hosts like those of a dev cluster.
-
-The packages are unpacked into a folder and not installed, so that they do not change what Covey finds on the machine.
-"""
+"""A real Docker Swarm to compare with: Debian's daemons, on hosts like those of a dev cluster."""
 
 import os
 import subprocess
@@ -16,25 +13,20 @@ from devcluster import cgroups, cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.images import samples
-from devcluster.paths import CHECKOUT, ClusterPaths, address_of, image_cache
+from devcluster.paths import ClusterPaths, address_of, image_cache
 from tests.bench.figures import DOCKER
 from tests.bench.swarm import IMAGE, Swarm
 from tests.bench.timing import TIMEOUT_S
 from tests.support.docker_api.unix_http import ask
 from tests.support.waiting import wait_until
 
-_PACKAGES = (
-    "docker.io", "containerd", "iptables", "libip4tc2", "libip6tc2", "libxtables12", "libnftnl11", "libmnl0",
-    "libnetfilter-conntrack3", "libnfnetlink0",
-)  # fmt: skip
-_FOLDER = CHECKOUT / "build" / "docker"
 _GOSSIP_PORT = "7946"
 
 
 @contextmanager
-def docker_swarm(config: DevClusterConfig) -> Iterator[Swarm]:
+def docker_swarm(config: DevClusterConfig, packages: Path) -> Iterator[Swarm]:
     """A swarm whose nodes have the image. It is removed afterwards."""
-    with docker_hosts(config) as swarm:
+    with docker_hosts(config, packages) as swarm:
         load_image(swarm)
         for node in config.nodes:
             enter(swarm, node)
@@ -43,10 +35,10 @@ def docker_swarm(config: DevClusterConfig) -> Iterator[Swarm]:
 
 
 @contextmanager
-def docker_hosts(config: DevClusterConfig) -> Iterator[Swarm]:
-    """Running daemons that are in no swarm yet. They are removed afterwards."""
+def docker_hosts(config: DevClusterConfig, packages: Path) -> Iterator[Swarm]:
+    """Running daemons, from a folder of `docker_packages`, that are in no swarm yet. They are removed afterwards."""
     paths = ClusterPaths(f"d{config.managers}{config.workers}x{os.getpid()}")
-    boot = partial(_boot, paths, _variables(unpacked()))
+    boot = partial(_boot, paths, packages)
     try:
         Fabric(paths).build([_GOSSIP_PORT])
         for node in config.nodes:
@@ -79,36 +71,6 @@ def enter(swarm: Swarm, node: str) -> None:
     _post(swarm.paths, node, "/swarm/init" if node == first else "/swarm/join", given)
 
 
-def unpacked() -> Path:
-    """Return the folder with Debian's Docker, which is downloaded the first time."""
-    if not _FOLDER.exists():
-        _FOLDER.parent.mkdir(exist_ok=True)
-        with TemporaryDirectory(dir=_FOLDER.parent) as made:
-            subprocess.run(
-                ["apt-get", "-qq", "-o", "APT::Sandbox::User=root", "download", *_PACKAGES],
-                cwd=made,
-                check=True,
-            )
-            root = Path(made) / "root"
-            for package in sorted(Path(made).glob("*.deb")):
-                subprocess.run(["dpkg", "-x", package, root], check=True)
-            for command in ("iptables", "ip6tables"):  # what Debian chooses where they are installed
-                (root / "usr/sbin" / command).unlink(missing_ok=True)
-                (root / "usr/sbin" / command).symlink_to("xtables-nft-multi")
-            root.rename(_FOLDER)
-    return _FOLDER
-
-
-def _variables(root: Path) -> dict[str, str]:
-    libraries = next(root.glob("usr/lib/*/xtables"))
-    return {
-        "PATH": f"{root}/usr/sbin:{root}/usr/bin:{os.environ['PATH']}",
-        "LD_LIBRARY_PATH": str(libraries.parent),
-        "XTABLES_LIBDIR": str(libraries),
-        "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE": "1",  # else each task asks a registry for it first
-    }
-
-
 def _image() -> bytes:
     """The sample image as `docker save` would write it."""
     samples.write_all(image_cache())
@@ -119,7 +81,7 @@ def _image() -> bytes:
         return Path(target).read_bytes()
 
 
-def _boot(paths: ClusterPaths, variables: dict[str, str], node: str) -> None:
+def _boot(paths: ClusterPaths, packages: Path, node: str) -> None:
     Fabric(paths).plug(node)
     group, home = paths.cgroup(node), paths.home(node)
     cgroups.create(group)
@@ -129,9 +91,9 @@ def _boot(paths: ClusterPaths, variables: dict[str, str], node: str) -> None:
         [
             sys.executable, "-m", "devcluster.launch", "--cgroup", group, "--net", paths.netns(node),
             "--hostname", node, "--log", paths.log(node), "--",
-            "unshare", "--mount", "--propagation", "private", "bash", script, home, group,
+            "unshare", "--mount", "--propagation", "private", "bash", script, home, group, packages,
         ],
-        env=os.environ | variables, check=True, stdout=subprocess.DEVNULL,
+        check=True, stdout=subprocess.DEVNULL,
     )  # fmt: skip
 
 

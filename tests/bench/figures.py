@@ -5,6 +5,7 @@ import statistics
 from collections.abc import Sequence
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 QUICK = os.environ.get("COVEY_BENCH_QUICK", "") not in ("", "0")
 REPEATS = 1 if QUICK else 3
@@ -30,6 +31,7 @@ class Benchmark(Struct):
     workload: str = ""
     problem: str = NOT_RUN  # empty if the test passed
     beside: str = ""  # another test, whose table shows these figures in more columns
+    origin: str = ""  # the run that measured it, if that is an earlier one
     figures: list[Figure] = field(default_factory=list)
 
     def add(self, row: str, column: str, unit: str, *values: float) -> None:
@@ -54,6 +56,15 @@ class Run(Struct):
     minutes: float = 0.0
     versions: dict[str, str] = field(default_factory=dict)
     benchmarks: list[Benchmark] = field(default_factory=list)
+
+    def keep_others(self, earlier: "Run") -> None:
+        """Take from an earlier run the tables of the files that are not part of this one."""
+        files = {each.file for each in self.benchmarks}
+        origin = f"{earlier.date}, commit `{earlier.commit}`, load average {earlier.load:.1f}"
+        others = [each for each in earlier.benchmarks if each.file not in files]
+        if others and not earlier.quick:
+            self.benchmarks += [replace(each, origin=each.origin or origin) for each in others]
+            self.versions = earlier.versions | self.versions
 
 
 def table(benchmark: Benchmark) -> list[str]:

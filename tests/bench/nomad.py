@@ -28,6 +28,7 @@ from devcluster import cgroups, namespaces
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import FABRIC, ClusterPaths, address_of
+from tests.bench.docker_packages import current
 from tests.bench.docker_swarm import docker_hosts, load_image
 from tests.bench.figures import NOMAD
 from tests.bench.swarm import IMAGE, Cost, Json, Swarm, first_accepted
@@ -130,7 +131,7 @@ def nomad_cluster(program: str, config: DevClusterConfig) -> Iterator[Nomad]:
 
     Managers are servers and clients in one agent, and workers are clients.
     """
-    with docker_hosts(config) as hosts:
+    with docker_hosts(config, current()) as hosts:
         Fabric(hosts.paths).publish([str(_RPC_PORT), str(_GOSSIP_PORT)])
         load_image(hosts)
         nomad = Nomad(replace(hosts, name=NOMAD))

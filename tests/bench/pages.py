@@ -22,6 +22,10 @@ SECTIONS = {
         "Starting many containers is limited by CPU time. To see the stages of one start, [ask the "
         "cluster](../how-to/find-out-why-a-start-is-slow.md).",
     ),
+    "test_single_containers.py": (
+        "Single containers",
+        "[Where their time goes](../explanation/costs.md#single-containers).",
+    ),
     "test_three_nodes.py": (
         "Three nodes",
         "Covey stops a task only after all nodes have stopped sending it connections "
@@ -43,6 +47,7 @@ SECTIONS = {
         "asked through its own API, in the same run but after the others. Its hosts have no route out, and its cloud "
         "fingerprinters, update check, and use of Consul and Vault are off.",
     ),
+    "test_last_release.py": ("Compared with the last release", ""),
     "test_requests_lost.py": (
         "Requests lost",
         "**An overloaded machine can lose requests.** A task waits only for a limited time until all nodes have stopped "
@@ -86,6 +91,7 @@ _COMMANDS = """\
 ```
 make bench                          # as root, on an idle machine: measure, then write this page and the README's figures
 COVEY_BENCH_QUICK=1 make bench      # small workloads, to try the benchmarks themselves
+make bench ONLY=tests/bench/test_one_node.py                  # measure some files again, and keep the other tables
 .venv/bin/python -m pytest -s tests/bench/test_one_node.py    # print the tables of one file, and write nothing
 ```"""
 _METHOD = (
@@ -94,7 +100,8 @@ _METHOD = (
     "All nodes of a cluster share the one machine, so three nodes are not three times as fast as one.",
     "**Every figure of Docker Swarm was measured side by side**: both clusters run at the same time, and the same code "
     "measures them in turn, through Docker's API, each once both are idle. An empty cell was not measured. The Docker "
-    "Engine is Debian's; its packages are unpacked into the folder `build`, not installed. Newer versions may differ.",
+    "Engine is Debian 13's, with that release's containerd, runc and libraries; they are unpacked into the folder "
+    "`build`, not installed. Covey uses the machine's own runc.",
     "In those comparisons a task runs `sleep`, from an image that is already on the node, on one overlay network. It has "
     "no published port, reservation, health check or restart delay, and is stopped by SIGKILL. Its service has no "
     "virtual address (`dnsrr`), for which Docker needs IPVS in the kernel. CPU time is that of everything on the nodes: "
@@ -159,7 +166,7 @@ def readme(run: Run, text: str, note: str) -> str:
     """Return the README's `text` with a new section "Figures"."""
     about = f"All nodes ran on one machine ({run.machine})."
     if docker := run.versions.get("Docker Engine"):
-        about += f" Docker Swarm is Debian's Docker Engine {docker}, measured side by side by the same API requests."
+        about += f" Docker Swarm is Debian 13's Docker Engine {docker}, measured side by side by the same API requests."
     if nomad := run.versions.get(NOMAD):
         about += (
             f" Nomad {nomad} uses that engine, without an overlay network or TLS "
@@ -206,11 +213,12 @@ def _blocks(benchmark: Benchmark) -> list[str]:
         blocks.append(
             f"**{what}**: `{benchmark.test}` in `tests/bench/{benchmark.file}`: {benchmark.problem}."
         )
+    origin = f" From another run: {benchmark.origin}." if benchmark.origin else ""
     if benchmark.figures:
         measured = _how_often(benchmark)
-        blocks += [_wrap(f"{benchmark.workload} {measured}"), "\n".join(table(benchmark))]
+        blocks += [_wrap(f"{benchmark.workload} {measured}{origin}"), "\n".join(table(benchmark))]
     elif benchmark.beside and not benchmark.problem:
-        blocks.append(_wrap(benchmark.workload))
+        blocks.append(_wrap(benchmark.workload + origin))
     return blocks
 
 

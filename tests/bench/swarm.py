@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import json
+import subprocess
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -124,6 +125,13 @@ class Swarm:
         self.request("DELETE", f"/services/{service}")
         return stop(self.wait_containers(0))
 
+    def run(self, *command: str) -> Cost:
+        """Run a client of this cluster."""
+        stop = self.stopwatch()
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        assert done.returncode == 0, done.stderr
+        return stop(time.time())
+
     def stopwatch(self) -> Callable[[float], Cost]:
         """Start a measurement. The function that is returned ends it, at the time that it is given."""
         used_s, began_s = self.cpu_s(), time.time()
@@ -160,8 +168,12 @@ class Swarm:
         """Return the process ids of the containers."""
         return [pid for pid, command in self.processes(*nodes).items() if command == "sleep"]
 
-    def cpu_s(self) -> float:
-        return sum(costs.cgroup_cpu_s(self.paths.cgroup(node)) for node in self.config.nodes)
+    def cpu_s(self, *nodes: str) -> float:
+        return sum(costs.cgroup_cpu_s(self.paths.cgroup(node)) for node in nodes or self.config.nodes)
+
+    def memory_mb(self, *nodes: str) -> float:
+        """Return the PSS of all processes but the containers' own."""
+        return sum(costs.pss_mb(pid) for pid, command in self.processes(*nodes).items() if command != "sleep")
 
     @contextmanager
     def power_loss(self, node: str) -> Iterator[float]:
@@ -234,12 +246,9 @@ async def first_accepted(connector: aiohttp.BaseConnector, url: str, new_body: C
     return accepted[0]
 
 
-def in_turn(swarms: Sequence[Swarm], turns: int = 2) -> Iterator[Swarm]:
-    """Yield one cluster after the other, so many in all, each without services and when all are idle.
-
-    With three turns, the first one (Covey) is measured before and after the second, which takes several times as long.
-    """
-    for swarm in itertools.islice(itertools.cycle(swarms), turns):
+def in_turn(swarms: Sequence[Swarm], times: int = 1) -> Iterator[Swarm]:
+    """Yield one cluster after the other, so many times each, without services and when all are idle."""
+    for swarm in [*swarms] * times:
         swarm.reset()
         wait_idle(swarms)
         yield swarm
@@ -257,16 +266,16 @@ def cores_in_use(swarms: Sequence[Swarm], window_s: float) -> float:
     return (sum(swarm.cpu_s() for swarm in swarms) - used_s) / (time.monotonic() - began_s)
 
 
-def cores_at_rest(swarms: Sequence[Swarm]) -> list[tuple[Swarm, float]]:
-    """Return the cores that each cluster uses in the same `REST_S`, once all have come to rest."""
+def cores_at_rest(swarms: Sequence[Swarm], times: int = 1, *nodes: str) -> Iterator[tuple[Swarm, float]]:
+    """Yield the cores that each cluster, or some of its nodes, use in the same `REST_S`, once all have come to rest."""
     wait_idle(swarms)
     time.sleep(_SETTLE_S)
-    began_s, used_s = time.monotonic(), [swarm.cpu_s() for swarm in swarms]
-    time.sleep(REST_S)
-    taken_s = time.monotonic() - began_s
-    return [
-        (swarm, (swarm.cpu_s() - before_s) / taken_s) for swarm, before_s in zip(swarms, used_s, strict=True)
-    ]
+    for _ in range(times):
+        began_s, before_s = time.monotonic(), [swarm.cpu_s(*nodes) for swarm in swarms]
+        time.sleep(REST_S)
+        taken_s, after_s = time.monotonic() - began_s, [swarm.cpu_s(*nodes) for swarm in swarms]
+        for swarm, first_s, last_s in zip(swarms, before_s, after_s, strict=True):
+            yield swarm, (last_s - first_s) / taken_s
 
 
 def add_cost(table: Benchmark, row: str, swarm: Swarm, cost: Cost) -> None:

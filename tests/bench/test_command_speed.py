@@ -22,11 +22,13 @@ _WITHOUT_COLLECTIONS = f"import gc; gc.disable(){_LIBRARIES}gc.freeze()"
 FLOOR = "the floor: the same without garbage collection"
 
 
-def cpu_ms(arguments: list[str], host: str) -> float:
+def cpu_ms(arguments: list[str], host: str, **variables: str) -> float:
     """Run Python with arguments; return the CPU time that it took."""
     program = [sys.executable, *arguments]
     nowhere = [(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)]
-    pid = os.posix_spawn(program[0], program, {**os.environ, "COVEY_HOST": host}, file_actions=nowhere)
+    pid = os.posix_spawn(
+        program[0], program, {**os.environ, **variables, "COVEY_HOST": host}, file_actions=nowhere
+    )
     _, status, used = os.wait4(pid, 0)
     assert status == 0, arguments
     return (used.ru_utime + used.ru_stime) * 1000

@@ -16,6 +16,7 @@ from covey.model.states import NodeRole
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of
 from tests.bench import docker_swarm
+from tests.bench.docker_packages import current
 from tests.bench.figures import Benchmark
 from tests.bench.swarm import Swarm, covey_swarm, wait_idle
 from tests.bench.timing import poll_until
@@ -37,7 +38,7 @@ def test_init_and_join(table: Benchmark) -> None:
         boot_hosts(paths, CLUSTER)
         covey = covey_swarm(paths, CLUSTER)
         wait_until("Covey's gateway", covey.socket_of("m1").exists)
-        with docker_swarm.docker_hosts(CLUSTER) as docker:
+        with docker_swarm.docker_hosts(CLUSTER, current()) as docker:
             entries: list[tuple[Swarm, Callable[[str], None]]] = [
                 (covey, lambda node: asyncio.run(enter(paths, node))),
                 (docker, partial(docker_swarm.enter, docker)),

@@ -11,6 +11,7 @@ import pytest
 
 from covey.errors import Unavailable
 from devcluster.cluster_config import DevClusterConfig
+from tests.bench.docker_packages import current
 from tests.bench.docker_swarm import docker_hosts, enter, load_image
 from tests.bench.figures import REPEATS, Benchmark
 from tests.bench.swarm import Swarm, covey_swarm
@@ -34,7 +35,7 @@ def test_large_configs(table: Benchmark) -> None:
     with cluster_with_cubic(f"large{os.getpid()}", CLUSTER) as dev:
         dev.until_gateways_answer()
         _measure(table, covey_swarm(dev.paths, CLUSTER))
-    with docker_hosts(CLUSTER) as docker:
+    with docker_hosts(CLUSTER, current()) as docker:
         load_image(docker)
         for node in CLUSTER.nodes:
             use_cubic(docker.paths, node)

@@ -13,7 +13,7 @@ from devcluster.cluster_config import DevClusterConfig
 from tests.bench.figures import QUICK, REPEATS, Benchmark
 from tests.bench.swarm import REST_S, Swarm, cores_at_rest, in_turn, wait_idle
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 CLUSTER = DevClusterConfig(managers=3, workers=0)
 WRITES = 20 if QUICK else 100
@@ -27,7 +27,7 @@ def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
     for swarm, cores in cores_at_rest(swarms):
         percent = 100 * cores / CLUSTER.managers
         table.add(f"CPU time of an idle manager node, over {REST_S} s", swarm.name, "% of a core", percent)
-    for swarm in in_turn(swarms):
+    for swarm in in_turn(swarms, REPEATS):
         ask_a_follower(swarm)
         swarm.request("POST", "/services/create", swarm.spec(0))  # the first one takes longer
         wait_idle(swarms)
@@ -46,12 +46,12 @@ def test_leader_is_lost(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "a service, without waiting for earlier attempts. After the first success it creates one task on that manager."
     )
     row = "the leader loses power, until a change is accepted"
-    for swarm in in_turn(swarms, turns=4):
+    for swarm in in_turn(swarms, REPEATS):
         with swarm.power_loss(ask_a_follower(swarm)) as cut_s:
             table.add(row, swarm.name, "s", asyncio.run(swarm.first_accepted_write()) - cut_s)
             service, _ = swarm.create(1, node=swarm.asked)
             table.add("... until the task runs", swarm.name, "s", swarm.wait_running(service, 1) - cut_s)
-    for covey in in_turn(swarms[:1], turns=REPEATS):
+    for covey in in_turn(swarms[:1], REPEATS):
         leader, killed_s = ask_a_follower(covey), time.time()
         nodes.kill_process(covey.paths, leader, "manager")
         accepted_s = asyncio.run(covey.first_accepted_write())

@@ -9,8 +9,8 @@ import time
 
 import pytest
 
-from tests.bench import costs, test_managers, test_one_node, test_three_nodes
-from tests.bench.figures import NOMAD, Benchmark
+from tests.bench import test_managers, test_one_node, test_three_nodes
+from tests.bench.figures import NOMAD, REPEATS, Benchmark
 from tests.bench.nomad import CPU_MHZ, DISK_MB, MEMORY_MB, nomad_cluster
 from tests.bench.swarm import add_cost, cores_at_rest, wait_idle
 from tests.support.docker_api.real_programs import search_path
@@ -37,16 +37,17 @@ def test_starts_and_memory(program: str, table: Benchmark, versions: dict[str, s
     )
     with nomad_cluster(program, test_one_node.CLUSTER) as nomad:
         versions[NOMAD], hosts = nomad.version(), nomad.hosts
-        for size, tasks in ((1, "1 task"), (test_one_node.MANY, f"{test_one_node.MANY} tasks")):
+        for size, tasks in [(1, "1 task")] * REPEATS + [
+            (test_one_node.MANY, f"{test_one_node.MANY} tasks")
+        ] * REPEATS:
             wait_idle([hosts])
             job, cost = nomad.create(size)
             add_cost(table, f"create {tasks}", hosts, cost)
             time.sleep(SETTLE_S)
-            own = [pid for pid, command in hosts.processes().items() if command != "sleep"]
-            table.add(f"memory, {tasks}", NOMAD, "MB", sum(map(costs.pss_mb, own)))
             if size == 1:
                 ((_, cores),) = cores_at_rest([hosts])
                 table.add(f"idle, {tasks}", f"{NOMAD}: CPU time", "% of a core", 100 * cores)
+            table.add(f"memory, {tasks}", NOMAD, "MB", hosts.memory_mb())
             add_cost(table, f"remove {tasks}", hosts, nomad.remove(job))
 
 
@@ -57,6 +58,11 @@ def test_client_loses_power(program: str, table: Benchmark) -> None:
         "a node is down 10 s after its heartbeat was due, and one is due every 10 to 20 s, at random; so one measurement "
         "can be far from the next."
     )
+    for _ in range(REPEATS):
+        _lose_a_client(program, table)
+
+
+def _lose_a_client(program: str, table: Benchmark) -> None:
     count, worker = test_three_nodes.FEW, test_three_nodes.WORKER
     with nomad_cluster(program, test_three_nodes.CLUSTER) as nomad:
         job, _ = nomad.create(count)
@@ -75,6 +81,11 @@ def test_leader_loses_power(program: str, table: Benchmark) -> None:
         "A call that was on its way to the lost leader hangs until Nomad's keepalive fails, which can delay the task by "
         "half a minute."
     )
+    for _ in range(REPEATS):
+        _lose_the_leader(program, table)
+
+
+def _lose_the_leader(program: str, table: Benchmark) -> None:
     config = test_managers.CLUSTER
     with nomad_cluster(program, config) as nomad:
         leader = nomad.leader()

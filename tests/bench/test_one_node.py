@@ -12,12 +12,11 @@ import pytest
 
 from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
-from tests.bench import costs, floors
-from tests.bench.docker_swarm import unpacked
+from tests.bench import docker_packages, floors
 from tests.bench.figures import COVEY, DOCKER, QUICK, REPEATS, Benchmark
 from tests.bench.swarm import REST_S, Swarm, add_cost, cores_at_rest, cores_in_use, in_turn, wait_idle
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 CLUSTER = DevClusterConfig(managers=1, workers=0)
 MANY = 5 if QUICK else 100
@@ -33,23 +32,24 @@ def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "own; for Covey, with conmon and the gateway that serves Docker's API. "
         f"*Idle*: with 1 task over {REST_S} s, Covey and Swarm at the same time; with {MANY} over {IDLE_S} s."
     )
-    for swarm in in_turn(swarms, turns=3):
-        for size, tasks in ((1, "1 task"), (MANY, f"{MANY} tasks")):
-            service, cost = swarm.create(size)
-            add_cost(table, f"create {tasks}", swarm, cost)
-            wait_idle(swarms)
-            own = [pid for pid, command in swarm.processes().items() if command != "sleep"]
-            memory_mb = sum(map(costs.pss_mb, own))
-            if size == MANY:
-                cores = cores_in_use([swarm], IDLE_S)
-                table.add(f"idle, {tasks}", f"{swarm.name}: CPU time", "% of a core", 100 * cores)
-            add_cost(table, f"remove {tasks}", swarm, swarm.remove(service))
-            table.add(f"memory, {tasks}", swarm.name, "MB", memory_mb)
-            wait_idle(swarms)
-    for swarm in swarms:
+    for swarm in in_turn(swarms, REPEATS):
+        service, cost = swarm.create(1)
+        add_cost(table, "create 1 task", swarm, cost)
+        wait_idle(swarms)
+        add_cost(table, "remove 1 task", swarm, swarm.remove(service))
+    for swarm in in_turn(swarms):  # before the many tasks, whose memory a daemon may keep
         swarm.create(1)
-    for swarm, cores in cores_at_rest(swarms):
+    for swarm, cores in cores_at_rest(swarms, REPEATS):
         table.add("idle, 1 task", f"{swarm.name}: CPU time", "% of a core", 100 * cores)
+        table.add("memory, 1 task", swarm.name, "MB", swarm.memory_mb())
+    for swarm in in_turn(swarms, REPEATS):
+        service, cost = swarm.create(MANY)
+        add_cost(table, f"create {MANY} tasks", swarm, cost)
+        wait_idle(swarms)
+        cores = cores_in_use([swarm], IDLE_S)
+        table.add(f"idle, {MANY} tasks", f"{swarm.name}: CPU time", "% of a core", 100 * cores)
+        table.add(f"memory, {MANY} tasks", swarm.name, "MB", swarm.memory_mb())
+        add_cost(table, f"remove {MANY} tasks", swarm, swarm.remove(service))
 
 
 def test_runtime_alone(table: Benchmark) -> None:
@@ -82,8 +82,7 @@ def test_exec_and_copy(swarms: Sequence[Swarm], table: Benchmark, tmp_path: Path
     (tmp_path / "file").write_bytes(data)
     for swarm in in_turn(swarms):
         (task,) = swarm.tasks(swarm.create(1)[0])
-        docker = [str(unpacked() / "usr/bin/docker"), "--config", str(tmp_path), "--host"]
-        docker.append(f"unix://{swarm.socket_of('m1')}")
+        docker = docker_packages.client(swarm.socket_of("m1"), tmp_path)
         clients = {f"`docker` on {swarm.name}": (docker, task["Status"]["ContainerStatus"]["ContainerID"])}
         if swarm.name != DOCKER:
             clients["`covey`"] = [sys.executable, "-m", "covey.cli"], task["ID"]

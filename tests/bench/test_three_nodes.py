@@ -6,31 +6,46 @@ from collections.abc import Sequence
 
 import pytest
 
+from devcluster import nodes
 from devcluster.cluster_config import DevClusterConfig
+from devcluster.paths import ClusterPaths
 from tests.bench import costs, propagation
-from tests.bench.figures import QUICK, Benchmark
-from tests.bench.swarm import Cost, Json, Swarm, add_cost, in_turn, wait_idle
+from tests.bench.figures import QUICK, REPEATS, Benchmark
+from tests.bench.swarm import REST_S, Cost, Json, Swarm, add_cost, cores_at_rest, in_turn, wait_idle
 from tests.bench.timing import poll_until
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 CLUSTER = DevClusterConfig(managers=1, workers=2)
 FEW, MANY = (3, 6) if QUICK else (15, 45)
 AT_A_TIME = 5
 WORKER = "w1"
+# What a dev cluster turns on. A node with none of them, as by default, runs no gateway.
+GATEWAY_SETTINGS = {"docker-socket", "replace-docker-socket", "metrics-address"}
 
 
-def test_memory_of_a_worker(swarms: Sequence[Swarm], table: Benchmark) -> None:
+def test_a_worker_at_rest(swarms: Sequence[Swarm], table: Benchmark, monkeypatch: pytest.MonkeyPatch) -> None:
     table.workload = (
-        "One of two workers, with one task: the PSS of all its processes but the container's own; for Covey, with conmon "
-        "and the gateway that serves Docker's API. The three nodes share the pages of their programs, so each counts "
-        "only a third of those."
+        "Two workers with a task each. One of Covey's has the default settings. The other also serves Docker's API and "
+        "metrics, for which it runs the gateway. *Memory*: the PSS of all processes but the container's own. The three "
+        f"nodes share the pages of their programs, so each counts only a third of those. *Idle*: over {REST_S} s."
     )
+    covey, usual = swarms[0], nodes.settings
+
+    def defaults(paths: ClusterPaths, node: str) -> dict[str, object]:
+        return {name: value for name, value in usual(paths, node).items() if name not in GATEWAY_SETTINGS}
+
+    monkeypatch.setattr(nodes, "settings", defaults)
+    nodes.power_loss(covey.paths, WORKER)
     for swarm in in_turn(swarms):
-        swarm.create(1, WORKER)
-        wait_idle(swarms)
-        own = [pid for pid, command in swarm.processes(WORKER).items() if command != "sleep"]
-        table.add("memory of a worker, 1 task", swarm.name, "MB", sum(map(costs.pss_mb, own)))
+        for node in CLUSTER.worker_nodes:
+            swarm.create(1, node)
+    for swarm, cores in cores_at_rest(swarms, REPEATS, WORKER):
+        table.add("idle, default settings", swarm.name, "% of a core", 100 * cores)
+        table.add("memory, default settings", swarm.name, "MB", swarm.memory_mb(WORKER))
+        if swarm is covey:
+            table.add("memory, with the gateway", swarm.name, "MB", swarm.memory_mb("w2"))
+    assert len(covey.processes(WORKER)) == len(covey.processes("w2")) - 1, "no gateway"
 
 
 def test_changes(swarms: Sequence[Swarm], table: Benchmark) -> None:
@@ -102,7 +117,7 @@ def test_worker_loses_power(swarms: Sequence[Swarm], table: Benchmark) -> None:
         "down first, so that no connection is closed."
     )
     row = "until all its tasks run on other nodes"
-    for swarm in in_turn(swarms, turns=3):
+    for swarm in in_turn(swarms, REPEATS):
         service, _ = swarm.create(FEW)
         lost = swarm.tasks_on(WORKER, service)
         assert len(lost) == FEW // 3, f"{swarm.name} has {len(lost)} tasks on {WORKER}"

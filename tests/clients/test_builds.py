@@ -18,7 +18,8 @@ from covey.builds.builder import Builder, find_builder
 from covey.builds.builder_process import Build
 from covey.errors import FailedPrecondition
 from devcluster.cluster_config import DevClusterConfig
-from tests.bench.docker_swarm import docker_hosts, unpacked
+from tests.bench.docker_packages import unpacked
+from tests.bench.docker_swarm import docker_hosts
 from tests.clients.dockerfiles import CASES, Case, Flags
 from tests.support.docker_api.real_programs import HOW_TO_INSTALL, program
 from tests.support.images.buildah import private_buildah
@@ -67,7 +68,7 @@ def builders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Builders]:
     (folder / "base").mkdir()
     (folder / "base/Dockerfile").write_text(BASE)
     shutil.copy(program("busybox"), folder / "base")
-    with docker_hosts(DevClusterConfig(managers=1, workers=0)) as host:
+    with docker_hosts(DevClusterConfig(managers=1, workers=0), unpacked()) as host:
         docker = {
             "PATH": f"{unpacked()}/usr/bin:{os.environ['PATH']}",  # this client needs no plugin for BuildKit
             "DOCKER_HOST": f"unix://{host.paths.home('m1')}/docker.sock",

@@ -18,6 +18,7 @@ from devcluster import namespaces
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.images import oci_layout
 from devcluster.paths import ClusterPaths
+from tests.bench.docker_packages import unpacked
 from tests.bench.docker_swarm import docker_hosts
 from tests.bench.swarm import Swarm
 from tests.clients.single_host import SingleHost, server_image
@@ -167,7 +168,7 @@ def guestbook(project: Project) -> None:
 
 @pytest.fixture
 def dockerd() -> Iterator[Swarm]:
-    with docker_hosts(DevClusterConfig(managers=1, workers=0)) as hosts:
+    with docker_hosts(DevClusterConfig(managers=1, workers=0), unpacked()) as hosts:
         yield hosts
 
 

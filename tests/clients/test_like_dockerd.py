@@ -17,7 +17,8 @@ from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import OUTSIDE, ClusterPaths
-from tests.bench.docker_swarm import docker_hosts, unpacked
+from tests.bench.docker_packages import unpacked
+from tests.bench.docker_swarm import docker_hosts
 from tests.support.clusters.dev_cluster import DevCluster, remove_cluster
 from tests.support.docker_api.compared_daemon import ComparedDaemon
 from tests.support.docker_api.compared_fields import Fields
@@ -62,7 +63,7 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Host]]:
     except (OSError, subprocess.CalledProcessError):
         pytest.skip("this machine has no dockerd, and cannot download Debian's")
     paths = ClusterPaths(f"l{os.getpid()}")
-    with docker_hosts(ONE_HOST) as docker, ExitStack() as stack:
+    with docker_hosts(ONE_HOST, unpacked()) as docker, ExitStack() as stack:
         Fabric(docker.paths).plug(OUTSIDE)
         Fabric(docker.paths).publish(ONE_HOST.publish)
         stack.callback(remove_cluster, paths)

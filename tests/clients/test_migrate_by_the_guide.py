@@ -14,7 +14,7 @@ import pytest
 
 from devcluster import cluster_config, nodes
 from devcluster.paths import address_of
-from tests.bench.docker_swarm import unpacked
+from tests.bench.docker_packages import unpacked
 from tests.bench.swarm import IMAGE, Swarm
 from tests.clients.test_migrate_swarm import PASSWORD, docker, load_postgres, real_swarm, source_of
 from tests.support.clusters.dev_cluster import DevCluster

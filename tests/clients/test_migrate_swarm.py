@@ -17,7 +17,8 @@ from devcluster import cluster_config, nodes
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.images import oci_layout
 from devcluster.paths import address_of
-from tests.bench.docker_swarm import docker_swarm, unpacked
+from tests.bench.docker_packages import unpacked
+from tests.bench.docker_swarm import docker_swarm
 from tests.bench.swarm import IMAGE, Swarm
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data import postgres_image
@@ -67,7 +68,7 @@ def real_swarm(workers: int) -> Iterator[Swarm]:
         unpacked()
     except (OSError, subprocess.CalledProcessError):
         pytest.skip("this machine has no dockerd, and cannot download Debian's")
-    with docker_swarm(DevClusterConfig(managers=1, workers=workers)) as swarm:
+    with docker_swarm(DevClusterConfig(managers=1, workers=workers), unpacked()) as swarm:
         yield swarm
 
 

@@ -119,3 +119,27 @@ def test_a_quick_run_is_marked() -> None:
     run.quick = True
     assert "quick run" in pages.performance_page(run, "")
     assert "quick run" in pages.readme(run, README, "")
+
+
+@pytest.mark.parametrize("was_quick", [False, True])
+def test_a_run_of_some_files_keeps_the_other_tables_and_names_their_run(was_quick: bool) -> None:
+    run = complete_run()
+    run.quick = was_quick
+    for commit in ("def", "ghi"):
+        again = Benchmark("test_requests_lost.py", "test_it", "Again.", problem="")
+        again.add("requests lost", COVEY, "of 200", 0)
+        earlier, run = run, Run("2026-02-02", commit, "2 cores", load=0.0, quick=False, benchmarks=[again])
+        run.keep_others(earlier)
+    page = " ".join(pages.performance_page(run, "").split())
+    assert "0 of 200" in page
+    assert "0 of 100" not in page
+    assert re.findall(r"From another run: \S+ commit `(\w+)`", page) == ([] if was_quick else ["abc"])
+    assert bool(pages.missing(run)) == was_quick
+
+
+def test_the_rows_of_the_readme_were_measured_three_times_on_each_side() -> None:
+    run = pages.read(Path(__file__).parents[2] / "docs/reference/performance.json")
+    for row in (each for each in comparison.ROWS if each.is_headline):
+        found = comparison.compare(row, pages.side_by_side(run))
+        assert found, row
+        assert min(len(each.values) for each in (found.ours, *found.peers.values())) >= 3, row
