@@ -17,6 +17,7 @@ from covey.client.host import Host, Staleness
 from covey.client.retry import retry_unavailable
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.io.unix_socket import is_served
 from covey.io.waiting import Broadcast, cancel_and_wait, within
 from covey.model.objects import ClusterVersion, StoredFile
 from covey.model.states import FileKind
@@ -130,6 +131,17 @@ class Follower:
         if earlier is not None:
             await asyncio.wait([earlier], timeout=GATEWAY_SHARE_S)
         self._asking, self._next = self._next, None
+        was_connected = self._manager.is_connected
+        try:
+            return await self._ask()
+        except Unavailable:
+            if not was_connected or is_served(self._host.manager_socket):
+                raise
+        return (
+            await self._ask()
+        )  # the manager had just died; this time `connect` knows, and waits for the next one
+
+    async def _ask(self) -> ClusterStatus:
         try:
             # `connect` has its own bound, which is longer while coveyd starts the manager.
             async with (

@@ -1,15 +1,19 @@
 """The gateway begins to follow a manager that has just started on its host."""
 
 import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
 
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.io.waiting import cancel_and_wait
 from covey.v1.node_pb2 import InfoRequest, InfoResponse
 from covey.wire import server as wire
+from covey.wire.channel import connect_unix
 from covey.wire.method import Caller, bind
 from covey.wire.services import NodeDaemonService
 from gateway import follower
@@ -34,8 +38,25 @@ async def _in_no_cluster(_request: InfoRequest, _caller: Caller) -> InfoResponse
     return InfoResponse()
 
 
-async def _nodes_after_init(cluster: FakeCluster) -> int:
-    host, manager = Host(cluster.root / "new" / "covey.sock"), KeptConnection()
+class JustDied(KeptConnection):
+    """Lends a channel to a manager whose death it has not noticed. At the next attempt there is a new manager."""
+
+    is_connected = True
+
+    @asynccontextmanager
+    async def connect(self, host: Host) -> AsyncIterator[ClusterClient]:
+        away = host.manager_socket.with_suffix(".away")
+        if self.is_connected:
+            self.is_connected = False
+            host.manager_socket.rename(away)
+        else:
+            away.rename(host.manager_socket)
+        async with connect_unix(host.manager_socket) as channel:
+            yield ClusterClient(channel)
+
+
+async def _nodes_after_init(cluster: FakeCluster, manager: KeptConnection) -> int:
+    host = Host(cluster.root / "new" / "covey.sock")
     host.daemon_socket.parent.mkdir()
     others = [each for each in daemon_bindings() if each.method is not NodeDaemonService.info]
     coveyd = await wire.serve_unix(
@@ -57,4 +78,9 @@ async def _nodes_after_init(cluster: FakeCluster) -> int:
 def test_the_first_request_does_not_wait_for_the_next_check(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(follower, "GATEWAY_MANAGER_CHECK_S", 3600)
     with TemporaryDirectory(prefix=f"{prefix()}-follower-") as folder, FakeCluster(Path(folder)) as cluster:
-        assert cluster.start(_nodes_after_init(cluster)).result(60) == len(NODES)
+        assert cluster.start(_nodes_after_init(cluster, KeptConnection())).result(60) == len(NODES)
+
+
+def test_a_read_waits_for_the_next_manager_if_the_last_one_has_just_died() -> None:
+    with TemporaryDirectory(prefix=f"{prefix()}-follower-") as folder, FakeCluster(Path(folder)) as cluster:
+        assert cluster.start(_nodes_after_init(cluster, JustDied())).result(60) == len(NODES)
