@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.monitoring.test_metrics import scrape
+from tests.e2e.monitoring.test_metrics import whole_page
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.docker_api.docker_command import docker
 from tests.support.monitoring.rsyslog import Rsyslog
@@ -61,7 +61,7 @@ def test_no_line_is_lost_by_rotations_a_killed_agent_or_a_stopped_collector(
     dev.until(
         "the condition", lambda: "logs cannot be sent to syslog at unix://" in dev.covey("cluster", "status")
     )
-    assert scrape(dev, "w1")["covey_log_unsent_bytes", "driver=syslog", "process=agent"] > 0
+    assert whole_page(dev, "w1")["covey_log_unsent_bytes", "driver=syslog", "process=agent"] > 0
     dev.kill("w1", "agent")
     dev.until("the logs on the node", lambda: f"{1:0300d}" in dev.covey("service", "logs", "count"))
     rsyslog.start()
@@ -71,7 +71,7 @@ def test_no_line_is_lost_by_rotations_a_killed_agent_or_a_stopped_collector(
     assert sorted(set(numbers)) == list(range(1, max(numbers) + 1))
     assert len(numbers) - max(numbers) < 300, "a restart repeats at most what was on its way"
     dev.until_none("condition", lambda: "logs cannot be sent" in dev.covey("cluster", "status"))
-    counted = scrape(dev, "w1")
+    counted = whole_page(dev, "w1")
     assert counted["covey_log_lines_sent_total", "driver=syslog", "process=agent"] > 0
     assert not any(
         value

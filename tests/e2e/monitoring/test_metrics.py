@@ -21,6 +21,16 @@ def scrape(dev: DevCluster, node: str) -> dict[tuple[str, ...], float]:
     }
 
 
+def whole_page(dev: DevCluster, node: str) -> dict[tuple[str, ...], float]:
+    """Wait for a scrape in which all processes have answered. One that takes over a second is left out of the page."""
+
+    def whole() -> dict[tuple[str, ...], float]:
+        page = scrape(dev, node)
+        return page if all(value for key, value in page.items() if key[0] == "covey_process_up") else {}
+
+    return dev.until(f"the metrics of all processes of {node}", whole)
+
+
 def up(dev: DevCluster, node: str) -> set[str]:
     """The processes of a node that answer."""
     return {
@@ -40,7 +50,7 @@ def test_every_node_has_a_page(dev: DevCluster) -> None:
     desired = ("covey_service_tasks_desired", "process=manager", "service=web")
     running = ("covey_service_tasks_running", "process=manager", "service=web")
     dev.until("the metrics to show the service", lambda: scrape(dev, "m1").get(running) == 3)
-    seen = scrape(dev, "m1")
+    seen = whole_page(dev, "m1")
     assert seen[desired] == 3
     assert seen["swarm_manager_nodes", "process=manager", "state=ready"] == 3
     assert seen["swarm_manager_leader", "process=manager"] == 1
@@ -52,7 +62,7 @@ def test_every_node_has_a_page(dev: DevCluster) -> None:
     assert seen["covey_raft_disk_write_seconds_count", "process=manager"] > 0
 
     assert inside(next(iter(traces.containers(dev.paths, "w1").values())), "nslookup", "web")
-    found = scrape(dev, "w1")
+    found = whole_page(dev, "w1")
     assert found["covey_agent_connected", "process=agent"] == 1
     assert sum(value for (name, *_), value in found.items() if name == "covey_dns_answers_total") > 0
     (task,) = {labels[-1] for (name, *labels) in found if name.startswith("covey_task_cpu_seconds")}
