@@ -4,9 +4,13 @@ import json
 import os
 import re
 import signal
+import threading
 from collections.abc import Iterator
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, nullcontext
 from functools import partial
+from http.client import HTTPException
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -17,6 +21,7 @@ from covey.client.views import Reachability
 from covey.feature_level import FEATURE_LEVEL
 from covey.version import find_version
 from devcluster import members, namespaces, nodes, queries
+from devcluster.paths import OUTSIDE, address_of
 from tests.support.clusters import traces
 from tests.support.clusters.dev_cluster import SHORT_DELAYS
 from tests.support.clusters.managers import MANAGERS, SeveralManagers, several_managers
@@ -25,7 +30,8 @@ from tests.support.faults.commits import Commits
 from tests.support.faults.ledger import Writer, numbers
 from tests.support.faults.prober import addresses_of
 from tests.support.releases.released import EACH_RELEASE, ROOT, Release
-from tests.support.traffic.service_under_load import ServiceUnderLoad
+from tests.support.routes.route_clients import RouteClient
+from tests.support.traffic.service_under_load import ServiceUnderLoad, cpu_weight
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
@@ -34,6 +40,7 @@ RULE = re.compile(r'comment "(coveyd? [^"]+)" # handle (\d+)')
 MODULES = ("node", "manager", "agent", "agent.dns")
 COLUMNS = bytes([2])  # the first byte of a log entry with tasks as columns
 COUNT_STARTS = ("sh", "-c", "echo >>/data/starts; echo start $(wc -l </data/starts); exec idle")
+SINGLE = ("running", "stopped")
 ROUTE = "http://routed.localhost"
 GUARDED, LOGIN = "http://guarded.localhost", "ada:a-password"
 STACK = """
@@ -89,6 +96,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     if release.level >= 4:
         _guard_a_route(dev, release)
         _back_up(dev, release)
+        _run_single_containers(dev, release)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
     containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
@@ -96,6 +104,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     with (
         service.load(PAUSE_MS, connections=12) as load,
         Writer(host, f"{dev.web}:1", seed=1, replicas_max=0) as writer,
+        _requests_to_the_route(dev) if release.level >= 4 else nullcontext(),
     ):
         with load.phase("upgrade of w1"):
             _upgrade(dev, release, "w1")
@@ -137,6 +146,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     if release.level >= 4:
         _pass_the_guard(dev)
         _restore_the_backup(dev)
+        _start_the_single_containers(dev)
     else:
         _close_the_ingress_network(dev)
 
@@ -147,8 +157,10 @@ def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
     versions = _versions(dev)
     assert versions[node] == release.version
     versions[node] = find_version(ROOT)
-    _restart(dev, node)
-    dev.until(f"the new version of {node} alone", lambda: _versions(dev) == versions)
+    # It must be back within `agent_restart_grace_ms`. A real host does not share its processors with the other nodes.
+    with cpu_weight(dev.paths.cgroup(node), len(dev.config.nodes) - 1):
+        _restart(dev, node)
+        dev.until(f"the new version of {node} alone", lambda: _versions(dev) == versions)
     dev.until(f"{node} to run the new code", lambda: _is_new(dev, release, node))
     dev.until(f"{node} to apply its network tables", lambda: _follows(dev, node))
     assert traces.containers(dev.paths, node) == containers, dev.covey("service", "ps", "web", "client")
@@ -250,6 +262,63 @@ def _promote_the_canary(dev: SeveralManagers) -> None:
     for node in dev.config.nodes:
         ask = partial(dev.exec, node, "curl", "-sS", ROUTE)
         dev.until(f"the route on {node}", lambda ask=ask: all("version=2" in ask() for _ in range(3)))
+
+
+@contextmanager
+def _requests_to_the_route(dev: SeveralManagers) -> Iterator[None]:
+    """Ask each node's proxy again and again. Each may have one gap, which begins when its node replaces it."""
+    over, answered, replacing = threading.Event(), "answered", "failed while the proxy is replaced"
+    outcomes = {node: list[str]() for node in dev.config.nodes}
+
+    def ask(node: str) -> str:
+        try:
+            reply = RouteClient(dev.paths.netns(OUTSIDE), address_of(node), dev.paths.root).get(ROUTE)
+        except (OSError, HTTPException) as error:
+            return unless_replaced(node, error)
+        if (reply.status, reply.text) == (503, "the proxy is starting\n"):
+            return unless_replaced(node, reply)
+        return answered if reply.status == 200 else repr(reply)
+
+    def unless_replaced(node: str, failure: object) -> str:
+        return replacing if "replacing HAProxy" in dev.paths.log(node).read_text() else repr(failure)
+
+    def keep_asking(node: str) -> None:
+        while not over.wait(0.2):
+            outcomes[node].append(ask(node))
+
+    dev.until("the route on all nodes", lambda: set(map(ask, outcomes)) == {answered})
+    with ThreadPoolExecutor(len(outcomes)) as pool:
+        asking = pool.map(keep_asking, outcomes)
+        try:
+            yield
+            dev.until(
+                "all proxies to answer", lambda: all(each[-1] == answered for each in outcomes.values())
+            )
+        finally:
+            over.set()
+        list(asking)
+    for node, each in outcomes.items():
+        print(f"the route on {node}: {each.count(replacing)} of {len(each)} requests failed")
+        assert [outcome for outcome, _ in groupby(each)] in ([answered], [answered, replacing, answered]), (
+            node
+        )
+        assert dev.paths.log(node).read_text().count("replacing HAProxy") == 1, "as the upgrade notes say"
+
+
+def _run_single_containers(dev: SeveralManagers, release: Release) -> None:
+    """Leave one running and one stopped, each with a line in a volume, by the released command."""
+    covey = partial(release.run, "-m", "covey.cli", COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+    for name in SINGLE:
+        covey("run", "--detach", f"--name={name}", "--volume=/data", dev.tools, *COUNT_STARTS)
+        dev.until(f"the start of {name}", lambda name=name: "start 1" in dev.covey("logs", name))
+    covey("stop", "-t", "0", "stopped")
+
+
+def _start_the_single_containers(dev: SeveralManagers) -> None:
+    assert dev.covey("exec", "running", "cat", "/data/starts") == "\n"
+    dev.covey("stop", "-t", "0", "running")
+    dev.covey("start", *SINGLE)
+    dev.until("their second starts", lambda: all("start 2" in dev.covey("logs", name) for name in SINGLE))
 
 
 def _guard_a_route(dev: SeveralManagers, release: Release) -> None:

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Iterator, Sequence, Set
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -25,18 +25,23 @@ _HEALTH = (
 _STALE_ADDRESSES_MAX = 2
 
 
-@contextmanager
-def cpu_priority(paths: ClusterPaths) -> Iterator[None]:
+def cpu_priority(paths: ClusterPaths) -> AbstractContextManager[None]:
     """Give the cluster ten times its CPU weight.
 
     No request is lost only if each node confirms a change within `withdrawal_wait_ms`. All nodes are in one cgroup,
     which would otherwise get no more CPU than one process of another test.
     """
-    folders = [tree.root / paths.cluster_cgroup for tree in cgroups.cgroup_trees()]
+    return cpu_weight(paths.cluster_cgroup, 10)
+
+
+@contextmanager
+def cpu_weight(group: str, factor: int) -> Iterator[None]:
+    """Multiply the CPU weight of a cgroup while the block lasts."""
+    folders = [tree.root / group for tree in cgroups.cgroup_trees()]
     files = [folder / name for folder in folders for name in ("cpu.shares", "cpu.weight")]
     weights = {file: int(file.read_text()) for file in files if file.exists()}
     for file, weight in weights.items():
-        file.write_text(str(10 * weight))
+        file.write_text(str(factor * weight))
     try:
         yield
     finally:
