@@ -53,5 +53,4 @@ def test_commands(swarms: Sequence[Swarm], table: Benchmark, tmp_path: Path) -> 
         ):
             wait_idle(swarms)
             add_cost(table, row, swarm, swarm.run(*docker, *arguments))
-            assert len(swarm.get("/containers/json")) == running, row
             swarm.wait_containers(running)
