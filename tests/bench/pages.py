@@ -47,11 +47,15 @@ SECTIONS = {
         "asked through its own API, in the same run but after the others. Its hosts have no route out, and its cloud "
         "fingerprinters, update check, and use of Consul and Vault are off.",
     ),
-    "test_last_release.py": ("Compared with the last release", ""),
+    "test_last_release.py": (
+        "Compared with the last release",
+        "A silent worker is marked down later than in 0.4.0, so that a [short outage](#short-outages) moves no tasks.",
+    ),
     "test_requests_lost.py": (
         "Requests lost",
         "**An overloaded machine can lose requests.** A task waits only for a limited time until all nodes have stopped "
-        "sending it connections, and a very busy node can take longer. The agent's log says when that happened.",
+        "sending it connections, and a very busy node can take longer. The agent's log says when that happened. Here "
+        "the clients and all nodes share the processors, so this workload can overload a slow machine.",
     ),
     "test_short_outages.py": (
         "Short outages",
@@ -96,6 +100,7 @@ make bench ONLY=tests/bench/test_one_node.py                  # measure some fil
 ```"""
 _METHOD = (
     "A cell has the median and, in brackets, the range. No benchmark asserts a time.",
+    "Tables of different runs may be from machines that differ threefold in speed. Compare only within a table.",
     "[Where time and memory go](../explanation/costs.md) says what the figures consist of.",
     "All nodes of a cluster share the one machine, so three nodes are not three times as fast as one.",
     "**Every figure of Docker Swarm was measured side by side**: both clusters run at the same time, and the same code "

@@ -104,7 +104,7 @@ def test_each_row_of_the_readme_is_found_in_the_published_run() -> None:
 def test_what_failed_or_did_not_run_is_named_and_the_rest_stays() -> None:
     run = complete_run()
     run.benchmarks[0].problem = "it failed (TimeoutError)"
-    run.benchmarks[1] = Benchmark(run.benchmarks[1].file, "test_later")
+    run.benchmarks[2] = Benchmark(run.benchmarks[2].file, "test_later")
     absent = run.benchmarks.pop()
     page = pages.performance_page(run, "")
     assert "**Incomplete**: `test_start` in `tests/bench/test_one_node.py`: it failed (TimeoutError)." in page
