@@ -379,6 +379,7 @@ child_backoff_ms_min = 100
 child_backoff_ms_max = 10_000
 child_stop_ms = 10_000
 manager_ready_ms = 20_000
+manager_first_start_ms = 50_000  # how long a command waits for a manager that has not failed, as after a boot
 processes_start_timeout_s = 600.0  # for `coveyd --wait`; a process that keeps ending fails it earlier
 manager_starting_ms = 600_000  # on a slow host, while the first process of a new cluster's manager lives
 manager_joined_ms = 60_000  # until a joining manager has the state and may vote, or a single manager leads

@@ -137,9 +137,8 @@ class Follower:
         except Unavailable:
             if not was_connected or is_served(self._host.manager_socket):
                 raise
-        return (
-            await self._ask()
-        )  # the manager had just died; this time `connect` knows, and waits for the next one
+        # The manager had just died. This time `connect` knows that, and waits for the next one.
+        return await self._ask()
 
     async def _ask(self) -> ClusterStatus:
         try:

@@ -56,6 +56,8 @@ async def _manager_returns(host: Host, refusal: FailedPrecondition) -> None:
         # The last manager may have been stopping, or have just died.
         info = await _daemon_info(host, refusal)
     timeout_s = limits.manager_ready_ms / 1000 if _is_starting(info) else 0
+    if _is_first_start(info) and not info.under_way:
+        timeout_s = limits.manager_first_start_ms / 1000
     return await retry_unavailable(partial(_check_manager, host, info), timeout_s=timeout_s)
 
 
@@ -74,6 +76,10 @@ def _is_starting(info: DaemonInfo) -> bool:
     return bool(info.under_way) or any(each.name == "manager" and each.running for each in info.processes)
 
 
+def _is_first_start(info: DaemonInfo) -> bool:
+    return any(each.name == "manager" and each.running and not each.last_error for each in info.processes)
+
+
 async def _check_manager(host: Host, info: DaemonInfo) -> None:
     try:
         host.check_manager()
@@ -82,7 +88,8 @@ async def _check_manager(host: Host, info: DaemonInfo) -> None:
             raise
         died = [process.last_error for process in info.processes if process.name == "manager"]
         why = f" (it {died[0]})" if any(died) else ""
+        state = "it may still be starting" if _is_first_start(info) else "coveyd keeps restarting it"
         raise Unavailable(
-            f"the manager on this node does not answer{why}; coveyd keeps restarting it: see the log of coveyd, "
+            f"the manager on this node does not answer{why}; {state}: see the log of coveyd, "
             "and `covey info` for the state of its processes"
         ) from error

@@ -20,7 +20,7 @@ from tests.support.commands.fake_cluster import daemon_bindings
 from tests.support.runs.leftovers import prefix
 
 
-async def wait(*running: bool) -> None:
+async def wait(*running: bool, last_error: str = "was killed", listens_s: float = 0.05) -> None:
     """Wait for a manager of which coveyd says these things in turn. Once it runs, it soon listens."""
     answers = iter(running)
     with TemporaryDirectory(prefix=f"{prefix()}-") as folder, socket.socket(socket.AF_UNIX) as manager:
@@ -28,9 +28,9 @@ async def wait(*running: bool) -> None:
         manager.bind(str(host.manager_socket))
 
         async def info(request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoResponse:
-            process = node_pb2.ProcessInfo(name="manager", running=next(answers), last_error="was killed")
+            process = node_pb2.ProcessInfo(name="manager", running=next(answers), last_error=last_error)
             if process.running:
-                asyncio.get_running_loop().call_later(0.05, manager.listen)
+                asyncio.get_running_loop().call_later(listens_s, manager.listen)
             return node_pb2.InfoResponse(role=NodeRole.MANAGER, processes=[process])
 
         others = [each for each in daemon_bindings() if each.method is not NodeDaemonService.info]
@@ -55,3 +55,11 @@ def test_a_manager_that_starts_slowly_is_waited_for(running: tuple[bool, ...]) -
 def test_a_manager_that_stays_away_is_reported_with_its_last_error() -> None:
     with pytest.raises(Unavailable, match=r"does not answer \(it was killed\)"):
         asyncio.run(wait(False, False))
+
+
+def test_a_manager_that_has_never_failed_gets_longer(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "manager_ready_ms", 0)
+    asyncio.run(wait(True, last_error="", listens_s=0.5))
+    monkeypatch.setattr(limits, "manager_first_start_ms", 0)
+    with pytest.raises(Unavailable, match="it may still be starting"):
+        asyncio.run(wait(True, last_error="", listens_s=3600))
