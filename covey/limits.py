@@ -513,9 +513,7 @@ conflict_retries_max = 10  # how often a command reads, changes and writes again
 conflict_retry_ms = 50
 ssh_connect_timeout_s = 10
 ssh_login_timeout_s = 120.0  # ssh may ask for a password
-ssh_idle_timeout_s = (
-    3_600  # `migrate`, `node add` and `cluster upgrade` keep an unused connection for so long
-)
+ssh_idle_timeout_s = 3_600  # how long `migrate`, `node add` and `cluster upgrade` keep an unused connection
 ssh_retry_pause_s = 10.0  # before they try again to log in to a host
 host_apt_lock_timeout_s = 600  # for another apt to end, as at the first boot of a cloud's host
 folder_listing_timeout_s = 120.0  # for a node to list the folders that an imported service binds
