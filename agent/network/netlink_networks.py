@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import TypeVar
 
-from agent.audit_result import AuditResult
+from agent.audit_result import AuditResult, merge_results
 from covey.errors import CoveyError
 from covey.io.clock import now_ms
 from covey.io.netns import PinnedProcess
@@ -239,7 +239,8 @@ class NetlinkNetworks:
         if repair:
             self._cleaner.clean(state.tables)
             await self._cleaner.settled()
-        return await self._run(work)
+        found = await self._run(work)
+        return merge_results((found, await self._cleaner.audit({*state.networks, *state.tables})))
 
     async def close(self) -> None:
         """See `Networks.close`."""

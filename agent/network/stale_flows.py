@@ -25,16 +25,12 @@ from .state import NODE
 
 @dataclass(frozen=True, slots=True)
 class Flow:
-    """A conntrack entry: where the flow was sent, who answers, and the kernel's bytes for its original tuple and id.
-
-    `closed`: both ends have closed the connection, and the kernel only keeps the entry for a while.
-    """
+    """An open flow: where it was sent, who answers, and the kernel's bytes for its original tuple and id."""
 
     destination: str
     answered_by: str
     original: bytes = b""
     id: bytes = b""
-    closed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +47,8 @@ class StaleFlowFilter:
     live_addresses: Container[str]
 
     def is_stale(self, flow: Flow) -> bool:
-        """Tell whether the flow's entry must be deleted.
-
-        Not if it is closed: the kernel sends a new connection from the same port through the rules anyway. And if one
-        came since the flow was listed, its entry would be deleted instead.
-        """
-        if flow.closed or flow.answered_by in self.live_addresses:
+        """Tell whether the flow's entry must be deleted."""
+        if flow.answered_by in self.live_addresses:
             return False
         if flow.destination in self.destinations:
             return True
@@ -89,7 +81,7 @@ def stale_flow_filter(
 ) -> StaleFlowFilter | None:
     """The filter for one namespace; None if it cannot have stale flows.
 
-    Make it right before it is used: connections to endpoints that came since would look stale.
+    Make it when the flows are listed: connections to endpoints that came since would look stale.
     """
     if netns == NODE:
         mesh = ingress_network(facts)

@@ -121,7 +121,10 @@ READERS: tuple[tuple[Callable[[Any], object], list[list[NetlinkMessage]]], ...] 
     (dump.routing_rules, [[rt.routing_rule(RoutingRule(1, 1, 7, Family.IPV4, False))]]),
     (lambda channel: dump.neighbours(channel, NAMES), [NEIGHBOURS]),
     (lambda channel: (dump.vxlan_fdb(channel, NAMES), dump.bridge_fdb(channel, NAMES)), [NEIGHBOURS] * 2),
-    (lambda channel: (conntrack.count(channel), conntrack.flows(channel)), [[nft(u32_big(1, 1))], [flow()]]),
+    (
+        lambda channel: (conntrack.count(channel), conntrack.open_flows(conntrack.entries(channel))),
+        [[nft(u32_big(1, 1))], [flow()]],
+    ),
     (
         lambda channel: inbound_connections._sockets(channel, (1,)),
         [[NetlinkMessage(20, 0, bytes([socket.AF_INET]) + bytes(71))]] * 2,

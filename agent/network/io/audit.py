@@ -7,13 +7,12 @@ from agent.audit_result import AuditResult
 from covey.io.netns import PinnedProcess
 from covey.model.audit import Finding
 
-from .. import names, stale_flows
+from .. import names
 from ..audit_findings import audit_findings, count_elements
 from ..desired import NetworkFacts, desired_namespaces
 from ..plan import plan
 from ..self_managed import as_built
 from ..state import NODE
-from . import conntrack
 from .netns_channels import NetnsChannels
 from .nftables import readback
 from .nftables.messages import FAMILY_NAMES
@@ -59,9 +58,9 @@ def _compare(
     }
     built = {task: want[task] for task, sandbox in facts.sandboxes.items() if sandbox.self_managed}
     steps = plan(as_built(have, want, built), want, found.unbound)
-    flows = [each for name in want if name in have for each in _flows(channels, facts, name)]
+
     return AuditResult(
-        count_elements(want) + len(flows),
+        count_elements(want),
         (
             *audit_findings(steps, have),
             *_unknown_tables(channels),
@@ -71,27 +70,12 @@ def _compare(
                     {id: each for id, each in processes.items() if id in found.node}
                 )
             ),
-            *(each for each in flows if each is not None),
             *(
                 Finding("network", id, f"is blocked on this node, with its tasks: {why}")
                 for id, why in excluded.networks.items()
             ),
         ),
     )
-
-
-def _flows(channels: NetnsChannels, facts: NetworkFacts, name: str) -> Iterator[Finding | None]:
-    """Something for each tracked connection of a namespace: a finding if it is stale, else None."""
-    stale = stale_flows.stale_flow_filter(facts, name, facts.networks.keys() | facts.tables.keys())
-    channel = channels.netfilter(name)
-    if stale is None or not conntrack.count(channel):
-        return
-    for flow in conntrack.flows(channel):
-        if not stale.is_stale(flow):
-            yield None
-            continue
-        words = f"a connection to {flow.destination} leads to {flow.answered_by}, which is gone"
-        yield Finding("conntrack", name or "the node", words)
 
 
 def _unknown_tables(channels: NetnsChannels) -> Iterator[Finding]:

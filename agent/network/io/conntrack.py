@@ -6,12 +6,11 @@ ms if it has 262,144 buckets, even if there are few entries.
 """
 
 import errno
-import logging
 import socket
-from collections.abc import Callable
+from collections.abc import Iterable
 
 from ..firewall import family_of
-from ..stale_flows import Flow, StaleFlowFilter
+from ..stale_flows import Flow
 from .netlink import (
     NLM_F_ACK,
     NLM_F_REQUEST,
@@ -22,9 +21,6 @@ from .netlink import (
     decoding,
     nested,
 )
-from .netns_channels import NetnsChannels
-
-_log = logging.getLogger(__name__)
 
 _SUBSYSTEM = 1 << 8
 _GET, _DELETE, _GET_STATS = 1, 2, 5
@@ -39,13 +35,22 @@ _SOURCE: dict[int, int] = {socket.AF_INET: 1, socket.AF_INET6: 3}
 _DESTINATION: dict[int, int] = {socket.AF_INET: 2, socket.AF_INET6: 4}
 
 
+def entries(channel: NetlinkChannel) -> list[bytes]:
+    """The entries of the channel's namespace, as the kernel wrote them. Decoding takes several times as long."""
+    return [body for _, body in channel.dump(NetlinkMessage(_SUBSYSTEM | _GET, 0, _BODY))]
+
+
 @decoding()
-def flows(channel: NetlinkChannel) -> list[Flow]:
-    """Every flow that the channel's namespace tracks."""
+def open_flows(listed: Iterable[bytes]) -> list[Flow]:
+    """Decode entries, except those of closed connections, which must not be deleted.
+
+    The kernel sends a new connection from the same port through the rules anyway. And if one came since the listing,
+    its entry would be deleted instead.
+    """
     found = []
-    for _, body in channel.dump(NetlinkMessage(_SUBSYSTEM | _GET, 0, _BODY)):
+    for body in listed:
         family, entry = body[0], attributes(body[len(_BODY) :])
-        if family not in _SOURCE:
+        if family not in _SOURCE or _tcp_state(entry) in (_TIME_WAIT, _CLOSE):
             continue
         sent = attributes(attributes(entry[_TUPLE_ORIGINAL])[_TUPLE_IP])
         answer = attributes(attributes(entry[_TUPLE_REPLY])[_TUPLE_IP])
@@ -55,7 +60,6 @@ def flows(channel: NetlinkChannel) -> list[Flow]:
                 socket.inet_ntop(family, answer[_SOURCE[family]]),
                 entry[_TUPLE_ORIGINAL],
                 entry.get(_ID, b""),
-                _tcp_state(entry) in (_TIME_WAIT, _CLOSE),
             )
         )
     return found
@@ -73,11 +77,8 @@ def count(channel: NetlinkChannel) -> int:
     return int.from_bytes(attributes(answer[len(_BODY) :]).get(_STATS_ENTRIES, b""), "big")
 
 
-def forget(channel: NetlinkChannel, stale: Callable[[Flow], bool]) -> int:
-    """Delete the entries of flows that are `stale`; return how many there were."""
-    if not count(channel):
-        return 0
-    gone = [flow for flow in flows(channel) if stale(flow)]
+def forget(channel: NetlinkChannel, gone: Iterable[Flow]) -> None:
+    """Delete the entries of these flows."""
     failures = channel.batch(
         [
             NetlinkMessage(
@@ -93,16 +94,3 @@ def forget(channel: NetlinkChannel, stale: Callable[[Flow], bool]) -> int:
     for failure in failures:
         if failure.number != errno.ENOENT:  # it ended by itself
             raise OSError(failure.number, str(failure))
-    return len(gone)
-
-
-def forget_stale(channels: NetnsChannels, each: StaleFlowFilter) -> None:
-    """Delete the stale entries of one namespace, and log how many, or why not."""
-    where = each.netns or "the node"
-    try:
-        gone = forget(channels.netfilter(each.netns), each.is_stale)
-    except OSError as error:
-        _log.error("cannot delete conntrack entries of %s for endpoints that are gone: %s", where, error)
-        return
-    if gone:
-        _log.info("deleted %d conntrack entries of %s for endpoints that are gone", gone, where)

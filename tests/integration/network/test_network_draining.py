@@ -20,7 +20,6 @@ from agent.network.io import conntrack, inbound_connections
 from agent.network.io.apply_plan import apply_plan
 from agent.network.io.netlink import NETLINK_NETFILTER, NetlinkChannel
 from agent.network.io.netns_channels import NetnsChannels
-from agent.network.stale_flows import Flow
 from agent.network.state import Address, BridgePort, Link, LinkKind
 from covey.io import netns
 from covey.model.states import EndpointState
@@ -225,23 +224,22 @@ def test_a_port_whose_connection_is_closed_is_free_for_another(bed: Bed) -> None
     client = first.task_path("t1")
     with _from_port(client, 40_000) as opened:
         assert greet(opened)[0] == "t3"
-    assert [each.closed for each in _flows(client)] == [True]
+    assert _tracked(client) == (1, [])
     bed.attach(second, "t4", ACTIVE)
     bed.remove(second, "t3")
     with _from_udp_port(client, 40_001) as asking:  # swept, by which it shows that the sweep is over
         bed.push()
         wait_until("the flow to find a backend", lambda: _asked(asking) == "t4")
-    assert sorted((each.answered_by, each.closed) for each in _flows(client)) == [
-        ("10.7.0.3", True),
-        ("10.7.0.4", False),
-    ]
+    assert _tracked(client) == (2, ["10.7.0.4"])
     with _from_port(client, 40_000) as opened:
         assert greet(opened)[0] == "t4", "the kernel makes a new connection of it"
 
 
-def _flows(path: Path) -> list[Flow]:
+def _tracked(path: Path) -> tuple[int, list[str]]:
+    """How many entries a namespace has, and who answers the open ones."""
     with NetlinkChannel(NETLINK_NETFILTER, path) as channel:
-        return conntrack.flows(channel)
+        entries = conntrack.entries(channel)
+    return len(entries), [each.answered_by for each in conntrack.open_flows(entries)]
 
 
 def _from_port(path: Path, port: int) -> socket.socket:

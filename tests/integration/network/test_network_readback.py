@@ -411,12 +411,12 @@ def test_flows_are_listed_and_deleted(channels: NetnsChannels) -> None:
     assert path is not None
     with netns.socket_inside(path, socket.AF_INET, socket.SOCK_DGRAM) as flow:
         flow.sendto(b"?", ("10.0.0.9", 53))  # a virtual address with two backends
-        found = conntrack.flows(channels.netfilter(TASK))
+        found = conntrack.open_flows(conntrack.entries(channels.netfilter(TASK)))
         assert [(each.destination, each.answered_by) for each in found] == [("10.0.0.9", "10.0.0.3")]
         assert conntrack.count(channels.netfilter(TASK)) == 1
-        assert conntrack.forget(channels.netfilter(TASK), lambda each: each.answered_by == "10.0.0.2") == 0
-        assert conntrack.forget(channels.netfilter(TASK), lambda each: each.answered_by == "10.0.0.3") == 1
-        assert conntrack.flows(channels.netfilter(TASK)) == []
+        for _ in range(2):  # an entry that has ended meanwhile is no error
+            conntrack.forget(channels.netfilter(TASK), found)
+            assert conntrack.entries(channels.netfilter(TASK)) == []
 
 
 def test_the_mtu_below_is_that_of_the_data_address(channels: NetnsChannels) -> None:

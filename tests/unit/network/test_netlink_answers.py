@@ -30,7 +30,11 @@ def test_a_chain_of_the_ingress_hook_is_left_out() -> None:
     ]
 
 
-@pytest.mark.parametrize("read", [dump.links, dump.link_routes, conntrack.flows, readback.list_tables])
+def flows(channel: Any) -> object:
+    return conntrack.open_flows(conntrack.entries(channel))
+
+
+@pytest.mark.parametrize("read", [dump.links, dump.link_routes, flows, readback.list_tables])
 @pytest.mark.parametrize(
     "given",
     [
