@@ -84,6 +84,10 @@ class Swarm:
         """Return the nodes by their host names."""
         return {each["Description"].get("Hostname", ""): each for each in self.get("/nodes")}
 
+    def leaders(self) -> list[str]:
+        """Return the host name of the leader, or none during an election."""
+        return [name for name, node in self.nodes().items() if node.get("ManagerStatus", {}).get("Leader")]
+
     def tasks(self, service: str) -> list[Json]:
         """Return the tasks that run and are meant to."""
         found = self.get("/tasks", service=service)

@@ -78,7 +78,7 @@ def _create(swarm: Swarm, size_kb: int) -> None:
 
 def _has_caught_up(swarm: Swarm) -> bool:
     """Whether all managers answer, and take a change. Further requests go to the leader."""
-    leaders = [name for name, node in swarm.nodes().items() if node["ManagerStatus"].get("Leader")]
+    leaders = swarm.leaders()
     swarm.asked = next(iter(leaders), swarm.asked)
     _create(swarm, 1)
     return bool(leaders) and all(map(swarm.is_ready, CLUSTER.nodes))

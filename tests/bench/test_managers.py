@@ -60,6 +60,6 @@ def test_leader_is_lost(swarms: Sequence[Swarm], table: Benchmark) -> None:
 
 def ask_a_follower(swarm: Swarm) -> str:
     """Send all further requests to a manager that is not the leader, and return the leader."""
-    (leader,) = [name for name, node in swarm.nodes().items() if node.get("ManagerStatus", {}).get("Leader")]
+    (leader,) = swarm.leaders()
     swarm.asked = next(node for node in CLUSTER.nodes if node != leader)
     return leader

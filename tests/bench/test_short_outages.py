@@ -48,7 +48,7 @@ def _measure(table: Benchmark, swarm: Swarm) -> None:
     use_cubic(swarm.paths, "w1")
     swarm.create(1, "w1")  # the managers may call it ready before it is back
     service = _task_on_each_node(swarm)
-    leaders = [_leader(swarm)]
+    leaders = [swarm.leaders()]
     for row, (count, seconds, link) in CASES.items():
         replaced = 0
         with slowed(swarm.paths, ["w1"], link) if link else nullcontext():
@@ -59,7 +59,7 @@ def _measure(table: Benchmark, swarm: Swarm) -> None:
                 if len(swarm.get("/tasks", service=service)) > len(CLUSTER.nodes):
                     replaced += 1
                     service = _task_on_each_node(swarm)
-                if (leader := _leader(swarm)) != leaders[-1]:
+                if (leader := swarm.leaders()) != leaders[-1]:
                     leaders.append(leader)
         table.add(row, swarm.name, f"of {count}", replaced)
     table.add("other leaders meanwhile", swarm.name, "", len(leaders) - 1)
@@ -71,7 +71,3 @@ def _task_on_each_node(swarm: Swarm) -> str:
     service, _ = swarm.create(len(CLUSTER.nodes))
     assert swarm.tasks_on("w1", service), f"{swarm.name} has no task on the worker"
     return service
-
-
-def _leader(swarm: Swarm) -> list[str]:
-    return [name for name, node in swarm.nodes().items() if node.get("ManagerStatus", {}).get("Leader")]
