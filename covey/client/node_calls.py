@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
 
 from covey import limits
-from covey.errors import Unavailable
+from covey.errors import InvalidArgument, Unavailable
 from covey.io.input_queue import InputQueue
 from covey.io.waiting import cancel_and_wait
 from covey.v1.exec_pb2 import TerminalSize
@@ -13,6 +13,8 @@ from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallRespons
 from covey.wire.channel import Channel
 from covey.wire.method import Bidirectional
 from covey.wire.services import NodeAgentService, NodeCallsService
+
+_UNKNOWN_TO_MANAGER = "the call does not say what to do"  # as released managers refuse a newer kind of call
 
 
 class NodeCall:
@@ -92,8 +94,15 @@ async def call_node(channel: Channel, request: NodeCallRequest) -> AsyncIterator
     The call ends with the block.
     """
     call = NodeCall(channel, NodeCallsService.call_node, request)
-    async with aclosing(call.responses):
-        yield call
+    try:
+        async with aclosing(call.responses):
+            yield call
+    except InvalidArgument as error:
+        if request.WhichOneof("kind") is None or not str(error).startswith(_UNKNOWN_TO_MANAGER):
+            raise
+        raise InvalidArgument(
+            "a manager's release is too old for this; upgrade all managers first"
+        ) from error
 
 
 @asynccontextmanager

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from covey.feature_level import FEATURE_LEVEL
-from tests.support.clusters.managers import several_managers
+from tests.support.clusters.managers import SeveralManagers, several_managers
 from tests.support.commands import warm_covey
 from tests.support.releases.released import V0_4, Release
 
@@ -20,21 +20,22 @@ COUNTS_RUNS = (
 )
 
 
-def test_running_and_stopped_ones_keep_their_files(tmp_path: Path) -> None:
-    def until_log(name: str, *lines: str) -> None:
-        dev.until(f"{lines} in the log of {name}", lambda: tuple(dev.covey("logs", name).split()) == lines)
+def until_log(dev: SeveralManagers, name: str, *lines: str) -> None:
+    dev.until(f"{lines} in the log of {name}", lambda: tuple(dev.covey("logs", name).split()) == lines)
 
+
+def test_running_and_stopped_ones_keep_their_files(tmp_path: Path) -> None:
     release = Release(tmp_path / "released", V0_4)
     with ExitStack() as stack:
         with release.for_new_nodes():
             dev = stack.enter_context(several_managers("k", managers=1, workers=0))
         for name in ("running", "stopped"):
             dev.covey("run", "-d", f"--name={name}", "-v", "/data", dev.tools, *COUNTS_RUNS)
-            until_log(name, "2")
+            until_log(dev, name, "2")
         dev.covey("stop", "-t", "0", "stopped")
         variables = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
         assert "begin anew" in warm_covey.run(("start", "stopped"), variables, 60).stderr
-        until_log("stopped", "2")
+        until_log(dev, "stopped", "2")
         dev.covey("stop", "-t", "0", "stopped")
         for change in (("pause", "running"), ("rename", "running", "other")):
             assert "upgrade" in dev.refused(*change)
@@ -47,6 +48,45 @@ def test_running_and_stopped_ones_keep_their_files(tmp_path: Path) -> None:
         dev.covey("exec", "running", "sh", "-c", "echo x >>/runs; echo x >>/data/runs")
         dev.covey("stop", "-t", "0", "running")
         dev.covey("start", "running", "stopped")
-        until_log("running", "2", "6")
-        until_log("stopped", "2", "2", "4")
+        until_log(dev, "running", "2", "6")
+        until_log(dev, "stopped", "2", "2", "4")
         dev.until_audit_is_clean()
+
+
+def test_a_worker_goes_back_and_is_upgraded_again_under_an_old_manager(tmp_path: Path) -> None:
+    def run_agent(*, released: bool) -> None:
+        if released:
+            (tmp_path / "gone").rename(release.folder)
+        else:
+            release.folder.rename(tmp_path / "gone")
+        dev.kill("w1", "agent")
+        dev.until(
+            "the agent's version", lambda: ("0.4.0" in dev.covey("node", "ls", "-f", "name=w1")) == released
+        )
+        dev.until_agents_answer()
+
+    def restart_and_write(word: str) -> list[str]:
+        dev.covey("stop", "-t", "0", "box")
+        dev.covey("start", "box")
+        script = f"echo {word} >>/words; echo {word} >>/data/words; cat /words /data/words"
+        return dev.covey("exec", "box", "sh", "-c", script).split()
+
+    release = Release(tmp_path / "released", V0_4)
+    with ExitStack() as stack:
+        with release.for_new_nodes():
+            dev = stack.enter_context(several_managers("b", managers=1, workers=1))
+        dev.covey("cluster", "update", "--dispatcher-heartbeat", "30s")
+        dev.covey(
+            "run", "-d", "--name=box", "--constraint=node.role==worker", "-v", "/data", dev.tools, "idle"
+        )
+        assert "upgrade m1 first" in dev.refused("rename", "box", "other")
+        run_agent(released=False)
+        for command in ("pause", "diff"):
+            assert "upgrade all managers" in dev.refused(command, "box")
+        assert restart_and_write("first") == ["first"] * 2
+        run_agent(released=True)
+        assert restart_and_write("second") == ["second"] * 2
+        run_agent(released=False)
+        assert restart_and_write("third") == ["second", "third"] * 2
+        left = dev.paths.state("w1").glob("kept.left-*/*/*/words")
+        assert [each.read_text() for each in left] == ["first\n"] * 2

@@ -168,6 +168,8 @@ class KeptStore:
         for handle in handles:
             handle.owner_id = owner.id
         facts = await asyncio.to_thread(read_facts, [each.bundle for each in handles], sizes=False)
+        if facts and container_ids[-1] in facts:
+            await self._set_aside_older(owner.id, facts[container_ids[-1]].created_ns)
         if facts and not (self._directory / owner.id / "upper").exists():
             donor = self._handles[max(facts, key=container_ids.index)]
             runs = [ContainerRun(id, each.started_ns) for id, each in facts.items() if each.started_ns]
@@ -185,6 +187,35 @@ class KeptStore:
                 await handle.wait_unmounted()
                 await self.note_ended(handle)
 
+    async def _set_aside_older(self, owner_id: str, created_ns: int) -> None:
+        """Make room for the files of a container that was created while the node was back at an earlier release."""
+        upper = Bundle(self._directory / owner_id).upper
+        if not upper.exists():
+            return
+        kept = self.containers[owner_id]
+        if kept.last_run is not None and created_ns <= kept.last_run.started_ns:
+            return
+        left = self._place_aside(owner_id)
+        left.mkdir()
+        _log.warning(
+            "an earlier release has started container %s anew; its files from before are in %s",
+            owner_id,
+            left,
+        )
+        for name in kept.anonymous:
+            data = await self._anonymous_volume(name)
+            await _move(data, left / name)
+            if data.exists():  # it was copied
+                await asyncio.to_thread(shutil.rmtree, data)
+            data.mkdir()
+        await _move(upper, Bundle(left).upper)  # last, so that an agent that is killed here begins again
+
+    def _place_aside(self, owner_id: str) -> Path:
+        return Path(tempfile.mkdtemp(prefix="kept.left-", dir=self._directory.parent), owner_id)
+
+    async def _anonymous_volume(self, name: str) -> Path:
+        return self._volumes.mountpoint(await self._volumes.create(VolumeRecord(name, {ANONYMOUS_LABEL: ""})))
+
     async def take_from_donor(self, handle: ContainerHandle) -> None:
         """Move the layer and the anonymous volumes of an ended container here, if it is the donor. Safe to repeat."""
         id, bundle = handle.owner_id, handle.bundle
@@ -197,9 +228,7 @@ class KeptStore:
             for number, mount in enumerate(mounts):
                 if Path(mount.source).is_relative_to(bundle.directory / "volumes"):
                     names.append(anonymous_volume_name(id, mount.destination))
-                    data = self._volumes.mountpoint(
-                        await self._volumes.create(VolumeRecord(names[-1], {ANONYMOUS_LABEL: ""}))
-                    )
+                    data = await self._anonymous_volume(names[-1])
                     await _move(Path(mount.source), data)
                     mounts[number] = replace(mount, source=str(data))
             await _move(bundle.upper, Bundle(self._directory / id).upper)
@@ -274,7 +303,7 @@ class KeptStore:
         if self._handles_of(owner_id):
             return
         if set_aside:
-            hidden = Path(tempfile.mkdtemp(prefix="kept.left-", dir=self._directory.parent), owner_id)
+            hidden = self._place_aside(owner_id)
             _log.warning(
                 "the managers do not know container %s; its files are set aside in %s", owner_id, hidden
             )
