@@ -35,7 +35,11 @@ ROWS = (
     Row(_MANAGERS, "the leader loses power, until a change is accepted", r"\g<0>", is_headline=True),
     Row(_ONE, "memory, 1 task", "memory of a manager node with 1 task", is_headline=True),
     Row(_ONE, r"memory, (\d+) tasks", r"memory of a manager node with \1 tasks", is_headline=True),
-    Row(_THREE, "memory, default settings", "memory of a default worker with 1 task"),
+    Row(
+        _THREE,
+        "memory, default settings",
+        "memory of a default worker with 1 task, sharing programs with two nodes",
+    ),
     Row(_THREE, "idle, default settings", "CPU time at rest, a default worker with 1 task"),
     Row(_ONE, "idle, 1 task", "CPU time at rest, one node with 1 task", "{}: CPU time", is_headline=True),
     Row(_MANAGERS, "CPU time of an idle manager node.*", "CPU time at rest, one of three managers"),

@@ -54,7 +54,7 @@ def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
 
 def test_runtime_alone(table: Benchmark) -> None:
     table.workload = (
-        "The lower bound: Covey's runtime with conmon and runc, without a cluster or an overlay network."
+        "For comparison: Covey's runtime alone, with conmon and runc, without a cluster or an overlay network."
     )
     cost = floors.runtime_alone(MANY)
     table.add(f"start {MANY} containers", "Time", "s", cost.wall_s)

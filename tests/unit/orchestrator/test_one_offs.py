@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Endpoint, Service, Task
+from covey.model.objects import Cluster, Endpoint, Service, Task
 from covey.model.one_offs import as_one_off, connected, deciding_task, disconnected, with_restart
 from covey.model.specs import (
     ContainerSpec,
@@ -274,6 +274,21 @@ def test_a_port_is_taken_at_the_start_and_free_after_the_end() -> None:
     world.report(first, S.COMPLETE)
     start(world, second)
     assert [len(world.service(each.service_id).ports) for each in (first, second)] == [0, 1]
+
+
+def test_one_that_was_never_started_frees_its_port_at_the_upgrade() -> None:
+    world = PlannerCluster(feature_level=4)
+    world.node("a")
+    world.describe("a", feature_level=FEATURE_LEVEL)
+    world.network("ingress", ingress=True)
+    spec = replace(PLAIN, endpoint=EndpointSpec(ports=(PortConfig(target_port=80, published_port=8080),)))
+    task = create(world, as_one_off(spec))
+    world.run(1)
+    assert world.service(task.service_id).ports
+    (cluster,) = world.tables.all(Cluster)
+    world.write(lambda draft: draft.put(replace(cluster, feature_level=FEATURE_LEVEL)))
+    world.run(1)
+    assert not world.service(task.service_id).ports
 
 
 @pytest.mark.parametrize("before", [None, RestartPolicy(RestartCondition.ON_FAILURE), RestartPolicy()])
