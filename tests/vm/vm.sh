@@ -125,7 +125,7 @@ END
 up() {
     ! running || fail "it runs already; first: vm.sh down"
     [[ -s $folder/disk ]] || fail "there is no disk; first: vm.sh build"
-    words="quiet systemd.show_status=no mitigations=off" # each saves time
+    words="quiet systemd.show_status=no mitigations=off init_on_alloc=0" # each saves time
     words+=" norandmaps" # at the same addresses, QEMU need not translate a program again: it starts in half the time
     words+=" net.ifnames=0"
     if [[ $host == first ]]; then
@@ -144,7 +144,8 @@ up() {
         printf 'vm.sh: %s is emulated, as this machine has no KVM for amd64\n' "$host"
     fi
     cd "$folder" # a socket's path may have 107 bytes
-    TMPDIR=$folder qemu-system-x86_64 -snapshot -machine q35 "${accelerators[@]}" -cpu max -smp "$cpus" -m "$memory_mib" \
+    # On later processors the kernel copies memory with an instruction that QEMU emulates byte by byte.
+    TMPDIR=$folder qemu-system-x86_64 -snapshot -machine q35 "${accelerators[@]}" -cpu Westmere -smp "$cpus" -m "$memory_mib" \
         -netdev "stream,id=cable,server=$listens,addr.type=unix,addr.path=cable" \
         -device "virtio-net-pci,netdev=cable,romfile=,mac=52:54:00:00:00:0$number" \
         -display none -daemonize -pidfile "$host.pid" -serial "file:$host.log" -kernel kernel -initrd initrd \
