@@ -11,6 +11,7 @@ from agent.images.selection import has_labels
 from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.waiting import Poll
+from covey.model.assignments import OLD_COPY
 from covey.model.names import listed
 from covey.model.quantity import plural
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
@@ -116,8 +117,14 @@ class VolumeOperations:
     async def _wait_for_removals(self, name: str, poll: Poll) -> None:
         """Wait for the one-off tasks of a volume to go: a call can overtake the assignments that remove them."""
         users = (await volume_users(self._node)).get(name, ())
-        while one_offs_among(self._node.tasks, users) and not poll.expired:
+        while self._needed_by(name, users) and not poll.expired:
             await poll.pause()
+
+    def _needed_by(self, name: str, users: Sequence[VolumeUser]) -> Sequence[str]:
+        """Name the one-off tasks that need a volume. None starts again with an old copy."""
+        if kept_volumes(self._node, [name]).get(name) == OLD_COPY:
+            users = [each for each in users if not each.ended]
+        return one_offs_among(self._node.tasks, users)
 
     async def _prune(self, request: RemoveVolumes) -> Removed:
         users = await volume_users(self._node)
@@ -154,7 +161,7 @@ class VolumeOperations:
     async def _remove(self, name: str, *, ended_count: bool) -> None:
         uses = self._volumes.uses(name)
         users = (await volume_users(self._node)).get(name, ())
-        if one_offs := one_offs_among(self._node.tasks, users):
+        if one_offs := self._needed_by(name, users):
             raise FailedPrecondition(
                 f"volume {name} is in use by {plural(len(one_offs), 'container')} {listed(one_offs)}, also while "
                 f"stopped; if their own files can go, remove them: "

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.feature_level import VOLUME_LOCATIONS
-from covey.model.assignments import KeptVolumes, NamedVolumes, VolumeSources
+from covey.model.assignments import OLD_COPY, KeptVolumes, NamedVolumes, VolumeSources
 from covey.model.canaries import revision_ids_in_force
 from covey.model.objects import Revision, Service, VolumeLocation
 from covey.model.states import MountKind
@@ -101,7 +101,7 @@ def _reason(view: View, location: VolumeLocation) -> str:
     if copy_state(location) in IN_DOUBT:
         return "it may have newer data than the backup from which the cluster was restored"
     if copy_state(location) in OLD:
-        return "it has older data, and its service went on with another copy"
+        return OLD_COPY
     owners = (each.service for each in location.claims if view.find(Service, BY_NAME, each.service))
     return next((f"it has data of service {name}" for name in owners), "")
 

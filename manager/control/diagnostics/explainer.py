@@ -64,7 +64,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         service_id=service.id,
         summary=summary,
         advice=[
-            *advice(service, shown if isinstance(target, Task) else tasks, feasibility),
+            *advice(service, revision.spec, shown if isinstance(target, Task) else tasks, feasibility),
             *lingering_advice(view, revision.spec),
             *certificate_advice(view, revision.spec),
             *left_notes(view, service, tasks),

@@ -8,6 +8,7 @@ from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.objects import Revision, Service, Task
 from covey.model.quantity import counted
+from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState, TaskState
 from manager.scheduler.feasibility import Feasibility
 from manager.volumes.data_notes import awaited_notes
@@ -59,11 +60,11 @@ def _counts(service: Service, revision: Revision, wanted: Sequence[Task], comple
     return f"{running} of {mode.replicas} tasks of {name} run"
 
 
-def advice(service: Service, tasks: Sequence[Task], feasibility: Feasibility) -> list[str]:
+def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibility: Feasibility) -> list[str]:
     """Say what to do, a sentence each; nothing while all is well."""
     name, found = service.name, list[str]()
     if service.stopped:
-        return [f"`covey service start {name}` starts it again"]
+        return [f"`covey {'service start' if spec.one_off is None else 'start'} {name}` starts it again"]
     if any(map(_finds_no_node, tasks)):
         for filter, nodes in feasibility.ruled_out.items():
             if remedy := filter.explain(nodes).remedy:

@@ -107,7 +107,10 @@ def test_the_volumes_of_an_image_outlive_their_tasks(dev: DevCluster, tmp_path: 
         shop.compose("stop")
         shop.compose("up", "-d")
         assert shop.compose("exec", "db", "cat", "/data/file") == "kept\n"
-        assert "Removing volume shop_db-data-" in shop.compose("down", "-v", "--yes")
+        shop.compose("run", "db", "true")
+        removed = shop.compose("down", "-v", "--yes")
+        assert "Removing volume shop_db-data-" in removed
+        assert removed.count("Removing volume ") == 2, "also that of the run"
     finally:
         shop.compose("down")
         remove_name(dev, "keeper")

@@ -90,3 +90,28 @@ def test_a_worker_goes_back_and_is_upgraded_again_under_an_old_manager(tmp_path:
         assert restart_and_write("third") == ["second", "third"] * 2
         left = dev.paths.state("w1").glob("kept.left-*/*/*/words")
         assert [each.read_text() for each in left] == ["first\n"] * 2
+
+
+def test_a_volume_that_was_moved_away_from_a_stopped_one_can_move_back(tmp_path: Path) -> None:
+    release = Release(tmp_path / "released", V0_4)
+    with ExitStack() as stack:
+        with release.for_new_nodes():
+            dev = stack.enter_context(several_managers("v", managers=1, workers=1))
+        dev.covey("cluster", "update", "--dispatcher-heartbeat", "30s")
+        dev.covey("node", "update", "--availability", "pause", "m1")
+        dev.covey("run", "-d", "--name=box", "-v", "rows:/data", dev.tools, *COUNTS_RUNS)
+        until_log(dev, "box", "2")
+        dev.covey("stop", "-t", "0", "box")
+        dev.covey("node", "update", "--availability", "active", "m1")
+        dev.covey("volume", "move", "rows", "--to", "m1")
+
+        release.folder.rename(tmp_path / "gone")
+        for node, process in (("w1", "agent"), ("m1", "manager"), ("m1", "agent")):
+            dev.kill(node, process)
+        dev.until_agents_answer()
+        dev.until("the level", lambda: dev.call(lambda it: it.cluster()).feature_level == FEATURE_LEVEL)
+        assert "`covey start box`" in dev.covey("service", "why", "box")
+        dev.covey("volume", "rm", "--force", "--node", "w1", "rows")
+        dev.covey("volume", "move", "rows", "--to", "w1")
+        dev.covey("start", "box")
+        until_log(dev, "box", "2", "4")

@@ -11,9 +11,10 @@ from covey.cli.options import example
 from covey.cli.terminal import is_terminal
 from covey.client.cluster import connect
 from covey.client.host import Host
+from covey.client.one_offs import OneOffs
 from covey.client.views import ServiceDetail
 from covey.client.volumes import NodeVolume
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, Unavailable
 from covey.model.names import listed, node_name
 from covey.model.stacks import StackMaker, maker_of, stack_of
 from covey.wording import text
@@ -96,6 +97,7 @@ async def _volumes_of(
     found = [each for each in copies.volumes if each.name not in external]
     own = [each for each in found if stack_of(each.labels) == stack]
     names = {each.name for each in own}
+    of_runs = await _anonymous_volumes_of_runs(host, stack) - names
     for each in found:
         if each.unreachable and (each.name in names or each.name.startswith(f"{stack}_")):
             raise FailedPrecondition(
@@ -107,7 +109,24 @@ async def _volumes_of(
     if foreign:
         kept = listed([f"{each.name} on {each.node}" for each in foreign])
         print_notes([f"what `covey compose` has not made stays, unless you add --take-over: {kept}"])
+    own += [each for each in found if each.name in of_runs and not each.unreachable]
     return [each for each in own if each not in foreign]
+
+
+async def _anonymous_volumes_of_runs(host: Host, stack: str) -> set[str]:
+    """Name the anonymous volumes of the project's one-off tasks, which lack its label."""
+    names = set[str]()
+    async with connect(host) as cluster:
+        for each in await cluster.services():
+            spec = each.revision.spec
+            if spec.one_off is None or stack_of(spec.labels) != stack:
+                continue
+            try:
+                if container := await OneOffs(cluster).container(each.service.id):
+                    names.update(mount.name for mount in container.mounts if mount.anonymous)
+            except Unavailable as error:
+                print_notes([f"the anonymous volumes of {spec.name} stay: {error}"])
+    return names
 
 
 def _confirm(volumes: Sequence[NodeVolume], *, asks: bool) -> None:
