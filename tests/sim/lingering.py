@@ -2,7 +2,8 @@
 
 * A healthy task that lingers gets no stop signal.
 * It lingers for its whole time, unless at some moment it or all other tasks of its service did not serve, or the
-  service was removed. Previews do not serve, nor do tasks on nodes that are down or unreachable.
+  service was removed. Previews do not serve, nor do tasks on nodes that are down or unreachable. A task that has only
+  just begun to serve does not count either: the plan may be older than that.
 """
 
 from dataclasses import dataclass, field
@@ -21,6 +22,8 @@ from tests.sim.rollouts import is_on_reachable_node, is_reached
 if TYPE_CHECKING:
     from tests.sim.world import World
 
+_PLAN_AGE_MS = 100
+
 
 @dataclass
 class LingerChecker:
@@ -29,6 +32,9 @@ class LingerChecker:
     world: "World"
     began: set[str] = field(default_factory=set)
     until_ms: dict[str, float] = field(default_factory=dict)
+    others_since_ms: dict[str, dict[str, float]] = field(
+        default_factory=dict
+    )  # since when each of them serves
 
     def committed(self, commit: Commit, tables: Tables) -> None:
         """Check a commit that the tables have applied."""
@@ -39,12 +45,18 @@ class LingerChecker:
                 self.began.add(after.id)
                 spec = self.world.history.revisions[after.revision_id].spec
                 self.until_ms[after.id] = now_ms + linger_of(spec).ns / 1e6
+                self.others_since_ms[after.id] = dict.fromkeys(_lingers_for(after, tables), 0)
         for id, until_ms in list(self.until_ms.items()):
             task = tables.get(Task, id)
-            if task is None or not _must_linger(task, tables):
+            known = self.others_since_ms.pop(id, {})
+            others = {each: known.get(each, now_ms) for each in _lingers_for(task, tables)} if task else {}
+            if not others:
                 del self.until_ms[id]
-            elif not task.lingers:
-                if now_ms < until_ms - 1:
+            elif task.lingers:
+                self.others_since_ms[id] = others
+            else:
+                is_certain = any(since_ms <= now_ms - _PLAN_AGE_MS for since_ms in others.values())
+                if is_certain and now_ms < until_ms - 1:
                     raise InvariantViolation(f"task {id} stops lingering {until_ms - now_ms:.0f} ms early")
                 del self.until_ms[id]
 
@@ -55,11 +67,12 @@ class LingerChecker:
             raise InvariantViolation(f"task {id} gets its stop signal while it lingers")
 
 
-def _must_linger(task: Task, tables: Tables) -> bool:
+def _lingers_for(task: Task, tables: Tables) -> list[str]:
+    """The other tasks that serve; none if this one need not linger anyway."""
     service = tables.get(Service, task.service_id)
     if service is None or service.pending_delete or not is_on_reachable_node(task, tables):
-        return False
+        return []
     if task.status.state is not TaskState.RUNNING or task.status.health is HealthState.UNHEALTHY:
-        return False
+        return []
     others = tables.find(Task, BY_SERVICE, service.id)
-    return any(is_reached(other, tables) for other in others)
+    return [other.id for other in others if is_reached(other, tables)]
