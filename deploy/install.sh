@@ -187,7 +187,8 @@ restore() {
     done
     for unit in "${fresh[@]}"; do
         [[ ! -e /etc/init.d/$unit ]] || update-rc.d "$unit" disable >/dev/null 2>&1 || true
-        [[ ! -d /run/systemd/system ]] || systemctl disable --quiet "$unit.service" 2>/dev/null || true
+        # Also while systemd does not run, as in the build of an image: some packages have no script for init.d.
+        systemctl disable --quiet "$unit.service" 2>/dev/null || true
     done
 }
 trap restore EXIT

@@ -54,6 +54,10 @@ def test_the_package_has_its_documents_and_no_settings(vm: Vm) -> None:
     assert "man:coveyd(8)" in vm.run("systemctl show -p Documentation coveyd")
 
 
+def test_no_daemon_of_the_tests_starts_at_boot(vm: Vm) -> None:
+    assert vm.run("systemctl is-enabled pdns etcd prometheus postgresql | sort -u") == "disabled"
+
+
 def test_three_shells_complete_commands(vm: Vm) -> None:
     bash = (
         ". /usr/share/bash-completion/bash_completion; _comp_load covey; "

@@ -102,6 +102,12 @@ def test_a_runc_that_docker_brought_is_used_and_nothing_is_removed(tmp_path: Pat
     assert "Remv" not in done.stdout
 
 
+def test_a_new_daemon_is_disabled_whether_or_not_systemd_runs(tmp_path: Path) -> None:
+    host = Host(tmp_path, [], OFFERED)
+    host.add_program("systemctl", prints='systemctl "$@"')
+    assert "systemctl disable --quiet haproxy.service" in host.install().stdout
+
+
 def test_what_cannot_be_had_without_removing_something_is_named(tmp_path: Path) -> None:
     host = Host(tmp_path, [DOCKER_CE, "Package: docker-ce\nDepends: containerd.io\n"], OFFERED)
     done = host.install()  # containerd.io is installed, but its runc is gone
