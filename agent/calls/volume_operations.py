@@ -11,9 +11,9 @@ from agent.images.selection import has_labels
 from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.waiting import Poll
-from covey.model.assignments import OLD_COPY
 from covey.model.names import listed
 from covey.model.quantity import plural
+from covey.model.released_texts import OLD_COPY
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.v1 import volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallResponse

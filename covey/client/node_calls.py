@@ -8,13 +8,12 @@ from covey import limits
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.input_queue import InputQueue
 from covey.io.waiting import cancel_and_wait
+from covey.model.released_texts import is_unknown_call
 from covey.v1.exec_pb2 import TerminalSize
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from covey.wire.channel import Channel
 from covey.wire.method import Bidirectional
 from covey.wire.services import NodeAgentService, NodeCallsService
-
-_UNKNOWN_TO_MANAGER = "the call does not say what to do"  # as released managers refuse a newer kind of call
 
 
 class NodeCall:
@@ -98,7 +97,7 @@ async def call_node(channel: Channel, request: NodeCallRequest) -> AsyncIterator
         async with aclosing(call.responses):
             yield call
     except InvalidArgument as error:
-        if request.WhichOneof("kind") is None or not str(error).startswith(_UNKNOWN_TO_MANAGER):
+        if request.WhichOneof("kind") is None or not is_unknown_call(str(error)):
             raise
         raise InvalidArgument(
             "a manager's release is too old for this; upgrade all managers first"

@@ -101,10 +101,6 @@ class NamedVolumes(Part, frozen=True):
     services: tuple[VolumeSources, ...] = ()
 
 
-OLD_COPY = "it has older data, and its service went on with another copy"
-"""A reason in `KeptVolumes`. Agents recognize it, so it must stay as it is."""
-
-
 class KeptVolumes(Part, frozen=True):
     """All volumes of one node that no prune removes because of what has happened to them there, each with the reason."""
 

@@ -7,6 +7,9 @@ of what those releases write, so they never change. Only the reasons that someth
 from .objects import Node, NodeStatus, Service, TaskStatus
 from .reasons import NodeReason, TaskReason
 
+OLD_COPY = "it has older data, and its service went on with another copy"
+"""A reason in `KeptVolumes`, which has no codes."""
+
 _NODE_MESSAGES = {
     "it has seen changes that the managers have lost; its tasks keep running (see `covey cluster status`)": (
         NodeReason.AHEAD
@@ -56,3 +59,8 @@ def awaits_port(service: Service) -> bool:
 def is_rate_limit(message: str) -> bool:
     """Tell whether an older manager refused a request to join only because too many have come."""
     return message.startswith("too many requests to join the cluster")
+
+
+def is_unknown_call(message: str) -> bool:
+    """Tell whether an older manager refused a call to a node because it does not know its kind."""
+    return message.startswith("the call does not say what to do")
