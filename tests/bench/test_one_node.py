@@ -53,9 +53,7 @@ def test_create_and_remove(swarms: Sequence[Swarm], table: Benchmark) -> None:
 
 
 def test_runtime_alone(table: Benchmark) -> None:
-    table.workload = (
-        "For comparison: Covey's runtime alone, with conmon and runc, without a cluster or an overlay network."
-    )
+    table.workload = "Covey's runtime alone, with conmon and runc, without a cluster or an overlay network."
     cost = floors.runtime_alone(MANY)
     table.add(f"start {MANY} containers", "Time", "s", cost.wall_s)
     table.add(f"start {MANY} containers", "CPU time", "s", cost.cpu_s)
