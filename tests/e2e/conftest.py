@@ -1,6 +1,7 @@
 """The dev cluster that the tests of one process share."""
 
 import os
+import re
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING
 
@@ -29,10 +30,14 @@ def session_cluster() -> Iterator[DevCluster]:
         made.until_agents_answer()
         made.until_gateways_answer()
         yield made
+        issued = re.findall(r"got a certificate for (\S+),", paths.log("m1").read_text(errors="replace"))
     finally:
         remove_cluster(paths)
     left = [each for kind, after in traces.of_machine().items() for each in after - before[kind]]
     assert not [each for each in left if paths.tag in each], "nothing is left"
+    assert not [host for host in issued if not host.endswith("acme.test")], (
+        "a CA's certificate outlives its route, and later tests would not trust it: use a name in acme.test"
+    )
 
 
 @pytest.fixture

@@ -39,12 +39,12 @@ def test_each_host_gets_one_order_whichever_node_is_asked(dev: DevCluster, ca: C
 
 def test_a_wildcard_and_its_apex_are_proved_by_dns(dev: DevCluster, tmp_path: Path) -> None:
     with using_dns(dev, tmp_path) as (pebble, names):
-        create(dev, "*.shop.test", "shop.test", "www.shop.test")
+        create(dev, "*.acme.test", "acme.test", "www.acme.test")
         apex, named, other = (
-            until_all_serve(dev, f"{each}shop.test", tmp_path / "issuer.pem") for each in ("", "www.", "any.")
+            until_all_serve(dev, f"{each}acme.test", tmp_path / "issuer.pem") for each in ("", "www.", "any.")
         )
         assert apex != named == other
-        assert "ACME for *.shop.test, until" in dev.covey("route", "ls")
+        assert "ACME for *.acme.test, until" in dev.covey("route", "ls")
         assert (pebble.orders, pebble.issued) == (2, 2)
         dev.until_none("records", names.texts)
         assert "no node may get" in dev.refused("service", "update", "--secret-add", "zones", "web")

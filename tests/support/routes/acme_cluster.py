@@ -92,18 +92,18 @@ def _start_pebble(
 
 @contextmanager
 def using_dns(dev: DevCluster, folder: Path) -> Iterator[tuple[Pebble, NameServer]]:
-    """Run a CA that finds no address for any name, and turn ACME on with the secret `zones` for shop.test."""
+    """Run a CA that finds no address for any name, and turn ACME on with the secret `zones` for acme.test."""
     prefix = namespaces.command(dev.paths.netns(OUTSIDE), ())
     with ExitStack() as stack:
         names = stack.enter_context(run_name_server(folder, HERE, 9500, prefix))
         pebble = _start_pebble(dev, stack, folder, names.address, 86_400)
-        (folder / "zones").write_text(names.section("shop.test"))
+        (folder / "zones").write_text(names.section("acme.test"))
         dev.covey("secret", "create", "zones", str(folder / "zones"))
         stack.callback(dev.covey, "secret", "rm", "zones")
         stack.callback(dev.until_none, "records", lambda: dev.rows("route", "acme", "show")[0]["dns_records"])
         stack.callback(dev.covey, "route", "acme", "disable")
         at_ca = ("--directory", pebble.directory, "--ca-file", str(pebble.ca_file), "--agree-tos")
-        assert "Hosts in shop.test are proved by DNS" in dev.covey(
+        assert "Hosts in acme.test are proved by DNS" in dev.covey(
             "route", "acme", "enable", *at_ca, "--dns", "zones"
         )
         yield pebble, names

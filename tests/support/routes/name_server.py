@@ -12,7 +12,7 @@ from tests.support.waiting import wait_until
 
 KEY = "c2VjcmV0LWtleS1vZi10aGUtdGVzdHMtMDEyMzQ1Njc="
 TOKEN = "token-of-the-tests"
-ZONES = ("shop.test", "other.test")
+ZONES = ("shop.test", "other.test", "acme.test")
 _SCHEMA = Path("/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql")
 _SETTINGS = """launch=gsqlite3 dnsupdate=yes allow-dnsupdate-from=0.0.0.0/0 api=yes webserver-allow-from=0.0.0.0/0
 security-poll-suffix= cache-ttl=0 query-cache-ttl=0 negquery-cache-ttl=0 distributor-threads=1 disable-syslog=yes"""
