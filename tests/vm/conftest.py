@@ -41,11 +41,11 @@ IMAGES = f"""
 sed -i '/^auth:/,$d' /etc/docker/registry/config.yml  # Debian's wants a password
 {REGISTRY}
 .venv/bin/python -c '
-from pathlib import Path
 from devcluster.images import samples
-samples.write_all(Path("/var/cache/images"))
+from devcluster.paths import image_cache
+samples.write_all(image_cache())  # or a dev cluster would build them again, while its nodes start
 for name in ("demo/web:1", "demo/tools:1"):
-    samples.push(name, Path("/var/cache/images"), "localhost:5000", [])'
+    samples.push(name, image_cache(), "localhost:5000", [])'
 """
 
 
@@ -77,8 +77,10 @@ class Vm:
         """Repeat a line of shell until it succeeds; returns what it prints then.
 
         The host itself gives up, as it runs one line at a time: an endless one would fail all later tests.
+        The pauses grow, because each try takes the only processor from what it waits for.
         """
-        return self.run(f"until {command}; do ((SECONDS < {UNTIL_S})) || exit 1; sleep 1; done")
+        pause = "sleep $((SECONDS < 60 ? 1 + SECONDS / 2 : 30))"
+        return self.run(f"until {command}; do ((SECONDS < {UNTIL_S})) || exit 1; {pause}; done")
 
     def reboot(self) -> None:
         """Boot it anew, and wait until it has. While it goes down, it may not answer."""

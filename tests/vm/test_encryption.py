@@ -11,7 +11,7 @@ CREATE = "covey service create --detach --network secret"
 
 def test_an_encrypted_network_between_two_nodes(vm: Vm) -> None:
     """Packets pass up to the size that the two layers of headers leave."""
-    vm.run("systemctl stop coveyd && covey dev up --name vm --workers 1")
+    vm.run("systemctl stop coveyd && covey dev up --name vm --workers 1 --no-localhost")
     try:
         vm.run(f"{DEV} covey cluster update --dispatcher-heartbeat 1m")
         vm.run(f"{DEV} covey network create --opt encrypted= secret")

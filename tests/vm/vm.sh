@@ -107,6 +107,10 @@ build_released() { # With its own scripts, once for a disk.
 agent() { # In the VM: takes lines "TOKEN BASE64"; answers "TOKEN begin", what the command prints, "TOKEN CODE".
     cat >"$root/usr/local/sbin/vm-agent" <<'END'
 #!/bin/bash
+# QEMU drops its caches at each switch between processes. With fewer switches, those that run together take half the time.
+echo 100000000 >/sys/kernel/debug/sched/base_slice_ns
+echo 100 | tee /sys/module/rcutree/parameters/jiffies_till_{first,next}_fqs
+echo 1 >/sys/kernel/rcu_expedited # or those would slow down mounts and namespaces
 exec <>/dev/virtio-ports/vm >&0 2>&1
 while sleep 0.1; do # a read ends at once while nobody is connected
     while read -r token command; do
