@@ -18,6 +18,18 @@ COUNTS_RUNS = (
     "-c",
     "echo x >>/runs; echo x >>/data/runs; echo $(cat /runs /data/runs | wc -l); exec idle",
 )
+# A sitecustomize.py. Once for each folder that the agent sets aside, it kills the agent before its next step.
+KILLS_AFTER_SETTING_ASIDE = """
+import os, pathlib, sys
+due = []
+def hook(event, arguments):
+    if due and event in ("os.mkdir", "os.rename") and not os.path.exists(due[0]):
+        pathlib.Path(__file__).with_name(os.path.basename(due[0]) + ".killed").touch()
+        os.kill(os.getpid(), 9)
+    if event == "os.rename" and "kept.left-" in str(arguments[1]):
+        due.append(arguments[0])
+sys.addaudithook(hook)
+"""
 
 
 def until_log(dev: SeveralManagers, name: str, *lines: str) -> None:
@@ -54,12 +66,20 @@ def test_running_and_stopped_ones_keep_their_files(tmp_path: Path) -> None:
 
 
 def test_a_worker_goes_back_and_is_upgraded_again_under_an_old_manager(tmp_path: Path) -> None:
-    def run_agent(*, released: bool) -> None:
+    def run_agent(*, released: bool, killed: bool = False) -> None:
         if released:
             (tmp_path / "gone").rename(release.folder)
         else:
             release.folder.rename(tmp_path / "gone")
+        if killed:
+            release.folder.mkdir()
+            (release.folder / "sitecustomize.py").write_text(KILLS_AFTER_SETTING_ASIDE)
         dev.kill("w1", "agent")
+        if killed:
+            dev.until(
+                "a kill after the volume, and one after the layer",
+                lambda: {each.stem for each in release.folder.glob("*.killed")} == {"data", "upper"},
+            )
         dev.until(
             "the agent's version", lambda: ("0.4.0" in dev.covey("node", "ls", "-f", "name=w1")) == released
         )
@@ -86,7 +106,7 @@ def test_a_worker_goes_back_and_is_upgraded_again_under_an_old_manager(tmp_path:
         assert restart_and_write("first") == ["first"] * 2
         run_agent(released=True)
         assert restart_and_write("second") == ["second"] * 2
-        run_agent(released=False)
+        run_agent(released=False, killed=True)
         assert restart_and_write("third") == ["second", "third"] * 2
         left = dev.paths.state("w1").glob("kept.left-*/*/*/words")
         assert [each.read_text() for each in left] == ["first\n"] * 2
