@@ -173,11 +173,27 @@ def _try_link(channels: NetnsChannels, name: str, link: Link, other: Link | None
         failures = _try_lan_link(channels, name, link, link.macvlan.parent)
         return failures or channels.rtnetlink(name).batch([_set_link(channels, name, link)])
     assert other is not None
+    return _try_veth(channels, name, link, other)
+
+
+def _try_veth(channels: NetnsChannels, name: str, link: Link, other: Link) -> list[NetlinkFailure]:
+    """Create a veth pair whose ends have different indexes.
+
+    With equal ones, the kernel sets IFF_RUNNING up to a second late, and a program that lists its interfaces when it
+    starts misses this one. Such a pair is created again: this end keeps its index, and the other gets the next.
+    """
     assert link.peer is not None, f"{link.name} is a veth without another end"
     channels.forget_link(*link.peer)
     with channels.opened(link.peer[0]) as descriptor:
         master = channels.index(name, link.master)
-        return channels.rtnetlink(name).batch([rt.veth(link, other, descriptor, master)])
+        if failures := channels.rtnetlink(name).batch([rt.veth(link, other, descriptor, master)]):
+            return failures
+        index = channels.index(name, link.name)
+        if index != channels.index(*link.peer):
+            return []
+        channels.forget_link(*link.peer)
+        again = rt.veth(link, other, descriptor, master, index=index)
+        return channels.rtnetlink(name).batch([rt.remove_link(link.name), again])
 
 
 def _try_lan_link(channels: NetnsChannels, name: str, link: Link, parent: str) -> list[NetlinkFailure]:

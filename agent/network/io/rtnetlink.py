@@ -167,12 +167,12 @@ def macvlan(link: Link, parent: int, namespace_fd: int) -> NetlinkMessage:
     return _new_link(link, nested(IFLA_LINKINFO, text(IFLA_INFO_KIND, link.kind), data) + where, up=False)
 
 
-def veth(link: Link, other: Link, other_fd: int, master: int) -> NetlinkMessage:
+def veth(link: Link, other: Link, other_fd: int, master: int, *, index: int = 0) -> NetlinkMessage:
     """Create a veth pair: `link` here, up and in the bridge `master`, and `other`, down, in the namespace `other_fd`."""
     peer = IFINFO.pack(0, 0, 0, 0, 0) + _described(other) + u32(IFLA_NET_NS_FD, other_fd)
     data = nested(IFLA_INFO_DATA, attribute(VETH_INFO_PEER, peer))
     info = nested(IFLA_LINKINFO, text(IFLA_INFO_KIND, "veth"), data)
-    return _new_link(link, info + u32(IFLA_MASTER, master))
+    return _new_link(link, info + u32(IFLA_MASTER, master), index=index)
 
 
 def set_link(link: Link, index: int, master: int | None) -> NetlinkMessage:
@@ -288,9 +288,9 @@ def remove_neighbour(index: int, ip: str) -> NetlinkMessage:
     return NetlinkMessage(RTM_DELNEIGH, _DO, body + attribute(NDA_DST, packed_address(ip)))
 
 
-def _new_link(link: Link, rest: bytes, *, up: bool = True) -> NetlinkMessage:
+def _new_link(link: Link, rest: bytes, *, up: bool = True, index: int = 0) -> NetlinkMessage:
     flag = IFF_UP if up and link.up else 0
-    return NetlinkMessage(RTM_NEWLINK, _MAKE, IFINFO.pack(0, 0, 0, flag, flag) + _described(link) + rest)
+    return NetlinkMessage(RTM_NEWLINK, _MAKE, IFINFO.pack(0, 0, index, flag, flag) + _described(link) + rest)
 
 
 def _described(link: Link, *, named: bool = True) -> bytes:

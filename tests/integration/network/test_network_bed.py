@@ -362,3 +362,14 @@ def test_a_task_with_only_loopback_leaves_nothing(bed: Bed) -> None:
         run_in(inside, "ping", "-c1", "-W2", OUTSIDE)
     host.ask("detach", name="t9")
     assert not netns.exists(inside)
+
+
+def test_the_ends_of_a_veth_pair_have_different_indexes(bed: Bed) -> None:
+    """With equal ones, a task's interface is not "running" for up to a second, and Node.js does not list it."""
+    bed.populate()  # the first published task of a network is where the kernel would choose equal ones
+    for host, task in zip(bed.hosts, ("t2", "t3"), strict=False):
+        found = links(host.task_path(task))
+        for name in ("eth0", "eth1", "eth2"):
+            assert found[name].get("link") not in (None, found[name]["index"])
+        assert host.ask("audit") == ""
+    assert names_of(ask_tcp(bed.hosts[0].task_path("t2"), "10.7.0.3")) == {"t3": 1}
