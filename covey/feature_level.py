@@ -16,6 +16,7 @@ field, member of an enumeration, kind of object, or format of the log:
 * 4: release 0.4.0. From this level on, `storable` keeps new fields out of the store until the cluster has their level.
 * 5: release 0.5.0. Besides the fields with `since=5`: agents set aside what a restore replaces, know databases, and
   keep the files of one-off tasks.
+* 6: release 0.6.0.
 """
 
 from collections.abc import Iterable, Sequence
@@ -49,7 +50,7 @@ from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
 
-FEATURE_LEVEL = 5
+FEATURE_LEVEL = 6
 """The level of this release."""
 
 KINDS_SINCE: dict[type[Struct], int] = {

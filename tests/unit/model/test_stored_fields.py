@@ -46,7 +46,7 @@ def test_every_stored_field_declares_its_level() -> None:
 
 
 def test_every_released_level_has_its_list_of_fields() -> None:
-    assert set(RELEASED) >= {1, 2, 3, 4, *range(1, FEATURE_LEVEL)}
+    assert set(RELEASED) >= {1, 2, 3, 4, 5, *range(1, FEATURE_LEVEL)}
 
 
 @pytest.mark.parametrize("option", [None, Option(label="init"), Option(since=2)])
