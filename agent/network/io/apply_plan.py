@@ -7,6 +7,7 @@ continues from there.
 
 import errno
 import logging
+import os
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -119,6 +120,10 @@ def _shorten_retries(path: Path) -> None:
 
 def _create_link(channels: NetnsChannels, name: str, link: Link, other: Link | None) -> None:
     """Create a link. If its name or VNI is taken, retry: the kernel may be about to remove what has it."""
+    if name == NODE and not link.mac:
+        # udev replaces an address that the kernel chose (MACAddressPolicy=persistent), which flushes the link's
+        # neighbours. Any other will do, so plans do not compare it, and links of earlier releases stay as they are.
+        link = replace(link, mac=f"06:{os.urandom(5).hex(':')}")
     for tries in range(LINK_RETRIES_MAX + 1):
         channels.forget_link(name, link.name)
         failures = _try_link(channels, name, link, other)
