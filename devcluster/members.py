@@ -1,8 +1,10 @@
 """Starts and stops programs as members of a dev cluster: nodes, and the registry."""
 
+import signal
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from covey.errors import Unavailable
@@ -44,8 +46,21 @@ def is_running(paths: ClusterPaths, member: str) -> bool:
     return bool(processes_of_member(paths, member))
 
 
+def note(paths: ClusterPaths, member: str, text: str) -> None:
+    """Add a line to the member's log, if that can be written."""
+    with suppress(OSError), paths.log(member).open("a") as log:
+        log.write(f"covey dev: {text}\n")
+
+
+def note_signal(paths: ClusterPaths, member: str, pids: Collection[int], number: int) -> None:
+    """Log a signal before it is sent, so that readers can tell an injected fault from a crash."""
+    if pids:
+        note(paths, member, f"sending {signal.Signals(number).name} to {' '.join(map(str, sorted(pids)))}")
+
+
 def power_off(paths: ClusterPaths, member: str) -> None:
     """Kill all processes of the member and remove its mounts. As after a power loss, only its files on disk remain."""
+    note_signal(paths, member, processes_of_member(paths, member), signal.SIGKILL)
     cgroups.kill(paths.cgroup(member))
     mounts.unmount_under(paths.home(member))
     cgroups.remove(paths.cgroup(member))

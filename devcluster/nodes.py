@@ -40,7 +40,8 @@ def boot(paths: ClusterPaths, node: str) -> None:
         folder.mkdir(parents=True, exist_ok=True)
     with suppress(FileExistsError):
         (paths.run(node) / LOCALHOST_SOCKET).symlink_to(paths.localhost_socket)
-    members.start(paths, node, coveyd(paths, node))
+    pid = members.start(paths, node, coveyd(paths, node))
+    members.note(paths, node, f"started coveyd ({pid})")
 
 
 def reload(paths: ClusterPaths, node: str) -> None:
@@ -130,6 +131,7 @@ def kill_process(paths: ClusterPaths, node: str, role: str) -> None:
     pids = members.processes_of_module(paths, node, modules[role])
     if not pids:
         raise FailedPrecondition(f"{node} has no running {role}")
+    members.note_signal(paths, node, pids, signal.SIGKILL)
     kill_and_wait(pids, f"the {role} of {node}")
 
 

@@ -1,4 +1,4 @@
-"""What every run of the tests shares: the rule for skips, the mark `campaign`, and cleaning up after killed runs."""
+"""What every run of the tests shares: the rules for skips and crashes, the mark `campaign`, and removing leftovers."""
 
 import gc
 import os
@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
+from tests.support.clusters import crashes
 from tests.support.runs import campaign, leftovers, skips
 
 # With Python's 700, a test that keeps many objects, such as syntax trees, spends half its time collecting garbage.
@@ -23,6 +24,7 @@ settings.load_profile("covey")
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(skips)
+    config.pluginmanager.register(crashes)
     # A run that a script begins in the background ignores Ctrl-C, and so would every command that a test interrupts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     # On a machine without Docker, `make setup` puts its client into .venv/bin.

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from devcluster import cgroups, cluster
+from devcluster import cgroups
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.images import samples
@@ -17,6 +17,7 @@ from devcluster.paths import ClusterPaths, address_of, image_cache
 from tests.bench.figures import DOCKER
 from tests.bench.swarm import IMAGE, Swarm
 from tests.bench.timing import TIMEOUT_S
+from tests.support.clusters.dev_cluster import remove_cluster
 from tests.support.docker_api.unix_http import ask
 from tests.support.waiting import wait_until
 
@@ -49,7 +50,7 @@ def docker_hosts(config: DevClusterConfig, packages: Path) -> Iterator[Swarm]:
             )
         yield Swarm(DOCKER, paths, config, partial(_socket, paths), boot)
     finally:
-        cluster.down(paths)
+        remove_cluster(paths)
 
 
 def load_image(hosts: Swarm) -> None:

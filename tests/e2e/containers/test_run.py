@@ -236,6 +236,7 @@ def test_a_kill_at_the_moment_of_the_start_starts_no_command_twice(dev: DevClust
         made = await runs.create(as_one_off(ServiceSpec(f"once{number}", task=task)))
         await runs.wait_prepared(made.service_id, made.task_id)
         victims = members.processes_of_module(dev.paths, "w1", "agent")
+        members.note_signal(dev.paths, "w1", victims, signal.SIGKILL)
         await runs.start(made.task_id)
         await asyncio.sleep(number * 0.008)  # not a wait: each kill comes at another step
         for pid in victims:

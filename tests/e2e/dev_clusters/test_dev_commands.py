@@ -11,6 +11,7 @@ import pytest
 
 from devcluster import cgroups, mounts
 from devcluster.paths import ClusterPaths
+from tests.support.clusters import crashes
 from tests.support.waiting import TIMEOUT_S
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
@@ -31,6 +32,7 @@ def done(*arguments: str) -> str:
 def name() -> Iterator[str]:
     name = f"d{os.getpid()}"
     yield name
+    crashes.release(ClusterPaths(name).root)
     dev("down", "--name", name)
 
 
@@ -57,6 +59,7 @@ def test_a_cluster_is_created_extended_and_removed(name: str) -> None:
     assert refused.returncode == 1
     assert "You can only add nodes" in refused.stderr
 
+    crashes.release(paths.root)
     done("down", "--name", name)
     assert not paths.root.exists()
     assert not cgroups.exists(paths.cluster_cgroup)

@@ -1,12 +1,10 @@
 """Tasks that bind Docker's socket, as Traefik and Portainer do, get that of their node's gateway."""
 
 import json
-import os
-import signal
 
 import pytest
 
-from devcluster import members
+from devcluster import nodes
 from tests.support.clusters.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
@@ -35,8 +33,7 @@ def test_a_task_uses_the_cluster_through_the_socket(dev: DevCluster) -> None:
     dev.covey("service", "create", "-d", "--name", "first", dev.tools)
     dev.until("the task to remove a service", lambda: not exists("first"))
 
-    (gateway,) = members.processes_of_module(dev.paths, "m1", "gateway")
-    os.kill(gateway, signal.SIGKILL)
+    nodes.kill_process(dev.paths, "m1", "gateway")
     dev.covey("service", "create", "-d", "--name", "second", dev.tools)
     dev.until("the same task to use the next gateway", lambda: exists("made"))
     assert "root on m1 (panel.1)" in dev.covey("service", "history", "made")

@@ -101,6 +101,7 @@ def remove_member(dev: ManagersOnEtcd, old: int, new: int, old_id: str) -> None:
     dev.kill_etcd(old)
 
 
+@pytest.mark.may_crash("etcd was restored from a backup")
 def test_after_a_restore_managers_agree_and_nodes_keep_their_tasks(
     dev: ManagersOnEtcd, tmp_path: Path
 ) -> None:

@@ -65,6 +65,7 @@ def test_running_and_stopped_ones_keep_their_files(tmp_path: Path) -> None:
         dev.until_audit_is_clean()
 
 
+@pytest.mark.may_crash(r"agent \(\d+\) was killed by SIGKILL")
 def test_a_worker_goes_back_and_is_upgraded_again_under_an_old_manager(tmp_path: Path) -> None:
     def run_agent(*, released: bool, killed: bool = False) -> None:
         if released:

@@ -20,6 +20,7 @@ def processes(dev: DevCluster, *modules: str) -> list[list[int]]:
 # The DNS server of 0.3.0 knows all fields of the tables.
 @pytest.mark.parametrize("commit", [V0_2, V0_1], ids=lambda commit: commit[:7])
 @pytest.mark.campaign
+@pytest.mark.may_crash(r"dns \(\d+\) exited with code 0")
 def test_a_new_agent_has_the_old_dns_server_replaced(tmp_path: Path, commit: str) -> None:
     release = Release(tmp_path / "released", commit)
     with ExitStack() as stack:

@@ -26,31 +26,29 @@ from devcluster.fabric import Fabric, default_publish
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of, ipv6_of
 from devcluster.queries import TaskLine
 from manager.dispatcher.mass_silence import KEEPS_TASKS
-from tests.support.clusters import traces
+from tests.support.clusters import crashes, traces
 from tests.support.commands import warm_covey
 from tests.support.docker_api.unix_http import ask
 from tests.support.waiting import TIMEOUT_S, wait_until
 
 Row = dict[str, object]
 ANSWER = re.compile(r"version=(\S+) task=(\S+) node=(\S+) client=(\S+)")
-_CRASH = re.compile(r"\w+ \(\d+\) was killed by SIG(?:SEGV|ABRT|BUS|ILL|FPE)")
 T = TypeVar("T")
 SHORT_DELAYS = ("--update-monitor", "100ms", "--rollback-monitor", "100ms", "--restart-delay", "100ms")
 
 
 def remove_cluster(paths: ClusterPaths) -> None:
-    """Remove a dev cluster. Fail if one of its processes has crashed, which a restart hides from most tests."""
+    """Remove a dev cluster, after a last check of its logs for crashes."""
     try:
-        logs = {log: log.read_text(errors="replace") for log in paths.root.glob("*/log/output.log")}
+        crashes.release(paths.root)
     finally:
         cluster.down(paths)
-    crashes = [f"{log}: {line}" for log, text in logs.items() for line in _CRASH.findall(text)]
-    assert not crashes, "\n".join(crashes)
 
 
 def boot_hosts(paths: ClusterPaths, config: DevClusterConfig) -> None:
     """Boot the hosts of a dev cluster, which are in no cluster yet."""
     cluster_config.save(paths, config)
+    crashes.watch(paths.root)
     Fabric(paths).build(default_publish)
     for node in config.nodes:
         nodes.boot(paths, node)
@@ -73,6 +71,9 @@ class DevCluster:
     paths: ClusterPaths
     config: DevClusterConfig
     mass_silences: int = 0  # lines about them in the logs, at the last reset
+
+    def __post_init__(self) -> None:
+        crashes.watch(self.paths.root)
 
     @property
     def web(self) -> str:
@@ -129,6 +130,7 @@ class DevCluster:
     def kill(self, node: str, module: str, number: int = signal.SIGKILL) -> None:
         """Send a signal to a node's process, if it runs: `node` (coveyd), `manager`, `agent`, `agent.dns`, `gateway`."""
         pids = members.processes_of_module(self.paths, node, module)
+        members.note_signal(self.paths, node, pids, number)
         if number == signal.SIGKILL:
             nodes.kill_and_wait(pids, f"{module} on {node}")
             return

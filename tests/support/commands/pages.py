@@ -9,10 +9,12 @@ leave no service behind. In place of the tutorials' cluster `first`, which a rea
 import os
 import re
 import subprocess
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 from devcluster.paths import ClusterPaths
+from tests.support.clusters import crashes, node_log
 from tests.support.waiting import TIMEOUT_S
 
 ROOT = Path(__file__).parents[3]
@@ -54,6 +56,8 @@ WITH_THEIR_OWN = [page for page in RUN if makes_its_cluster(page)]
 def run_commands(page: Path, paths: ClusterPaths, under: Sequence[str] = ()) -> str:
     """Run a page's commands, in a shell that `under` starts; returns what was printed."""
     text = "".join(CLUSTER_NAME.sub(f"--name {paths.name}", block) for block in blocks(page)[0])
+    check_logs = f"{sys.executable} -P {node_log.__file__} {paths.root}/{crashes.DEV_LOGS}"
+    text = text.replace("covey dev down", f"{check_logs}\ncovey dev down")
     prelude = "" if makes_its_cluster(page) else f'eval "$(covey dev env --name {paths.name})"\n'
     script = f"set -eu\n{prelude}{text}"
     done = subprocess.run(
