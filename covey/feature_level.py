@@ -90,6 +90,7 @@ CERTIFICATE_ENDS = _feature(Node, "certificate_expires_at_ns", "when the certifi
 TIMELINES = _feature(Task, "timeline", "time lines")
 SILENT_TASKS = _feature(Task, "silence", "tasks that stay on silent nodes")
 LINGERING = _feature(Task, "lingers", "tasks that linger")
+DRAIN_TIME_LABEL = Feature(6, "x-drain-time or the label covey.drain-time")  # earlier deploys ignore it
 DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
@@ -147,6 +148,8 @@ def needed_by_managers(value: Struct) -> Feature:
         and not one_off_name_fault(value.name)
     ):
         least = CONTAINER_NAMES
+    if isinstance(value, ServiceSpec) and "covey.drain-time" in value.labels:
+        least = DRAIN_TIME_LABEL
     return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=False)
 
 

@@ -40,6 +40,7 @@ from covey.parse.labelled_options import (
     AUTOSCALE,
     CANARY,
     DATA_WAIT,
+    DRAIN_TIME,
     LINGER,
     PLACE,
     ROUTE_LOGIN,
@@ -153,7 +154,7 @@ SINGLE_OPTIONS = (
     ),
     SingleOption(
         "--drain-time",
-        DURATION,
+        ParsedType("duration", DRAIN_TIME.checked),
         "How long the open connections of a task may continue before it is told to stop. [default: 5s]",
     ),
     SingleOption(

@@ -19,6 +19,7 @@ from covey.parse.labelled_options import (
     BACKUP_DATABASE,
     CANARY,
     DATA_WAIT,
+    DRAIN_TIME,
     LINGER,
     PLACE,
     ROUTE,
@@ -377,6 +378,7 @@ class ComposeService(ComposePart, frozen=True):
     backup: str = field(default="", name=BACKUP.key)
     backup_command: str = field(default="", name=BACKUP_COMMAND.key)
     backup_database: str = field(default="", name=BACKUP_DATABASE.key)
+    drain_time: str = field(default="", name=DRAIN_TIME.key)
 
     @property
     def owner(self) -> str:
@@ -394,6 +396,7 @@ class ComposeService(ComposePart, frozen=True):
         """Return what the keys of the options that also have labels say; empty for those that are left out."""
         return {
             DATA_WAIT: self.data_wait,
+            DRAIN_TIME: self.drain_time,
             LINGER: self.linger,
             AUTOSCALE: self.autoscale,
             SCHEDULE: self.schedule,

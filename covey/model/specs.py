@@ -552,7 +552,6 @@ class EndpointSpec(Spec, frozen=True):
         int,
         Option(
             label="drain-time",
-            in_stack_files=False,
             bounds=not_negative("0 stops tasks without waiting for their connections"),
         ),
     ] = limits.drain_ns

@@ -89,6 +89,10 @@ def _put_data_wait(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, placement=replace(spec.task.placement, data_wait_ns=ns)))
 
 
+def _put_drain_time(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
+    return replace(spec, endpoint=replace(spec.endpoint, drain_ns=limits.drain_ns if ns is None else ns))
+
+
 def _put_linger(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
     return replace(spec, endpoint=replace(spec.endpoint, linger_ns=ns))
 
@@ -116,6 +120,7 @@ def _put_schedule(spec: ServiceSpec, wanted: Schedule | None) -> ServiceSpec:
 
 
 DATA_WAIT: Final = LabelledOption("data-wait", service_wait_ns, _put_data_wait)
+DRAIN_TIME: Final = LabelledOption("drain-time", duration_ns, _put_drain_time)
 LINGER: Final = LabelledOption("linger", _linger_ns, _put_linger)
 AUTOSCALE: Final = LabelledOption("autoscale", autoscale, lambda spec, value: replace(spec, autoscale=value))
 SCHEDULE: Final = LabelledOption("schedule", schedule, _put_schedule)
@@ -136,6 +141,7 @@ BACKUP_DATABASE: Final = LabelledOption(
 )
 LABELLED_OPTIONS: Final = (
     DATA_WAIT,
+    DRAIN_TIME,
     LINGER,
     AUTOSCALE,
     SCHEDULE,
@@ -160,6 +166,7 @@ _BY_WORD: Final = {
     "canary": CANARY,
     "cron": SCHEDULE,
     "crontab": SCHEDULE,
+    "drain": DRAIN_TIME,
     "placement": PLACE,
     "route-auth": ROUTE_LOGIN,
     "routing": ROUTE,

@@ -137,6 +137,7 @@ def merged(base: Any, more: Any) -> Any:
 
 LABELS = {
     "data-wait": "10m",
+    "drain-time": "45s",
     "linger": "1.5s",
     "update-canary": "1",
     "route": "a.example=80,sticky=true",

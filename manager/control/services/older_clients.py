@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import FEATURE_LEVEL
+from covey.feature_level import DRAIN_TIME_LABEL, FEATURE_LEVEL
 from covey.model.objects import Network, Service
 from covey.model.secret_variables import follow_secret_label
 from covey.model.specs import FileReference, HttpRoute, NetworkAttachmentSpec, ServiceSpec
@@ -23,6 +23,7 @@ from covey.parse.labelled_options import (
     BACKUP,
     BACKUP_COMMAND,
     BACKUP_DATABASE,
+    DRAIN_TIME,
     ROUTE_LOGIN,
     TIME_LIMIT,
 )
@@ -31,7 +32,11 @@ from manager.store.view import BY_NAME, View
 S = TypeVar("S", bound=Struct)
 
 _FIRST_TOLD_LEVEL = 4
-_NEW_LABELLED = {4: (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT), 5: (BACKUP_DATABASE,)}
+_NEW_LABELLED = {
+    4: (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT),
+    5: (BACKUP_DATABASE,),
+    6: (DRAIN_TIME,),
+}
 """The options that have labels, by the level that brought them."""
 _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {
     NetworkAttachmentSpec: lambda sent, had: sent.target.casefold() == had.target.casefold(),
@@ -56,6 +61,9 @@ def with_unknown_fields(view: View, sent: ServiceSpec, client_level: int) -> Ser
     ]:
         # It has ignored `network_mode: service:OWNER` in a stack file.
         spec = replace(spec, task=replace(spec.task, networks=()), depends_on=present.depends_on)
+    if known < DRAIN_TIME_LABEL.level and (drain_time := present.labels.get(DRAIN_TIME.label)):
+        # It ignores `x-drain-time` in a stack file.
+        spec = replace(spec, labels={DRAIN_TIME.label: drain_time, **spec.labels})
     for option in (each for level, some in _NEW_LABELLED.items() if level > known for each in some):
         if option.label in sent.labels and sent.labels[option.label] != present.labels.get(option.label):
             spec = option.put(spec, option.labelled(sent.labels))

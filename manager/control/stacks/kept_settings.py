@@ -2,6 +2,7 @@
 
 As with `docker stack deploy`, the files decide what they can say: a service that was scaled by hand gets the number of
 replicas of its file again, or 1 if that has none. Fields with `Option(in_stack_files=False)` stay as somebody set them.
+So does a drain time that was set by its flag, unless the files have one: they give it as a label.
 A service that scales itself keeps its number, also the 0 by which somebody has suspended that.
 """
 
@@ -15,6 +16,7 @@ from covey.model.autoscaling import scales_itself, with_replicas
 from covey.model.objects import Service
 from covey.model.specs import Mount, PortConfig, ServiceSpec
 from covey.option import DeclaredField, Option, fields_of
+from covey.parse.labelled_options import DRAIN_TIME
 
 S = TypeVar("S", bound=Struct)
 
@@ -27,6 +29,10 @@ _KEYS: Mapping[type, Callable[[Any], Hashable]] = {
 
 def with_kept_settings(wanted: ServiceSpec, present: ServiceSpec) -> ServiceSpec:
     """Return the wanted spec with the settings of the present one for which stack files have no key."""
+    if DRAIN_TIME.label in wanted.labels or DRAIN_TIME.label in present.labels:
+        wanted = DRAIN_TIME.put(wanted, DRAIN_TIME.labelled(wanted.labels))
+    else:
+        wanted = DRAIN_TIME.put(wanted, present.endpoint.drain_ns)
     return _merged(wanted, present, fields_of(ServiceSpec, _is_kept))
 
 

@@ -39,7 +39,7 @@ def test_every_flag_sets_the_field_with_its_label_or_has_code_of_its_own(command
     with_code = {"publish", "cap_add", "cap_drop", "security_opt", "log_driver", "log_opt", "no_healthcheck"}
     with_code |= {"backup", "backup_command", "backup_database"}
     with_code |= {"data_wait", "linger", "autoscale", "schedule", "update_canary", "place", "time_limit"}
-    with_code |= {"allow_from", "route_login"}
+    with_code |= {"allow_from", "route_login", "drain_time"}
     flags = {param.name or "" for param in command.params} - with_code - {*LEFT_TO_US, "service"}
     unknown = {flag.removesuffix("_add").removesuffix("_rm") for flag in flags} - {*SCALARS, *MAPS, *LISTS}
     assert unknown <= with_code, "give the field the flag's name as label, in covey/model/specs.py"
@@ -281,7 +281,7 @@ def test_generic_resources_are_reserved_by_kind() -> None:
 
 
 def test_durations_of_a_service() -> None:
-    spec = create_spec({"drain_time": 0, "update_start_deadline": 3, "rollback_start_deadline": 0})
+    spec = create_spec({"drain_time": "0s", "update_start_deadline": 3, "rollback_start_deadline": 0})
     assert (spec.endpoint.drain_ns, spec.update.start_deadline_ns, spec.rollback.start_deadline_ns) == (
         0,
         3,

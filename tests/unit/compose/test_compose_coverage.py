@@ -56,6 +56,7 @@ services:
       device_read_iops: *rates
       device_write_iops: *rates
     x-data-wait: forever
+    x-drain-time: 40s
     x-linger: 30s
     x-autoscale: {min: 2, max: 9, cpu: 1, memory: 1g, connections: 5, window: 1m, warmup: 1s}
     dns: [10.0.0.53]
