@@ -12,7 +12,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign faults overload clients client-programs newest deb vm soak fuzz sim \
+.PHONY: help setup demo test check bench campaign faults overload clients client-programs newest deb hosts vm soak fuzz sim \
 	everything nightly proto docs site screenshots clean lock gates python fuzzer
 
 help:  ## this list
@@ -66,6 +66,9 @@ newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path
 deb:  ## build the Debian package of hosts into dist/, for the release of this machine or FOR=debian12|debian13; ARCH=amd64|arm64
 	@$(if $(FOR),deploy/deb/build-for.sh '$(FOR)',deploy/deb/build.sh)
 
+hosts: setup  ## the package on Debian 13 hosts with systemd, in namespaces: reboots, upgrades, late disks (as root)
+	@$(PYTEST) --durations=10 $(call tests,hosts)
+
 vm: setup  ## what only a host with systemd can show, in a virtual machine: without KVM, up to some hours (as root)
 	@$(PYTEST) -x -s $(call tests,vm)
 
@@ -105,6 +108,7 @@ clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 	@$$(test -x $(BIN)/python && echo $(BIN)/python || echo python3) -m devcluster.sweep
 	@! test -x $(BIN)/pytest || $(BIN)/python -m tests.support.runs.leftovers
 	@VM_HOST=second tests/vm/vm.sh down && tests/vm/vm.sh down
+	@tests/hosts/hosts.sh clean
 	@rm -rf build dist .hypothesis .mypy_cache .ruff_cache .import_linter_cache .grimp_cache
 	@find . -path ./.venv -prune -o -name __pycache__ -type d -print0 | xargs -0 rm -rf
 

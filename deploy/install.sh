@@ -54,6 +54,7 @@ dev=(
     gnupg=gpg                                    # signs images in tests
     openssh-sftp-server=/usr/lib/openssh/sftp-server  # a destination for backups in tests
     strace=strace                                # records disk writes for the power-loss test
+    debootstrap=debootstrap openssh-client=ssh   # for the test hosts with systemd
     "postgresql=/usr/lib/postgresql/*/bin/initdb"  # contents of the image for the tests with a database
     mariadb-server-core=/usr/sbin/mariadbd mariadb-client=mariadb-dump sqlite3=sqlite3  # for the tests of their dumps
 )
