@@ -14,6 +14,7 @@ from functools import cache
 from pathlib import Path
 
 from covey.errors import Unavailable
+from covey.io.trees import walk_tree
 from covey.io.waiting import Poll
 
 _kill_timeout_s = 15.0
@@ -33,7 +34,7 @@ class CgroupTree:
 def cgroup_trees() -> tuple[CgroupTree, ...]:
     """Return all cgroup trees that are mounted on this machine."""
     found: dict[Path, CgroupTree] = {}
-    for line in Path("/proc/self/mountinfo").read_text().splitlines():
+    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
         fields, _, rest = line.partition(" - ")
         kind, _, options = rest.split(" ", 2)
         if kind in ("cgroup", "cgroup2"):
@@ -73,8 +74,8 @@ def _folders(group: str) -> Iterator[Path]:
     """Return the directories of `group` and all its subgroups in every hierarchy, the deepest first."""
     for hierarchy in cgroup_trees():
         top = hierarchy.root / group
-        for folder, _, _ in os.walk(top, topdown=False):
-            yield Path(folder)
+        for folder in walk_tree(top, bottom_up=True):
+            yield top / folder.path
 
 
 def exists(group: str) -> bool:
@@ -125,9 +126,9 @@ def kill(group: str) -> None:
 def _thaw(group: str) -> None:
     """Let paused containers go on. On cgroup v1 a frozen process does not even die."""
     for hierarchy in cgroup_trees():
-        for folder, _, _ in os.walk(hierarchy.root / group) if "freezer" in hierarchy.controllers else ():
+        for folder in walk_tree(hierarchy.root / group) if "freezer" in hierarchy.controllers else ():
             with suppress(OSError):  # it has just been removed; if not, the caller reports its processes
-                Path(folder, "freezer.state").write_text("THAWED")
+                Path(hierarchy.root, group, folder.path, "freezer.state").write_text("THAWED")
 
 
 def remove(group: str) -> None:

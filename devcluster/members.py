@@ -74,8 +74,8 @@ def processes_of_module(paths: ClusterPaths, member: str, module: str) -> list[i
     found = dict[int, int]()  # with their parents
     for pid in sorted(processes_of_member(paths, member)):
         try:
-            words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
-            parent = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+            words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").split("\0")
+            parent = int(Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()[1])
         except (FileNotFoundError, ProcessLookupError):
             continue
         if "-m" in words[:-1] and words[words.index("-m") + 1] == module:

@@ -18,7 +18,7 @@ def _unescaped(text: str) -> str:
 def mounted_under(root: Path) -> list[Path]:
     """Return all mount points at and below `root`, in the order in which they must be unmounted."""
     points = []
-    for line in Path("/proc/self/mountinfo").read_text().splitlines():
+    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
         point = Path(_unescaped(line.split(" ")[4]))
         if point == root or root in point.parents:
             points.append(point)

@@ -3,7 +3,6 @@
 import json
 import os
 import select
-import shutil
 import signal
 import socket
 import sys
@@ -14,6 +13,7 @@ from pathlib import Path
 from covey.client.localhost import LOCALHOST_SOCKET
 from covey.errors import FailedPrecondition, Unavailable
 from covey.io import netns
+from covey.io.cleanup import clean_up
 from covey.io.process import open_pidfd
 from covey.model.node_config import CDI_SPEC_DIRS
 
@@ -123,7 +123,7 @@ def power_loss(paths: ClusterPaths, node: str) -> None:
     members.power_off(paths, node)
     slow_links.restore(paths, node)
     Fabric(paths).unplug(node)
-    shutil.rmtree(paths.run(node), ignore_errors=True)
+    clean_up(paths.run(node))
 
 
 def kill_process(paths: ClusterPaths, node: str, role: str) -> None:
@@ -178,6 +178,6 @@ def state_of(paths: ClusterPaths, node: str) -> str:
 
 def _is_paused(pid: int) -> bool:
     try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].startswith("T")
+        return Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(") ")[2].startswith("T")
     except (FileNotFoundError, ProcessLookupError):
         return False

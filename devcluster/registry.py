@@ -7,10 +7,10 @@ import shutil
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from covey.errors import Unavailable
 from covey.io import netns
+from covey.io.cleanup import temporary_directory
 
 from . import members, namespaces
 from .fabric import Fabric
@@ -62,8 +62,8 @@ def push_samples(paths: ClusterPaths) -> None:
 
 def _copy_whole(source: Path, target: Path) -> None:
     """Copy a folder so that nobody sees a part of it. If another process was first, its copy stays."""
-    with TemporaryDirectory(dir=target.parent) as scratch:
-        copied = shutil.copytree(source, Path(scratch, "copy"))
+    with temporary_directory(parent=target.parent) as scratch:
+        copied = shutil.copytree(source, scratch / "copy")  # noqa: TID251 (only our sample images)
         try:
             copied.rename(target)
         except OSError:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import netns
+from covey.io.trees import remove_tree
 
 from . import cgroups, members, namespaces
 from .paths import FABRIC, ClusterPaths
@@ -89,7 +90,7 @@ def restore(paths: ClusterPaths, member: str) -> None:
     cgroups.remove(paths.cgroup(_wire(member)))
     if detour := there.keys() & {f"near-{member}", f"far-{member}", f"via-{member}"}:
         _batch(paths, FABRIC, "ip", *(f"link del {device}" for device in detour))
-    shutil.rmtree(paths.home(_wire(member)))
+    remove_tree(paths.home(_wire(member)))
 
 
 def _has_netem(paths: ClusterPaths) -> bool:

@@ -6,7 +6,6 @@ for clusters that were only partly created.
 
 import errno
 import os
-import shutil
 import socket
 import sys
 from collections.abc import Iterator
@@ -15,6 +14,8 @@ from pathlib import Path
 
 from covey.errors import CoveyError, Unavailable
 from covey.io import netns
+from covey.io.cleanup import clean_up
+from covey.io.trees import remove_tree
 
 from . import cgroups, cluster_config, mounts
 from .paths import BASE, ClusterPaths, checkout_digest, clusters_of_checkout, image_cache
@@ -32,7 +33,7 @@ def clear(paths: ClusterPaths) -> None:
         raise Unavailable(f"{left[0]} is still mounted; unmount it before its folder can be removed")
     for entry in paths.root.glob("*"):
         if entry.is_dir():
-            shutil.rmtree(entry)
+            remove_tree(entry)
         elif entry != paths.lock:
             entry.unlink()
 
@@ -87,7 +88,7 @@ def main() -> int:
             sys.stderr.write(f"dev cluster {place.name}: {error}\n")
             return 1
         sys.stdout.write(f"removed dev cluster {place.name}\n")
-    shutil.rmtree(image_cache().parent, ignore_errors=True)
+    clean_up(image_cache().parent)
     with suppress(OSError):  # other checkouts have clusters there
         BASE.rmdir()
     return 0

@@ -56,7 +56,7 @@ def find_caller(transport: asyncio.BaseTransport | None) -> GatewayCaller:
     credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
     pid, uid, _ = _CREDENTIALS.unpack(credentials)
     try:
-        text = Path(f"/proc/{pid}/cgroup").read_text()
+        text = Path(f"/proc/{pid}/cgroup").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         text = ""  # it has ended, and left the connection to another process
     return GatewayCaller(_user_name(uid), cgroup_names(text))

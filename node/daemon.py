@@ -139,7 +139,10 @@ class Daemon:
         try:
             member = membership.load(self.state)
             if member is not None and member[1].identity.role is NodeRole.WORKER:
-                self._forget_manager()  # complete an interrupted demotion
+                try:
+                    self._forget_manager()  # complete an interrupted demotion
+                except OSError as error:
+                    log.error("cannot delete the files from this worker's time as a manager: %s", error)
             elif member is not None and host_key.is_on():
                 await self._finish_protecting(member[0].cluster_id)
             if member is not None:

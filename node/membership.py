@@ -4,7 +4,6 @@ Where its addresses come from is in `STATE/interfaces.json`, because earlier rel
 `STATE/leaving` exists while the host is leaving. It is written first and removed last.
 """
 
-import shutil
 import tempfile
 from pathlib import Path
 
@@ -15,6 +14,8 @@ from covey import limits
 from covey.errors import Corrupt
 from covey.identity import NodeIdentity, node_identity
 from covey.io import files
+from covey.io.cleanup import logged_cleanup
+from covey.io.trees import remove_tree
 from covey.model import bootstrap
 from covey.model.address import join_host_port
 from covey.model.node_config import NodeConfig
@@ -121,7 +122,8 @@ def forget(state: Path, run: Path) -> None:
     """
     node_identity.delete(identity_dir(state))
     for folder in ("manager", _ASIDE, "agent"):
-        shutil.rmtree(state / folder, ignore_errors=True)
+        with logged_cleanup(state / folder):
+            _remove_state(state / folder)
     if any(state.glob("kept/*")):
         (state / "kept").rename(tempfile.mkdtemp(prefix="kept.left-", dir=state))
     files.remove(bootstrap.path_in(state))
@@ -147,15 +149,22 @@ def forget_manager(state: Path) -> None:
     """
     for folder in (state / "manager", state / _ASIDE):
         if folder.exists():
-            shutil.rmtree(folder)
+            _remove_state(folder)
             files.sync_directory(state)
 
 
 def forget_removed_manager(state: Path) -> None:
     """Durably delete the files that a removed manager has set aside."""
     if (state / _ASIDE).exists():
-        shutil.rmtree(state / _ASIDE)
+        _remove_state(state / _ASIDE)
         files.sync_directory(state)
+
+
+def _remove_state(folder: Path) -> None:
+    """Remove a directory with keys, also if a part of it has its own disk. No container writes there."""
+    if folder.is_symlink():  # removing only the link would hide that the keys are still there
+        raise OSError(f"{folder} is a symbolic link; delete it and its target")
+    remove_tree(folder, cross_mounts=True)
 
 
 def host_config(settings: DaemonSettings) -> NodeConfig:

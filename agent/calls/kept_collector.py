@@ -70,7 +70,7 @@ class KeptCollector:
             for kept in [each for id, each in self._node.runtime.kept.containers.items() if id not in needed]:
                 try:
                     await self._discard(kept)
-                except (CoveyError, OSError, RecursionError) as error:
+                except (CoveyError, OSError) as error:
                     line = f"the files of removed container {kept.owner.id} cannot be deleted: {error}"
                     if self._failures.is_new(line):
                         log.error("%s", line)

@@ -9,24 +9,22 @@ emptied when the agent starts. The folder is that of an OCI image layout's `blob
 import asyncio
 import errno
 import hashlib
-import logging
 import os
-import shutil
 import tempfile
 import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 from covey import limits
 from covey.errors import Corrupt, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
+from covey.io.cleanup import clean_up, temporary_directory
 from covey.io.files import free_bytes, make_private_directory, sync_directory
 from covey.io.own_thread import run_to_end
 from covey.model.reference import is_digest
 
-log = logging.getLogger(__name__)
 _FREE_SOME = "see `covey system df`, and free space with `covey image rm IMAGE` or `covey system prune -a`"
 
 
@@ -46,11 +44,7 @@ class BlobStore:
         self._complete, self._partial = root / "sha256", root / "partial"
         # Two writes must not count on the same room, nor a load on what is removed.
         self._lock = threading.Lock()
-        try:
-            if self._partial.exists():
-                shutil.rmtree(self._partial)
-        except OSError as error:  # the agent has to start on a broken disk, to report it
-            log.warning("cannot empty %s: %s", self._partial, error)
+        clean_up(self._partial)
 
     def path(self, digest: str) -> Path:
         """Return the file of a blob, which may not exist."""
@@ -155,16 +149,15 @@ class BlobStore:
     def linked(self, digests: Mapping[str, str]) -> Iterator[Path]:
         """Yield a temporary folder that has blobs under these names, also if they are removed meanwhile."""
         self.require_room(0)
-        with self._disk_errors():
-            folder = tempfile.TemporaryDirectory(dir=self._partial)
-        with folder as place:
+        with ExitStack() as stack:
             with self._disk_errors():
+                place = stack.enter_context(temporary_directory(parent=self._partial))
                 for name, digest in digests.items():
                     try:
                         os.link(self.path(digest), Path(place, name))
                     except FileNotFoundError:
                         raise NotFound(f"this node does not have blob {digest}") from None
-            yield Path(place)
+            yield place
 
     def _allocate(self, file: BinaryIO, size: int) -> None:
         with self._lock:

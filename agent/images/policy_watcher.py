@@ -10,13 +10,13 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 import msgspec
 
 from covey import limits
 from covey.errors import Unavailable
 from covey.images.registry import policy_fault, policy_refusal, skopeo
+from covey.io.cleanup import temporary_directory
 from covey.io.process import run
 from covey.io.waiting import aligned_s
 from covey.model.conditions import EFFECT_RANK_LAST, SIGNATURE_POLICY
@@ -78,7 +78,7 @@ class PolicyWatcher:
 
     async def _probe(self, requirements: Sequence[Requirement]) -> tuple[NodeCondition, ...]:
         for each in requirements:
-            with TemporaryDirectory(prefix="policy-", dir=self._directory) as folder:
+            with temporary_directory(prefix="policy-", parent=self._directory) as folder:
                 for name, data in {**_IMAGE, "policy.json": msgspec.json.encode({"default": [each]})}.items():
                     await asyncio.to_thread(Path(folder, name).write_bytes, data)
                 argv = (

@@ -1,6 +1,7 @@
 """What is copied from the agent for one scrape, and the metrics made of it."""
 
 import logging
+import os
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
@@ -157,7 +158,7 @@ def _usage_families(running: Sequence[RunningTask]) -> Iterator[MetricFamily]:
 @cache
 def usage_reader() -> UsageReader:
     """Once for this process: hierarchies stay, and the list of mounts is long where there are many containers."""
-    return UsageReader(hierarchies(Path("/proc/self/mountinfo").read_text()))
+    return UsageReader(hierarchies(os.fsdecode(Path("/proc/self/mountinfo").read_bytes())))
 
 
 def _action_families(actions: ActionStats) -> Iterator[MetricFamily]:

@@ -19,6 +19,7 @@ from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.linux import is_linux
 from covey.io.rooted_paths import mount_id, open_below, open_folder_below
+from covey.io.trees import remove_tree
 
 from . import attributes
 from .compression import Decompression
@@ -113,7 +114,7 @@ class Unpacking:
             top = self._open(())
             for name in self._staged.values():
                 with suppress(OSError):
-                    _remove_tree(top, name)
+                    remove_tree(os.fsdecode(name), dir_fd=top)
             os.close(top)
         self._staged.clear()
         if self._parent[1] >= 0:
@@ -286,7 +287,7 @@ class Unpacking:
         with naming("replace", self._shown(parts)):
             _require_no_mount(parent, name)
             if was_folder:
-                _remove_tree(parent, name)
+                remove_tree(os.fsdecode(name), dir_fd=parent)
             elif entry.kind is not ArchivedKind.FILE or self._rules.exact:
                 os.unlink(name, dir_fd=parent)
         return False
@@ -409,30 +410,6 @@ def remove_below(root: int, path: bytes) -> None:
                 raise
         finally:
             os.close(parent)
-
-
-def _remove_tree(parent: int, name: bytes) -> None:
-    """Remove a file, or a folder with all in it. Before Python 3.12, `shutil.rmtree` fails on one that is deep."""
-    opened = [(parent, b"", [name])]  # folders within each other: descriptor, name, and what is left in it
-    is_folder = IsADirectoryError if is_linux() else PermissionError  # what unlink(2) says of a folder
-    try:
-        while (left := opened[-1][2]) or len(opened) > 1:
-            folder = opened[-1][0]
-            if not left:
-                os.close(folder)
-                emptied = opened.pop()[1]
-                os.rmdir(emptied, dir_fd=opened[-1][0])
-                continue
-            name = left.pop()
-            try:
-                os.unlink(name, dir_fd=folder)
-            except is_folder:
-                flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-                opened.append((os.open(name, flags, dir_fd=folder), name, []))
-                opened[-1][2].extend(map(os.fsencode, os.listdir(opened[-1][0])))
-    finally:
-        for folder, _, _ in opened[1:]:
-            os.close(folder)
 
 
 def _require_no_mount(parent: int, name: bytes) -> None:

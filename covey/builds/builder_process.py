@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import IO
 
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.io.cleanup import temporary_directory
 from covey.io.process import open_pidfd
 from covey.io.syscalls import pidfd_send_signal
 from covey.parse.build_options import is_remote
@@ -203,8 +204,8 @@ def work_folder() -> Iterator[Path]:
     """A private folder for the time of a build. It is not in /tmp, which often is memory: images are large."""
     parent = os.environ.get("TMPDIR") or "/var/tmp"  # noqa: S108
     try:
-        with _ended_by_sigterm(), tempfile.TemporaryDirectory(prefix="covey-build-", dir=parent) as path:
-            yield Path(path)
+        with _ended_by_sigterm(), temporary_directory(prefix="covey-build-", parent=parent) as path:
+            yield path
     except BrokenPipeError:
         raise
     except OSError as error:

@@ -113,6 +113,20 @@ class ContextCopy:
 
     def _find(self, folder: str, parts: Sequence[str], links: int) -> Iterator[str]:
         """Yield what `parts` mean in a folder. Without any, that is all in it, and links are not followed."""
+        levels = [self._find_in(folder, parts, links)]
+        while levels:
+            found = next(levels[-1], None)
+            if found is None:
+                levels.pop()
+            elif isinstance(found, str):
+                yield found
+            else:
+                levels.append(self._find_in(*found))
+
+    def _find_in(
+        self, folder: str, parts: Sequence[str], links: int
+    ) -> Iterator[str | tuple[str, Sequence[str], int]]:
+        """Yield the matches in one folder and, instead of recursing, the arguments for further folders."""
         for name in sorted(os.listdir(self.original / folder)):
             if parts and name != parts[0] and not fnmatchcase(name, parts[0].replace("[^", "[!")):
                 continue
@@ -124,10 +138,10 @@ class ContextCopy:
                 yield path
             if stat.S_ISDIR(status.st_mode):
                 if not any(each.ignores_all_in(path) for each in self.rules):
-                    yield from self._find(path, parts[1:], links)
+                    yield path, parts[1:], links
             elif stat.S_ISLNK(status.st_mode) and is_kept and parts and links:
                 target = posixpath.join("/", folder, os.readlink(self.original / path), *parts[1:])
-                yield from self._find("", _parts(target), links - 1)
+                yield "", _parts(target), links - 1
 
     def _copy(self, path: str) -> None:
         if path in self._folders or path in self._files:

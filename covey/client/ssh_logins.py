@@ -9,9 +9,9 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from covey import limits
+from covey.io.cleanup import temporary_directory
 
 from .remote_address import RemoteAddress
 
@@ -28,8 +28,8 @@ _failed_at_s = dict[RemoteAddress, float]()
 def one_login_per_host() -> Iterator[None]:
     """Keep each connection for the block. If this process is killed, they end after `limits.ssh_idle_timeout_s`."""
     # Not in $TMPDIR: the path of a socket has at most 104 bytes, and ssh takes 58 of them.
-    with TemporaryDirectory(prefix="covey-ssh-", dir="/tmp") as folder:
-        _folders.append(Path(folder))
+    with temporary_directory(prefix="covey-ssh-", parent="/tmp") as folder:  # noqa: S108
+        _folders.append(folder)
         try:
             yield
         finally:

@@ -16,10 +16,11 @@ from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory, gettempdirb
+from tempfile import gettempdirb
 
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.cleanup import temporary_directory
 from covey.io.waiting import cancel_and_wait, within
 
 from .host import DEFAULT_HOST
@@ -164,8 +165,8 @@ async def _tunnel(address: RemoteAddress, process: str, *, sudo: bool) -> AsyncI
             joined.append(asyncio.create_task(join_streams((reader, writer), far)))
 
         fits = len(gettempdirb()) <= _SOCKET_PARENT_BYTES_MAX
-        with TemporaryDirectory(prefix="covey-ssh-", dir=None if fits else "/tmp") as directory:  # noqa: S108
-            path = Path(directory) / "socket"
+        with temporary_directory(prefix="covey-ssh-", parent=None if fits else "/tmp") as directory:  # noqa: S108
+            path = directory / "socket"
             server = await asyncio.start_unix_server(accept, path)
             try:
                 yield path

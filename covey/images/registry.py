@@ -16,7 +16,6 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from tempfile import TemporaryDirectory
 from typing import NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
@@ -31,6 +30,7 @@ from covey.errors import (
     Unauthenticated,
     Unavailable,
 )
+from covey.io.cleanup import temporary_directory
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.syscalls import memfd_create
 from covey.model import platforms
@@ -136,9 +136,9 @@ def _certificate_directory(registry: str, file: str) -> Iterator[str]:
         raise Unavailable(
             f"registry {registry}: its CA file {file} cannot be read ({error.strerror}); see registry-ca in coveyd.toml"
         ) from error
-    with TemporaryDirectory(prefix="covey-ca-") as directory:
+    with temporary_directory(prefix="covey-ca-") as directory:
         os.symlink(file, f"{directory}/ca.crt")
-        yield directory
+        yield str(directory)
 
 
 class ResolvedImage(NamedTuple):

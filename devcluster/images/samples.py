@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from covey.errors import Unavailable
+from covey.io.cleanup import clean_up
 
 from . import oci_layout
 
@@ -138,7 +139,7 @@ def write_all(folder: Path) -> None:
         stamp, current = folder / "stamp", _stamp()
         if stamp.exists() and stamp.read_text() == current:
             return
-        shutil.rmtree(folder, ignore_errors=True)
+        clean_up(folder)
         for sample in samples():
             oci_layout.write(sample.image, folder / sample.folder, sample.tag, compression=1)
         stamp.write_text(current)

@@ -5,11 +5,11 @@ Its limits hold for its two children together: `builder`, and `step`, which the 
 """
 
 import os
-from contextlib import suppress
 from pathlib import Path
 
 from covey import limits
 from covey.errors import FailedPrecondition
+from covey.io.trees import remove_folders
 from covey.model.node_config import NodeConfig
 
 _CONTROLLERS = ("cpu", "memory")
@@ -71,8 +71,5 @@ class BuildCgroup:
     def remove(self) -> bool:
         """Remove it, and return whether it is gone. It is not while it has processes."""
         tops = [each / self._name for each in ([self._root] if self._is_v2 else self._root.iterdir())]
-        for top in tops:
-            for folder, _, _ in os.walk(top, topdown=False):
-                with suppress(OSError):
-                    os.rmdir(folder)
-        return not any(each.exists() for each in tops)
+        left = [top for top in tops if not remove_folders(top)]
+        return not left

@@ -1,12 +1,14 @@
 """Unpacks the context that a client has sent. Nothing in it may lead to a file of this host."""
 
 import os
+import stat
 from contextlib import closing
 from pathlib import Path
 from typing import IO
 
 from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import InvalidArgument
+from covey.io.trees import walk_tree
 
 _PIECE_BYTES = 1024 * 1024
 
@@ -22,11 +24,12 @@ def unpack_context(archive: IO[bytes], folder: Path, dockerfile: str) -> Path:
             unpacking.finish()
     finally:
         os.close(root)
-    for path in (Path(parent, name) for parent, _, names in os.walk(folder) for name in names):
-        if not path.is_symlink() and (path.is_block_device() or path.is_char_device()):
-            raise InvalidArgument(
-                f"{path.relative_to(folder)} in the build context is a device; name it in .dockerignore"
-            )
+    for each in walk_tree(folder):
+        for name in each.files:
+            if stat.S_IFMT(os.lstat(name, dir_fd=each.fd).st_mode) in (stat.S_IFBLK, stat.S_IFCHR):
+                raise InvalidArgument(
+                    f"{Path(each.path, name)} in the build context is a device; name it in .dockerignore"
+                )
     return _find_dockerfile(folder, dockerfile.lstrip("/") or "Dockerfile")
 
 

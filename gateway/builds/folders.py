@@ -10,6 +10,7 @@ from pathlib import Path
 
 from covey import limits
 from covey.errors import FailedPrecondition
+from covey.io.cleanup import clean_up, remove_or_move
 from covey.model.quantity import data_size
 
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -25,6 +26,7 @@ class BuildFolders:
     def __init__(self, state: Path) -> None:
         self.root = state / "builds"
         self.cache, self.work = self.root / "cache", self.root / "work"
+        self._leftovers = self.root / "leftovers"
 
     def check_room(self) -> None:
         """Raise `DiskShort` unless a build may write more."""
@@ -69,10 +71,11 @@ class BuildFolders:
         for each in list(self.cache.glob("tmp/*")):
             if not each.name.startswith("buildah-cache"):
                 each.rename(self.work / f"tmp-{each.name}")
-        shutil.rmtree(self.work)
+        remove_or_move(self.work, self._leftovers)
 
     def remove_cache(self) -> None:
         """Remove everything. The caller has the lock. A crash leaves no half of a cache for the next build."""
+        clean_up(self._leftovers)
         self.remove_work()
         with suppress(FileNotFoundError):
-            shutil.rmtree(self.cache.rename(self.work))
+            remove_or_move(self.cache.rename(self.work), self._leftovers)

@@ -8,6 +8,7 @@ The agent ends a server of another release in the same way (`feed_client.py`).
 
 import logging
 import os
+import re
 import signal
 import socket
 import struct
@@ -98,7 +99,8 @@ def _listener(path: Path) -> int:
 
 def _inodes(path: Path) -> Iterator[str]:
     """The inodes of the listening sockets at a path."""
-    for line in Path("/proc/net/unix").read_text().splitlines()[1:]:
-        _, _, _, flags, _, _, inode, *bound = line.split(maxsplit=7)
-        if bound == [str(path)] and int(flags, 16) & _LISTENS:
-            yield inode
+    # The names of other programs' sockets may have any bytes, also line breaks.
+    line = rb"(?m)^\w+: \w+ \w+ ([0-9A-F]+) \w+ \w+ +(\d+) " + re.escape(bytes(path)) + b"$"
+    for flags, inode in re.findall(line, Path("/proc/net/unix").read_bytes()):
+        if int(flags, 16) & _LISTENS:
+            yield inode.decode()

@@ -2,12 +2,11 @@
 
 # shell: looks at the files and locks of a running skopeo
 
-import os
 import time
-from contextlib import suppress
 from pathlib import Path
 
 from covey import limits
+from covey.io.trees import tree_size
 
 
 class PullProgress:
@@ -24,21 +23,11 @@ class PullProgress:
         skopeo holds the store's lock while it unpacks a layer, and waits for it while another pull does. Either may take
         minutes, through no fault of the registry.
         """
-        size = downloaded_bytes(self._directory)
+        size = tree_size(self._directory)
         if size != self._bytes:
             self._bytes, self._changed_s = size, time.monotonic()
             return True
         return time.monotonic() - self._changed_s < limits.image_unpack_timeout_s and _is_at_a_lock(pid)
-
-
-def downloaded_bytes(directory: Path) -> int:
-    """The size of all files below a directory."""
-    total = 0
-    for folder, _, names in os.walk(directory):
-        for name in names:
-            with suppress(FileNotFoundError):  # skopeo has just finished
-                total += Path(folder, name).stat().st_size
-    return total
 
 
 def _is_at_a_lock(pid: int) -> bool:

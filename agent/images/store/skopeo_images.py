@@ -6,7 +6,6 @@ import asyncio
 import hashlib
 import logging
 import os
-import shutil
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from collections.abc import Set as AbstractSet
 from functools import partial
@@ -26,6 +25,7 @@ from covey.images.registry import (
     timeout_error,
 )
 from covey.io.architecture import architecture
+from covey.io.cleanup import clean_up
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.reserved_room import keep_ballast
 from covey.io.waiting import cancel_and_wait
@@ -82,7 +82,7 @@ class SkopeoImages:
 
     async def open(self) -> None:
         """Remove what the previous agent was downloading when it was killed."""
-        await _remove_downloads(self._downloads)
+        await asyncio.to_thread(clean_up, self._downloads)
 
     async def close(self) -> None:
         """Cancel pulls that are under way, which removes their downloads."""
@@ -296,7 +296,7 @@ class SkopeoImages:
                     argv, timeout_s=limits.image_pull_stall_s, advances=PullProgress(folder).advances
                 )
             finally:
-                await _remove_downloads(folder)
+                await asyncio.to_thread(clean_up, folder)
         except (OSError, ProcessTimeout) as error:  # on a full disk, skopeo would have said the same
             return ProcessResult(1, b"", str(error).encode())
 
@@ -330,7 +330,7 @@ class SkopeoImages:
         except ProcessTimeout as error:
             raise timeout_error(source, error, stall_s) from error
         finally:
-            await _remove_downloads(downloads)
+            await asyncio.to_thread(clean_up, downloads)
 
     def _command(
         self, source: Reference | Path, demand: PolicyDemand, downloads: Path, options: Sequence[str]
@@ -402,15 +402,6 @@ def _index_digest(root: Path) -> bytes:
     except OSError:  # then the store's own program is asked, and reports what is wrong
         return b""
     return hashlib.sha256(b"".join(lists)).digest()
-
-
-async def _remove_downloads(directory: Path) -> None:
-    try:
-        await asyncio.to_thread(shutil.rmtree, directory)
-    except FileNotFoundError:
-        pass
-    except OSError as error:  # the next agent tries again
-        _log.warning("the downloads in %s cannot be removed: %s", directory, error)
 
 
 def _has_all_layers(image: LocalImage) -> bool:

@@ -151,5 +151,5 @@ def _program_of(inode: str) -> str:
     """The process that has a socket. The kernel's own sockets (VXLAN's) belong to none, and can be shared."""
     if pid := process_with_socket({f"socket:[{inode}]"}):
         with suppress(OSError):  # it ended while we looked
-            return f"{Path(f'/proc/{pid}/comm').read_text().strip()} (pid {pid})"
+            return f"{Path(f'/proc/{pid}/comm').read_text(errors='replace').strip()} (pid {pid})"
     return ""

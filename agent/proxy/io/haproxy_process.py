@@ -8,7 +8,6 @@ which names the node's run directory.
 import asyncio
 import os
 import pwd
-import shutil
 import signal
 from collections.abc import Iterator
 from contextlib import suppress
@@ -17,6 +16,7 @@ from pathlib import Path
 from agent.network.io.port_reservations import port_owner
 from covey.errors import Unavailable
 from covey.io import process
+from covey.io.cleanup import clean_up
 from covey.io.syscalls import pidfd_send_signal
 from covey.model import conditions
 from covey.model.objects import NodeCondition
@@ -125,7 +125,7 @@ class HaproxyProcess:
             raise Unavailable(f"HAProxy has not ended {PROXY_KILL_S:g} s after SIGKILL")
         self.socket.unlink(missing_ok=True)
         if ended and self.was_started:
-            shutil.rmtree(self._directory)
+            clean_up(self._directory)
 
 
 def failed(cause: str) -> ProxyFault:

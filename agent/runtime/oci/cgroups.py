@@ -8,13 +8,15 @@ everything below the parent kills all containers of the node (cgroups(7); kernel
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from signal import SIGKILL
 
 from msgspec import Struct
+
+from covey.io.trees import remove_folders, walk_tree
 
 
 class CgroupLayout(StrEnum):
@@ -136,9 +138,13 @@ def parent_of(cgroup: str) -> str:
 def processes(trees: Sequence[CgroupHierarchy], path: str) -> set[int]:
     """The pids in cgroup `path` and below, in any hierarchy."""
     pids: set[int] = set()
-    for folder in _folders(trees, path):
-        with suppress(OSError):
-            pids.update(int(pid) for pid in (folder / "cgroup.procs").read_text().split())
+    for tree in trees:
+        for folder in walk_tree(_place(tree, path)):
+            with (
+                suppress(OSError),
+                open(os.open("cgroup.procs", os.O_RDONLY, dir_fd=folder.fd), "rb") as file,
+            ):
+                pids.update(map(int, file.read().split()))
     return pids
 
 
@@ -170,15 +176,8 @@ def kill_processes(pids: Iterable[int]) -> None:
 
 def remove(trees: Sequence[CgroupHierarchy], path: str) -> list[str]:
     """Remove the empty cgroup `path` and what is below it; returns what is still in use."""
-    left: list[str] = []
-    for folder in _folders(trees, path):
-        try:
-            folder.rmdir()
-        except FileNotFoundError:
-            continue
-        except OSError:
-            left.append(str(folder))
-    return left
+    tops = [_place(tree, path) for tree in trees]
+    return [str(top) for top in tops if not remove_folders(top)]
 
 
 def join(trees: Sequence[CgroupHierarchy], path: str, pid: int) -> None:
@@ -289,15 +288,6 @@ def pids_limit_reached(trees: Sequence[CgroupHierarchy], path: str, spare: int =
             if int((_place(tree, path) / "pids.current").read_text()) + spare >= most:
                 return most
     return 0
-
-
-def _folders(trees: Sequence[CgroupHierarchy], path: str) -> Iterator[Path]:
-    """The directories of `path` and below in all hierarchies, children before their parents."""
-    for tree in trees:
-        top = _place(tree, path)
-        if top.is_dir():
-            for folder, _, _ in os.walk(top, topdown=False):
-                yield Path(folder)
 
 
 def _place(tree: CgroupHierarchy, path: str) -> Path:

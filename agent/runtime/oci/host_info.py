@@ -1,5 +1,6 @@
 """Facts about this host, found out once: the cgroup layout, and which limits can be set."""
 
+import os
 import platform
 import resource
 from pathlib import Path
@@ -53,7 +54,7 @@ class HostInfo(Struct, frozen=True):
 
 def probe_host() -> HostInfo:
     """Find out the facts about this host. Raises `Unavailable` if it has no cgroups."""
-    trees = hierarchies(Path("/proc/self/mountinfo").read_text())
+    trees = hierarchies(os.fsdecode(Path("/proc/self/mountinfo").read_bytes()))
     if not trees:
         raise Unavailable("no cgroup hierarchy is mounted on this node; mount /sys/fs/cgroup")
     found = layout(trees)
@@ -106,7 +107,7 @@ def process_start(pid: int) -> int:
     Together with the boot id it tells whether a pid still means the same process (proc(5), field 22 of /proc/PID/stat).
     """
     try:
-        stat = Path(f"/proc/{pid}/stat").read_text()
+        stat = Path(f"/proc/{pid}/stat").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         return 0
     fields = stat.rpartition(")")[2].split()

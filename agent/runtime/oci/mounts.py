@@ -13,10 +13,10 @@ import ctypes
 import errno
 import os
 import re
-import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from covey.io.cleanup import clean_up
 from covey.model.volumes import is_shared
 
 _CLONE_FS = 0x200
@@ -39,7 +39,7 @@ def mount_overlay(
     It makes the directory `links` for links to the layers. From then on, this thread has a working directory and a umask
     of its own; both stay as they are.
     """
-    shutil.rmtree(work, ignore_errors=True)  # the kernel refuses one that a volatile mount has used
+    clean_up(work)  # the kernel refuses one that a volatile mount has used
     work.mkdir(mode=0o700, exist_ok=True)
     names = link_layers(layers, links)
     home = os.open(".", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -113,7 +113,7 @@ def unmount(target: Path) -> None:
 
 def mount_table() -> Iterator[tuple[str, str]]:
     """Yield each mount point with the options of its file system, from /proc/self/mountinfo (proc(5))."""
-    for line in Path("/proc/self/mountinfo").read_text().splitlines():
+    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
         fields = line.split(" ")
         yield unescape(fields[4]), fields[-1]
 

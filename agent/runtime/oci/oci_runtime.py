@@ -5,7 +5,6 @@
 import asyncio
 import logging
 import os
-import shutil
 import signal as signals
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, suppress
@@ -31,6 +30,7 @@ from agent.runtime.runtime import (
 )
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.io.cleanup import clean_up, logged_cleanup
 from covey.io.syscalls import pidfd_send_signal
 from covey.io.waiting import cancel_and_wait, outlast
 from covey.model.specs import Resources
@@ -123,8 +123,9 @@ class OciRuntime:
         by_systemd = self._preparation.by_systemd
         self._programs = OciPrograms(self._host.layout, self._runtime_root, by_systemd=by_systemd)
         self._executor = Executor(self._host, self._programs, self._run_to_completion, self._place_conmon)
+        left = state_dir / "leftovers"
         self._traces = TraceRemover(
-            self._host, self._runtime_root, self._programs, self._memory_files, self._volume_mounts
+            self._host, self._runtime_root, self._programs, self._memory_files, self._volume_mounts, left
         )
         self.kept = KeptStore(state_dir / "kept", self._handles, self.volumes)
 
@@ -141,12 +142,15 @@ class OciRuntime:
         inside = any(cgroups.is_below(path, self._cgroup_parent) for path in cgroups.own_cgroups())
         self._conmon_moves = not inside and not self._preparation.by_systemd
         await self._log_host()
+        await asyncio.to_thread(clean_up, self._traces.leftovers)
         await self.kept.open()
         directories = sorted(each for each in self._containers_dir.iterdir() if each.is_dir())
-        self._memory_files.remove_all_but(each.name for each in directories)
+        with logged_cleanup("the secrets of removed containers"):
+            self._memory_files.remove_all_but(each.name for each in directories)
         for directory in directories:
             await self._take_over(Bundle(directory))
-        await asyncio.to_thread(self._volume_mounts.release_others, self._handles)
+        with logged_cleanup("the mounts of removed containers"):
+            await asyncio.to_thread(self._volume_mounts.release_others, self._handles)
         await self.volumes.open()
         self._log_keeper = asyncio.create_task(rotate_logs(self._running, reopen_log))
 
@@ -444,9 +448,8 @@ class OciRuntime:
             if not existed:
                 self._volume_mounts.release(container.id)
                 self._memory_files.remove(bundle.id)
-                with suppress(FileNotFoundError):
-                    unmount(bundle.rootfs)
-                    shutil.rmtree(bundle.directory)
+                unmount(bundle.rootfs)
+                clean_up(bundle.directory)
             raise
 
     def _place_conmon(self, pid: int) -> None:
@@ -509,7 +512,7 @@ class OciRuntime:
         try:
             if not handle.is_paused:
                 await self._executor.sweep(bundle, cgroup)
-        except Unavailable as error:  # tried again before the next command
+        except (Unavailable, OSError) as error:  # tried again before the next command
             _log.warning("container %s: %s", bundle.id, error)
         if handle.pidfd < 0:  # it has ended: have its exit ready for the first `list`
             await asyncio.wait([handle.exit])

@@ -10,6 +10,7 @@ A volume's `data` may be yet to be made. Then there is a file `unfilled` beside 
 import errno
 import os
 import shutil
+import stat
 import threading
 from collections import defaultdict
 from pathlib import Path
@@ -18,6 +19,7 @@ import msgspec
 
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.files import write_atomic
+from covey.io.trees import remove_tree, walk_tree
 from covey.model.volumes import is_volume_name
 
 from .open_in_root import directory_in_root
@@ -68,7 +70,7 @@ class Volumes:
             if source is None or any(mounted.iterdir()):
                 return
             try:
-                _copy_tree(source, mounted, {})
+                _copy_tree(source, mounted)
             except OSError as error:
                 if error.errno not in (errno.EPERM, errno.EACCES, errno.EROFS):
                     raise
@@ -108,13 +110,13 @@ class Volumes:
         if data.exists() and (not copy or any(data.iterdir())):
             return
         fresh = data.with_name("filling")
-        shutil.rmtree(fresh, ignore_errors=True)
+        remove_tree(fresh)
         with directory_in_root(rootfs, target) as source:
             if source is None and data.exists():
                 return
             fresh.mkdir(mode=0o755)
             if copy and source is not None:
-                _copy_tree(source, fresh, {})
+                _copy_tree(source, fresh)
         self._note_filled(name, fresh)
         if not data.exists():
             fresh.rename(data)
@@ -138,30 +140,31 @@ def _stamp(entry: os.DirEntry[str]) -> tuple[bytes, int]:
     return os.fsencode(entry.name), entry.stat(follow_symlinks=False).st_mtime_ns
 
 
-def _copy_tree(source: Path, target: Path, links: dict[tuple[int, int], Path]) -> None:
+def _copy_tree(source: Path, target: Path) -> None:
     """Copy a directory's content, and the directory's own owner, mode and times. Symbolic links are not followed.
 
-    `links` remembers hard links, so that they stay one file. Sockets and devices are left out.
+    Hard links stay one file. Sockets, FIFOs and devices are left out.
     """
-    with os.scandir(source) as entries:
-        for entry in entries:
-            status = entry.stat(follow_symlinks=False)
-            copy = target / entry.name
-            known = links.get((status.st_dev, status.st_ino)) if status.st_nlink > 1 else None
-            if entry.is_symlink():
-                copy.symlink_to(os.readlink(entry.path))
+    links, folders = dict[tuple[int, int], Path](), list[tuple[os.stat_result, str]]()
+    for folder in walk_tree(f"{source}/."):  # through the link /proc/self/fd/N, if that is what `source` is
+        path = folder.path
+        folders.append((folder.status, path))
+        for name in folder.folders:
+            (target / path / name).mkdir()
+        for name in folder.files:
+            original, copy = source / path / name, target / path / name
+            status = original.lstat()
+            if stat.S_ISLNK(status.st_mode):
+                copy.symlink_to(os.readlink(original))
                 os.chown(copy, status.st_uid, status.st_gid, follow_symlinks=False)
-            elif entry.is_dir(follow_symlinks=False):
-                copy.mkdir()
-                _copy_tree(Path(entry.path), copy, links)
-            elif entry.is_file(follow_symlinks=False) and known:
+            elif status.st_nlink > 1 and (known := links.get((status.st_dev, status.st_ino))):
                 os.link(known, copy)
-            elif entry.is_file(follow_symlinks=False):
-                shutil.copyfile(entry.path, copy)
-                _copy_owner(status, Path(entry.path), copy)
+            elif stat.S_ISREG(status.st_mode):
+                shutil.copyfile(original, copy)
+                _copy_owner(status, original, copy)
                 links[status.st_dev, status.st_ino] = copy
-    # Through the link /proc/self/fd/N, if that is what `source` is.
-    _copy_owner(os.stat(source), source, target)
+    for status, path in reversed(folders):
+        _copy_owner(status, source / path, target / path)
 
 
 def _copy_owner(status: os.stat_result, source: Path, copy: Path) -> None:

@@ -149,7 +149,7 @@ class WireGuardGo:
             with _connected(name) as channel:
                 credentials = channel.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
             pid: int = _CREDENTIALS.unpack(credentials)[0]
-            return pid if Path(f"/proc/{pid}/comm").read_text().strip() == PROGRAM else None
+            return pid if Path(f"/proc/{pid}/comm").read_text(errors="replace").strip() == PROGRAM else None
         except OSError:
             return None
 

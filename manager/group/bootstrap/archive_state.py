@@ -1,9 +1,9 @@
 """Moves the state of a removed member out of the way, so that its node can join again under a new id."""
 
-import shutil
 from pathlib import Path
 
 from covey.io import files
+from covey.io.cleanup import clean_up
 
 
 def archive_state(state: Path) -> Path:
@@ -13,7 +13,7 @@ def archive_state(state: Path) -> Path:
     kept until the next time, or until the node leaves, in case somebody needs it. The disk must be closed.
     """
     kept, aside = state / "manager", state / "manager.removed"
-    shutil.rmtree(aside, ignore_errors=True)
+    clean_up(aside)
     kept.rename(aside)
     files.sync_directory(state)
     return aside

@@ -5,12 +5,12 @@ copied entry by entry into a new file, which has no free pages with deleted entr
 newest. The copy is made in `rekey.tmp`. It counts once that is renamed to `rekey`; its files then replace the old ones.
 """
 
-import shutil
 from itertools import islice
 from pathlib import Path
 
 from covey.io import host_key
 from covey.io.files import sync_directory
+from covey.io.trees import remove_tree
 
 from ..entry import SnapshotMark
 from .database import probe
@@ -97,5 +97,5 @@ def _move_in(source: Path, directory: Path) -> None:
 
 def _remove_tree(path: Path) -> None:
     if path.exists():
-        shutil.rmtree(path)
+        remove_tree(path)
         sync_directory(path.parent)

@@ -17,10 +17,11 @@ from threading import Event, Thread
 
 import pytest
 
-from agent.images.store.pull_progress import PullProgress, downloaded_bytes
+from agent.images.store.pull_progress import PullProgress
 from agent.images.store.skopeo_images import SkopeoImages
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
+from covey.io.trees import tree_size
 from covey.model.registries import RegistrySettings
 from tests.support.waiting import wait_until_async
 
@@ -111,9 +112,7 @@ def test_downloads_are_on_the_disk_of_the_images_and_none_stays(tmp_path: Path) 
 
     async def cancelled(address: str) -> None:
         pull = asyncio.create_task(store.ensure(f"{address}/web:1"))
-        await wait_until_async(
-            "half a layer", lambda: any(downloaded_bytes(each) for each in downloads(tmp_path))
-        )
+        await wait_until_async("half a layer", lambda: any(tree_size(each) for each in downloads(tmp_path)))
         await store.close()
         await asyncio.wait([pull])
 

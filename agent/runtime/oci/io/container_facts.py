@@ -4,7 +4,6 @@ The files say when: the OCI specification is written once, when the container is
 container has started; and conmon writes the exit code when it has ended. So this works for containers of any age.
 """
 
-import os
 import stat
 from collections.abc import Sequence
 from functools import lru_cache
@@ -17,6 +16,7 @@ from msgspec.structs import replace
 from agent.runtime.oci.bundle import Bundle, ContainerNotes, RecordedPhase
 from agent.runtime.oci.spec import INIT_TARGET
 from agent.runtime.runtime import ContainerFacts, MountedPath
+from covey.io.trees import tree_size
 
 
 class _User(Struct, frozen=True):
@@ -87,7 +87,7 @@ def facts_of(spec: StoredSpecification, notes: ContainerNotes, upper: Path | Non
     """Describe a container, without times. With its `upper` layer, sizes are measured, which blocks."""
     process = spec.process
     args = process.args[2:] if process.args[:1] == (INIT_TARGET,) else process.args
-    written = _size(upper) if upper else 0
+    written = tree_size(upper) if upper else 0
     return ContainerFacts(
         args=args,
         env=process.env,
@@ -124,25 +124,4 @@ def _written_ns(path: Path) -> int:
 @lru_cache(maxsize=4096)
 def _layer_size(path: str) -> int:
     """The size of a layer of an image, which never changes."""
-    return _size(Path(path))
-
-
-def _size(directory: Path) -> int:
-    """The size of the files below a directory, as Docker counts it. Those that vanish meanwhile are left out."""
-    total, seen, waiting = 0, set[int](), [os.fspath(directory)]
-    while waiting:
-        try:
-            entries = list(os.scandir(waiting.pop()))
-        except (FileNotFoundError, NotADirectoryError):
-            continue
-        for entry in entries:
-            try:
-                status = entry.stat(follow_symlinks=False)
-            except FileNotFoundError:
-                continue
-            if entry.is_dir(follow_symlinks=False):
-                waiting.append(entry.path)
-            elif status.st_nlink == 1 or status.st_ino not in seen:
-                seen.add(status.st_ino)
-                total += status.st_size
-    return total
+    return tree_size(Path(path))

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from agent.runtime.oci.bundle import Bundle, ContainerRecord
 from covey import limits
+from covey.io.cleanup import clean_up
 
 
 def kept_logs(directory: Path) -> dict[str, Path]:
@@ -22,7 +23,7 @@ def keep_log(directory: Path, bundle: Bundle, record: ContainerRecord) -> None:
     if not files or bundle.id in kept_logs(directory):
         return
     fresh = directory / f".{bundle.id}"
-    shutil.rmtree(fresh, ignore_errors=True)
+    clean_up(fresh)
     fresh.mkdir(parents=True)
     for each in files.values():
         _link(each, fresh / each.name)
@@ -44,6 +45,6 @@ def _trim(directory: Path, bytes_max: int) -> None:
     newer_bytes = 0
     for number, log in enumerate(reversed(kept_logs(directory).values())):
         if number >= limits.one_off_logs_max or 0 < bytes_max <= newer_bytes:
-            shutil.rmtree(log.parent)
+            clean_up(log.parent)
         else:
             newer_bytes += sum(each.stat().st_size for each in log.parent.iterdir())

@@ -8,7 +8,6 @@ has ended, and at the latest before it is removed or the next one is created.
 import asyncio
 import errno
 import logging
-import shutil
 import tempfile
 import time
 from collections import defaultdict
@@ -26,8 +25,10 @@ from agent.runtime.oci.container_handle import ContainerHandle
 from agent.runtime.runtime import Container, ContainerFacts, ContainerRun, FileChange, KeptContainer, Owner
 from covey import limits
 from covey.errors import NotFound, Unavailable
+from covey.io.cleanup import clean_up
 from covey.io.files import sync_directory, write_atomic
 from covey.io.process import run
+from covey.io.trees import remove_tree
 from covey.model.one_offs import anonymous_volume_name
 from covey.model.volumes import ANONYMOUS_LABEL
 
@@ -69,7 +70,7 @@ class KeptStore:
         self._directory.mkdir(exist_ok=True, mode=0o700)
         for each in sorted(self._directory.iterdir()):
             if each.name.startswith("."):
-                await asyncio.to_thread(shutil.rmtree, each, ignore_errors=True)
+                await asyncio.to_thread(clean_up, each)
                 continue
             try:
                 self._put(msgspec.json.decode((each / _FILE).read_bytes(), type=_KeptRecord))
@@ -206,7 +207,7 @@ class KeptStore:
             data = await self._anonymous_volume(name)
             await _move(data, left / name)
             if data.exists():  # it was copied
-                await asyncio.to_thread(shutil.rmtree, data)
+                await asyncio.to_thread(remove_tree, data)
             data.mkdir()
         await _move(upper, Bundle(left).upper)  # last, so that an agent that is killed here begins again
 
@@ -313,7 +314,7 @@ class KeptStore:
             by_owner.pop(owner_id, None)
         gone(owner_id)
         if hidden.exists() and not set_aside:
-            await asyncio.to_thread(shutil.rmtree, hidden)
+            await asyncio.to_thread(remove_tree, hidden)
 
 
 def _write(directory: Path, record: _KeptRecord) -> None:
@@ -333,7 +334,7 @@ async def _move(source: Path, target: Path) -> None:
         if error.errno != errno.EXDEV:
             raise
         copy = target.with_name("copying")
-        await asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True)
+        await asyncio.to_thread(remove_tree, copy)
         for argv in (["cp", "--archive", str(source), str(copy)], ["sync", "--file-system", str(copy)]):
             if (done := await run(argv, timeout_s=_COPY_TIMEOUT_S)).code:
                 raise Unavailable(f"{source} cannot be copied to {target}: {done.stderr_tail}") from None

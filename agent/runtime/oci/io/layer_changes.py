@@ -4,6 +4,7 @@ overlayfs marks a deleted file by a character device with the number 0, and a di
 extended attribute (kernel `Documentation/filesystems/overlayfs.rst`). No symbolic link is followed.
 """
 
+import errno
 import os
 import stat
 from collections.abc import Iterator, Sequence
@@ -12,9 +13,12 @@ from pathlib import Path
 
 from agent.runtime.oci.spec import INIT_TARGET
 from agent.runtime.runtime import ChangeKind, FileChange
+from covey.errors import FailedPrecondition
+from covey.io.trees import walk_tree
 
 # What the OCI runtime makes to mount something on it.
 _MOUNT_POINTS = {"/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf", INIT_TARGET}
+_PATH_BYTES_MAX = 4095  # without a limit, the list would grow with the square of the depth
 
 
 def layer_changes(upper: Path, layers: Sequence[str]) -> list[FileChange]:
@@ -29,8 +33,10 @@ def layer_changes(upper: Path, layers: Sequence[str]) -> list[FileChange]:
 def _walk(upper: Path, layers: Sequence[str]) -> Iterator[FileChange]:
     # For each directory: those of the image that have its path, and whether a parent hides their files.
     waiting = {"": (layers, False)}
-    for place, folders, files, fd in os.fwalk(upper):
-        path = str(place).removeprefix(str(upper))
+    for folder in walk_tree(upper):
+        path, folders, files, fd = f"/{folder.path}".rstrip("/"), folder.folders, folder.files, folder.fd
+        if len(os.fsencode(path)) > _PATH_BYTES_MAX:
+            raise _too_long(path)
         below, hidden = waiting.pop(path)
         hidden = hidden or _is_opaque(fd)
         for name in (*folders, *files):
@@ -47,6 +53,13 @@ def _walk(upper: Path, layers: Sequence[str]) -> Iterator[FileChange]:
                     yield FileChange(f"{path}/{name}", ChangeKind.DELETED)
 
 
+def _too_long(path: str) -> FailedPrecondition:
+    return FailedPrecondition(
+        f"cannot list the changes: the path {path[:200]!r}... is longer than {_PATH_BYTES_MAX} bytes; "
+        "move or remove that directory"
+    )
+
+
 def _look_up(name: str, directories: Sequence[str]) -> list[str] | None:
     """Return the directories that make up an entry of these: none for a file, and None if there is no such entry."""
     found = list[str]()
@@ -55,6 +68,10 @@ def _look_up(name: str, directories: Sequence[str]) -> list[str] | None:
             status = os.lstat(path)
         except FileNotFoundError:
             continue
+        except OSError as error:
+            if error.errno == errno.ENAMETOOLONG:
+                raise _too_long(path) from None
+            raise
         if not stat.S_ISDIR(status.st_mode):
             return found or (None if _is_whiteout(status) else [])
         found.append(path)

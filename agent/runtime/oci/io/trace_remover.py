@@ -1,7 +1,6 @@
 """Removes every trace of a container from the host: processes, cgroups, mounts and files."""
 
 import asyncio
-import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +11,7 @@ from agent.runtime.oci.host_info import HostInfo
 from agent.runtime.oci.memory_files import MemoryFiles
 from agent.runtime.oci.mounts import unmount
 from covey.errors import Unavailable
+from covey.io.cleanup import clean_up, remove_or_move
 
 from .programs import OciPrograms
 from .volume_mounts import VolumeMounts
@@ -29,6 +29,7 @@ class TraceRemover:
     programs: OciPrograms
     memory_files: MemoryFiles
     volume_mounts: VolumeMounts
+    leftovers: Path
 
     async def remove(self, bundle: Bundle) -> None:
         """Remove every trace of a container, whatever its state.
@@ -66,11 +67,9 @@ class TraceRemover:
         self.memory_files.remove(bundle.id)
         unmount(bundle.rootfs)
         self.volume_mounts.release(bundle.id)
-        shutil.rmtree(self.runtime_root / bundle.id, ignore_errors=True)
+        clean_up(self.runtime_root / bundle.id)
         try:
-            shutil.rmtree(bundle.directory)
-        except FileNotFoundError:
-            pass
+            remove_or_move(bundle.directory, self.leftovers)
         except OSError as error:
             return [str(error)]
         return []

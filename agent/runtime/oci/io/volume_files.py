@@ -35,6 +35,7 @@ from covey.archives.entry import shown
 from covey.archives.packing import Packing
 from covey.archives.unpacking import Unpacking, UnpackRules
 from covey.errors import CoveyError
+from covey.io.trees import remove_tree
 
 STAGE = ".covey-restore"
 """The stage in a volume that is mounted, since nothing beside it is on the same file system."""
@@ -42,7 +43,6 @@ _PIECE_BYTES = 256 * 1024
 _PROGRESS_BYTES = 4 * 1024 * 1024  # between two lines of `digest`
 _RECORD_BYTES = 10_240  # tar reads and writes so much at a time
 _ATTRIBUTES_NAMED = 5  # in a warning
-_DEPTH_MAX = 2048  # of folders in a path that the kernel takes
 _PATH_CHARS = 300  # of a path in an error, whose end would be cut off otherwise
 _REMEDIES = {
     **dict.fromkeys((errno.ENOSPC, errno.EDQUOT), "; free some space there"),
@@ -74,6 +74,8 @@ def digest(directory: str, out: TextIO) -> None:
 def unpack(stage: str, source: BinaryIO) -> str:
     """Make the files of an archive in `STAGE/new`. Returns a warning, or nothing."""
     with _keeping_time(os.path.dirname(stage)):
+        if _is_foreign(stage):
+            os.unlink(stage)
         os.makedirs(f"{stage}/new", mode=0o755)
     rules = UnpackRules(keep_owners=True, privileged=True, exact=True)
     with _opened(stage) as above, _opened("new", above) as new:
@@ -107,6 +109,9 @@ def _opened(directory: str, above: int | None = None) -> Iterator[int]:
 
 def exchange(directory: str, stage: str) -> None:
     """Replace the files of `directory` by those in `STAGE/new`."""
+    for each in (stage, *(f"{stage}/{name}" for name in ("new", "old", "away"))):
+        if _is_foreign(each):
+            raise OSError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), each)
     os.rename(f"{stage}/new", f"{stage}/ready")
     _sync_directory(stage)
     resume(directory, stage)
@@ -118,7 +123,7 @@ def resume(directory: str, stage: str) -> None:
     Without `away`, the directory has only old files, and with it only new ones.
     """
     ready, old, away = (f"{stage}/{name}" for name in ("ready", "old", "away"))
-    if not os.path.isdir(ready):
+    if not os.path.isdir(ready) or any(map(_is_foreign, (stage, ready, old, away))):
         return
     try:
         if not os.path.isdir(away):
@@ -141,6 +146,11 @@ def resume(directory: str, stage: str) -> None:
     _sync_directory(stage)
 
 
+def _is_foreign(path: str) -> bool:
+    """Whether a container has put a link or a file where a directory of the stage belongs."""
+    return os.path.islink(path) or (os.path.exists(path) and not os.path.isdir(path))
+
+
 def _move(source: str, target: str) -> None:
     """Move the content of a directory to another one, which also gets the owner, mode and time that this one had."""
     status = os.stat(source)
@@ -157,9 +167,9 @@ def _move(source: str, target: str) -> None:
 def tidy(directory: str, stage: str) -> None:
     """Complete an exchange that was interrupted, and delete the stage."""
     resume(directory, stage)
-    if os.path.isdir(stage):
+    if os.path.lexists(stage):
         with _keeping_time(os.path.dirname(stage)):
-            shutil.rmtree(stage)
+            remove_tree(stage)
 
 
 @contextmanager
@@ -200,7 +210,7 @@ def main(work: str, *paths: str) -> int:
             case "tidy":
                 tidy(*paths)
             case "delete":
-                shutil.rmtree(paths[0])
+                remove_tree(paths[0])
             case _:
                 raise AssertionError(work)
     except (CoveyError, OSError) as error:
@@ -219,9 +229,8 @@ def _reason(error: Exception) -> str:
 
 
 if __name__ == "__main__":
-    # Each folder of a path is open while it is packed or deleted, and `shutil.rmtree` recurses.
+    # Each folder of a path is open while it is packed.
     with suppress(ValueError):  # the limit that there is suffices for all but the deepest
         _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    sys.setrecursionlimit(2 * _DEPTH_MAX)
     sys.exit(main(*sys.argv[1:]))
