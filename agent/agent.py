@@ -433,7 +433,8 @@ class Agent:
         while True:
             remarks = networks.remarks() + self._health_ports.remarks() + self._parts.names.remarks()
             remarks += self._parts.runtime.remarks()
-            if (current := session_events.RemarksChanged(remarks, networks.interfaces())) != reported:
+            current = session_events.RemarksChanged(remarks, networks.interfaces(), networks.last_repair())
+            if current != reported:
                 reported = current
                 self._inbox.put_nowait(current)
             await asyncio.sleep(aligned_s(NETWORK_REMARKS_S))

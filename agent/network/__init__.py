@@ -55,7 +55,8 @@ Which file does what
 - `stale_flows`: which conntrack entries must be deleted once an endpoint is gone.
 - `host_problems`: what on this host keeps networks from working, with the remedy. `packet_filter`: what other programs'
   firewalls do to our packets.
-- `audit_findings`: what an audit says of differences.
+- `audit_findings`: what an audit says of differences. `damage`: those in the host's namespace that `io/host_monitor`
+  repairs without being asked.
 - `io/`: netlink, nf_tables, conntrack and sysctls; decides nothing.
 
 How a task leaves

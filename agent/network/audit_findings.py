@@ -96,12 +96,16 @@ def _finding(
             yield Finding("sysctl", where, f"{path} is {now.sysctls.get(path, 'missing')}, not {value}")
         case ops.ReplaceTable() | ops.EditTable() | ops.RemoveTable():
             yield from _rules(step, where, now)
+        case ops.RemoveAddress(_, address) if address in now.unrouted:
+            pass  # adding it again brings its route back
         case _:
             yield _entry(step, where, now)
 
 
 def _entry(step: NetworkOperation, where: str, now: Netns) -> Finding:
     match step:
+        case ops.AddAddress(_, address) if address in now.unrouted:
+            return Finding("route", where, f"to the subnet of {address.cidr} is missing on {address.link}")
         case ops.AddAddress(_, address):
             return Finding("address", where, f"{address.cidr} is missing on {address.link}")
         case ops.RemoveAddress(_, address):

@@ -17,7 +17,7 @@ from agent.audit_result import AuditResult, merge_results
 from covey.errors import CoveyError
 from covey.io.clock import now_ms
 from covey.io.netns import PinnedProcess
-from covey.model.objects import Network, Subnet
+from covey.model.objects import Network, NetworkRepair, Subnet
 from covey.model.tables import NetworkTable
 
 from .blocked_networks import BlockedNetworks
@@ -188,6 +188,10 @@ class NetlinkNetworks:
             self._monitor.start(self._run)  # also while the data address is gone
         return frozenset(self._state.blocked.reasons) | refused
 
+    def last_repair(self) -> NetworkRepair:
+        """See `Networks.last_repair`."""
+        return self._monitor.repairs.last
+
     def remarks(self) -> tuple[str, ...]:
         """See `Networks.remarks`."""
         facts, blocked = self._state.facts, self._state.blocked.reasons.values()
@@ -245,7 +249,7 @@ class NetlinkNetworks:
     async def close(self) -> None:
         """See `Networks.close`."""
         await self._cleaner.close()
-        await self._monitor.close()
+        await self._monitor.close(self._run)
         await self._run(self._channels.close)
         self._ports.close()
         self._thread.shutdown()
@@ -448,10 +452,10 @@ class NetlinkNetworks:
         self,
         interfaces: frozenset[str],
         bridge_filtered: frozenset[Family] | None = None,
-        tables_gone: bool = False,
+        damaged: bool = False,
     ) -> None:
         """Adapt the networks to what the host is like now."""
-        if self._state.host_changed(interfaces, bridge_filtered, tables_gone=tables_gone):
+        if self._state.host_changed(interfaces, bridge_filtered, damaged=damaged):
             self._converge(None)
 
 

@@ -10,7 +10,7 @@ from typing import Protocol
 from agent.audit_result import AuditResult
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
-from covey.model.objects import Endpoint, Network, Subnet
+from covey.model.objects import Endpoint, Network, NetworkRepair, Subnet
 from covey.model.predefined import BRIDGE
 from covey.model.specs import PortConfig
 from covey.model.tables import NetworkTable
@@ -148,6 +148,10 @@ class Networks(Protocol):
 
         `processes` are the first processes of tasks' containers. By them a namespace is found that has lost its name.
         """
+        ...
+
+    def last_repair(self) -> NetworkRepair:
+        """The latest repair of what another program had removed or changed in the host's namespace."""
         ...
 
     def remarks(self) -> tuple[str, ...]:

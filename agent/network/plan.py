@@ -122,6 +122,7 @@ def _without_links(have: Netns, gone: Set[str]) -> Netns:
         neighbours={key: value for key, value in have.neighbours.items() if key[0] not in gone},
         nft_states={name: view for name, view in have.nft_states.items() if name not in names.LINK_TABLES},
         sysctls={path: value for path, value in have.sysctls.items() if _link_of(path) not in gone},
+        unrouted=have.unrouted,
     )
 
 
@@ -215,10 +216,11 @@ def _change_link(name: str, now: Link, wanted: Link) -> Iterator[NetworkOperatio
 
 
 def _addresses_and_routes(name: str, have: Netns, want: Netns) -> Iterator[NetworkOperation]:
-    renumbered = {each.link for each in have.addresses - want.addresses}
-    for address in sorted(have.addresses - want.addresses):
+    kept = (have.addresses & want.addresses) - have.unrouted
+    renumbered = {each.link for each in have.addresses - kept}
+    for address in sorted(have.addresses - kept):
         yield ops.RemoveAddress(name, address)
-    for address in sorted(want.addresses - have.addresses):
+    for address in sorted(want.addresses - kept):
         yield ops.AddAddress(name, address)
     yield from (ops.RemoveRoute(name, each) for each in _wrong_routes(have, want))
     for route in sorted(want.routes):

@@ -128,13 +128,12 @@ class ReconcileState:
         if self.networks or self.sandboxes:
             require_data_address(host)
         taken = [*foreign_routes, *self.host_requirements(host.vtep).subnets]
-        found = gateway.recover(node, taken) or gateway.choose(taken, self.gateway_subnet)
-        if self.facts is not None and self.facts.gateway.subnet == found.subnet:
-            # A container that has deleted its interface must not get a new one, for another address.
-            kept = {
-                task: own for task, own in self.facts.gateway.task_addresses.items() if task in self.built
-            }
-            found = replace(found, task_addresses={**found.task_addresses, **kept})
+        found = gateway.recover(node, taken)
+        if self.facts is not None and (known := self.facts.gateway).task_addresses:
+            # Tasks keep their addresses, also if a link or the bridge's address was removed.
+            read = found.task_addresses if found is not None and found.subnet == known.subnet else {}
+            found = replace(known, task_addresses={**read, **known.task_addresses})
+        found = found or gateway.choose(taken, self.gateway_subnet)
         self.have, self.unbound = dict(node), unbound
         self.facts = NetworkFacts(host, found)
 
@@ -201,11 +200,11 @@ class ReconcileState:
         return None
 
     def host_changed(
-        self, interfaces: frozenset[str], bridge_filtered: frozenset[Family] | None, *, tables_gone: bool
+        self, interfaces: frozenset[str], bridge_filtered: frozenset[Family] | None, *, damaged: bool
     ) -> bool:
         """Record the host's current state; tell whether the networks must follow.
 
-        They must if our firewall tables are gone or changed, if the host began or ceased to filter bridged frames
+        They must if something of ours is `damaged`, if the host began or ceased to filter bridged frames
         (None: not looked at), or if interfaces changed while a task is on a macvlan network.
         """
         if self.facts is None:
@@ -215,7 +214,7 @@ class ReconcileState:
             self.facts = self.facts.with_interfaces(interfaces)
         parents_changed = interfaces != before.interfaces and bool(parent_interfaces(self.sandboxes))
         filter_changed = bridge_filtered not in (None, before.bridge_filtered)
-        if not (tables_gone or parents_changed or filter_changed):
+        if not (damaged or parents_changed or filter_changed):
             return False
         self.forget_kernel()
         return True

@@ -139,6 +139,8 @@ class Netns:
     nft_states: Mapping[str, NftTableState] = field(default_factory=dict[str, NftTableState])
     nft_tables: Mapping[str, NftTable] = field(default_factory=dict[str, NftTable])
     sysctls: Mapping[str, str] = field(default_factory=dict[str, str])
+    # only read back: addresses that have lost the route to their subnet, which the kernel adds with them
+    unrouted: frozenset[Address] = frozenset()
 
 
 LOOPBACK_DOWN = Link("lo", LinkKind.LOOPBACK, up=False)

@@ -35,12 +35,13 @@ def description_after(
             return description
         case ResourcesChanged(resources):
             return replace(before, resources=resources)
-        case RemarksChanged(remarks, interfaces):
+        case RemarksChanged(remarks, interfaces, last_repair):
             every = (*probed.remarks, *remarks)[: limits.node_remarks_max]
             networking = replace(
                 before.networking,
                 remarks=tuple(remark[: limits.node_remark_chars_max] for remark in every),
                 interfaces=interfaces[: limits.node_interfaces_max],
+                last_repair=last_repair,
             )
             return replace(before, networking=networking)
         case ConditionsChanged(conditions):

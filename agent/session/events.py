@@ -17,6 +17,7 @@ from covey.model.autoscaling import UsageSample
 from covey.model.objects import (
     AuditSummary,
     ClusterVersion,
+    NetworkRepair,
     NodeCondition,
     NodeDescription,
     RouteFault,
@@ -112,6 +113,7 @@ class RemarksChanged(Struct, frozen=True):
 
     remarks: tuple[str, ...]
     interfaces: tuple[str, ...] = ()
+    last_repair: NetworkRepair = NetworkRepair()
 
 
 class ConditionsChanged(Struct, frozen=True):

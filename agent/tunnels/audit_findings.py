@@ -10,6 +10,13 @@ from .plan import TunnelStep
 from .state import TunnelState
 
 
+def find_damage(have: TunnelState, built: TunnelState) -> list[str]:
+    """Describe the devices, addresses and routes that were `built`, and are gone."""
+    restoring = plan.CreateDevice, plan.AddTunnelAddress, plan.SetTunnelRoute
+    steps = [each for each in plan.plan(have, built, {}) if isinstance(each, restoring)]
+    return [f"tunnel {each.place}: {each.words}" for each in audit_findings(steps, have)]
+
+
 def audit_findings(steps: Iterable[TunnelStep], have: TunnelState) -> Iterator[Finding]:
     """One finding for each thing that `steps` would repair. Of a device that has to be made, only that is said."""
     made = set[str]()

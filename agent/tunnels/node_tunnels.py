@@ -17,18 +17,19 @@ from pathlib import Path
 from typing import TypeVar
 
 from agent.audit_result import AuditResult
+from agent.network.io.repair_log import RepairLog
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.clock import now_ms
 from covey.io.waiting import Broadcast, aligned_s
 from covey.model.audit import Finding
-from covey.model.objects import TunnelKey
+from covey.model.objects import NetworkRepair, TunnelKey
 from covey.model.tables import PeerRow
 from covey.model.tunnels import tunnel_address, tunnel_prefix
 from covey.statemachine.backoff import doubled
 
 from . import names, plan
-from .audit_findings import audit_findings
+from .audit_findings import audit_findings, find_damage
 from .desired import LocalNode, desired, guard
 from .guard import GuardDrops, digest
 from .handshake_retry import HandshakeRetry
@@ -93,6 +94,8 @@ class NodeTunnels:
         self._announced: tuple[TunnelKey, ...] = ()
         self._keys_changed = Broadcast()
         self._endpoints: plan.Endpoints = {}  # that we set on peers
+        self._built = NO_TUNNELS  # by the last pass, if that came to its end
+        self._repairs = RepairLog()
         self._dropped = GuardDrops()
         self._unreachable = UnreachablePeers()
         self._handshakes = HandshakeRetry(address)
@@ -133,6 +136,10 @@ class NodeTunnels:
         while (now := self._public_keys) == told:
             await self._keys_changed.wait()
         return now
+
+    def last_repair(self) -> NetworkRepair:
+        """See `Tunnels.last_repair`."""
+        return self._repairs.last
 
     def remarks(self) -> tuple[str, ...]:
         """See `Tunnels.remarks`."""
@@ -215,6 +222,7 @@ class NodeTunnels:
         self._settled, self._failures, self._problem = True, 0, ""
 
     def _remove_everything(self) -> None:
+        self._built = NO_TUNNELS
         devices.clear(names.devices(self._node.node_id))
         self._save_keys(())
         self._unreachable = UnreachablePeers()
@@ -229,7 +237,10 @@ class NodeTunnels:
         want = self._desired(have)
         steps = plan.plan(have, want, self._endpoints, call_again)
         private_keys = {key.public_key: key.private_key for key in self._rotation.keys}
+        damage, self._built = find_damage(have, self._built), NO_TUNNELS
         devices.apply_steps(wireguard, steps, private_keys, guard(self._node, self._vnis()))
+        self._built = want
+        self._repairs.note(damage)
         for name in want.devices:
             wireguard.maintain(name)
         self._endpoints = plan.endpoints_after(self._endpoints, steps)

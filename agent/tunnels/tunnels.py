@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from agent.audit_result import AuditResult
-from covey.model.objects import ClusterVersion, TunnelKey
+from covey.model.objects import ClusterVersion, NetworkRepair, TunnelKey
 from covey.model.tables import PeerRow
 
 NO_TABLE = ClusterVersion()
@@ -47,6 +47,10 @@ class Tunnels(Protocol):
 
     async def keys(self, told: tuple[TunnelKey, ...] | None = None) -> tuple[TunnelKey, ...]:
         """Return the public keys, the newest last; with `told`, wait until they differ from those."""
+        ...
+
+    def last_repair(self) -> NetworkRepair:
+        """The latest repair of a tunnel's device, address or route that had disappeared."""
         ...
 
     def remarks(self) -> tuple[str, ...]:

@@ -221,6 +221,13 @@ class TunnelKey(Part, frozen=True):
     port: int = 0
 
 
+class NetworkRepair(Part, frozen=True):
+    """When a node restored parts of its network that another program had removed, and what it had found."""
+
+    at_ns: int = 0
+    damage: str = ""
+
+
 class NodeNetworking(Part, frozen=True):
     """Network features of a node's kernel, as determined by trying them.
 
@@ -239,6 +246,7 @@ class NodeNetworking(Part, frozen=True):
     without_ipv6: bool = False
     answers_probes: Annotated[bool, Option(since=3)] = False
     serves_routes: Annotated[bool, Option(since=3)] = False
+    last_repair: Annotated[NetworkRepair, Option(since=6)] = NetworkRepair()
 
 
 class NodeCondition(Part, frozen=True):

@@ -201,7 +201,7 @@ class TunnelKey(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., public_key: _Optional[str] = ..., port: _Optional[int] = ...) -> None: ...
 
 class NodeNetworking(_message.Message):
-    __slots__ = ("keeps_client_address", "encryption", "tunnel_keys", "remarks", "interfaces", "without_ipv6", "answers_probes", "serves_routes")
+    __slots__ = ("keeps_client_address", "encryption", "tunnel_keys", "remarks", "interfaces", "without_ipv6", "answers_probes", "serves_routes", "last_repair")
     KEEPS_CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     TUNNEL_KEYS_FIELD_NUMBER: _ClassVar[int]
@@ -210,6 +210,7 @@ class NodeNetworking(_message.Message):
     WITHOUT_IPV6_FIELD_NUMBER: _ClassVar[int]
     ANSWERS_PROBES_FIELD_NUMBER: _ClassVar[int]
     SERVES_ROUTES_FIELD_NUMBER: _ClassVar[int]
+    LAST_REPAIR_FIELD_NUMBER: _ClassVar[int]
     keeps_client_address: bool
     encryption: str
     tunnel_keys: _containers.RepeatedCompositeFieldContainer[TunnelKey]
@@ -218,7 +219,16 @@ class NodeNetworking(_message.Message):
     without_ipv6: bool
     answers_probes: bool
     serves_routes: bool
-    def __init__(self, keeps_client_address: _Optional[bool] = ..., encryption: _Optional[str] = ..., tunnel_keys: _Optional[_Iterable[_Union[TunnelKey, _Mapping]]] = ..., remarks: _Optional[_Iterable[str]] = ..., interfaces: _Optional[_Iterable[str]] = ..., without_ipv6: _Optional[bool] = ..., answers_probes: _Optional[bool] = ..., serves_routes: _Optional[bool] = ...) -> None: ...
+    last_repair: NetworkRepair
+    def __init__(self, keeps_client_address: _Optional[bool] = ..., encryption: _Optional[str] = ..., tunnel_keys: _Optional[_Iterable[_Union[TunnelKey, _Mapping]]] = ..., remarks: _Optional[_Iterable[str]] = ..., interfaces: _Optional[_Iterable[str]] = ..., without_ipv6: _Optional[bool] = ..., answers_probes: _Optional[bool] = ..., serves_routes: _Optional[bool] = ..., last_repair: _Optional[_Union[NetworkRepair, _Mapping]] = ...) -> None: ...
+
+class NetworkRepair(_message.Message):
+    __slots__ = ("at_ns", "damage")
+    AT_NS_FIELD_NUMBER: _ClassVar[int]
+    DAMAGE_FIELD_NUMBER: _ClassVar[int]
+    at_ns: int
+    damage: str
+    def __init__(self, at_ns: _Optional[int] = ..., damage: _Optional[str] = ...) -> None: ...
 
 class NodeCondition(_message.Message):
     __slots__ = ("kind", "cause", "remedy", "peer_id", "effect")

@@ -21,7 +21,7 @@ class ClusterEvent(Struct, frozen=True):
     """Something that happened to an object. `action` is create, update or remove; for a task, its new state.
 
     A task may also be `waiting-for-data`, have `started-without-data`, or end a `rebalance`;
-    a service may `autoscale`, and a job `run`.
+    a service may `autoscale`, a job `run`, and a node have its `network-repaired`.
     """
 
     at_ns: int
@@ -74,6 +74,7 @@ class EventReader:
             case Node():
                 self._nodes[present.id] = node_name(present)
                 (self._present_nodes.discard if after is None else self._present_nodes.add)(present.id)
+                yield from _repairs(at_ns, before, present)
             case Task():
                 yield from self._task_events(at_ns, before, after) if after is not None else ()
                 return
@@ -134,6 +135,14 @@ class EventReader:
         told = {key: value for key, value in attributes.items() if value}
         state = enum_text(task.status.state)
         return ClusterEvent(at_ns, "task", state, task.id, f"{service}.{task.slot or node}", told)
+
+
+def _repairs(at_ns: int, before: Node | None, node: Node) -> Iterator[ClusterEvent]:
+    repair = node.description.networking.last_repair
+    if before is not None and repair.at_ns and repair != before.description.networking.last_repair:
+        yield ClusterEvent(
+            at_ns, "node", "network-repaired", node.id, node_name(node), {"damage": repair.damage}
+        )
 
 
 def _item(stored: StoredObject | None) -> Any:

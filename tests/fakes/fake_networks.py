@@ -11,7 +11,7 @@ from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
 from covey.model.audit import Finding
-from covey.model.objects import Network, Subnet
+from covey.model.objects import Network, NetworkRepair, Subnet
 from covey.model.tables import NetworkTable
 
 
@@ -103,6 +103,10 @@ class FakeNetworks:
         self.tables = {table.network_id: table for table in tables}
         self.sandboxes = {sandbox.task_id: sandbox for sandbox in sandboxes}
         return self.denied
+
+    def last_repair(self) -> NetworkRepair:
+        """There is none."""
+        return NetworkRepair()
 
     def remarks(self) -> tuple[str, ...]:
         """See `Networks.remarks`."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from agent.audit_result import AuditResult
 from agent.tunnels.tunnels import EncryptedNetwork, Tunnels
 from covey.errors import FailedPrecondition
-from covey.model.objects import TunnelKey
+from covey.model.objects import NetworkRepair, TunnelKey
 
 
 @dataclass(slots=True)
@@ -47,6 +47,10 @@ class FakeTunnels:
             await self.changed.wait()
             self.changed.clear()
         return self.public_keys
+
+    def last_repair(self) -> NetworkRepair:
+        """There is none."""
+        return NetworkRepair()
 
     def remarks(self) -> tuple[str, ...]:
         """See `Tunnels.remarks`."""

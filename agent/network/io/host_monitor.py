@@ -4,7 +4,9 @@ Once is not enough: other programs start later (a container engine whose firewal
 routes), and networks are added. What the kernel supports does not change, so it is tried out only once.
 
 When a firewall is reloaded, it commonly deletes all tables first, ours as well, and may load old copies of them. Tools
-that harden a host switch forwarding off. So our tables and the kernel settings are checked more often.
+that harden a host switch forwarding off. So our tables and the kernel settings are checked more often. So are our links,
+with their addresses, routes and neighbours, but only if the kernel has notified us of a change. That period also limits
+the rate of repairs, if another program keeps undoing them.
 """
 
 import asyncio
@@ -21,6 +23,7 @@ from covey.io.waiting import aligned_s, within
 from covey.model.quantity import rounded
 
 from .. import names
+from ..damage import find_damage
 from ..desired.task import HALF_CLOSED_TIMEOUT
 from ..firewall import Family
 from ..host_problems import (
@@ -45,7 +48,9 @@ from . import dump, neighbour_limits, sysctl
 from .conntrack_cleaner import RunOnThread
 from .netns_channels import NetnsChannels
 from .nftables import counters, readback
-from .observe import bridge_filtered_families, macvlan_parents, observe_tables
+from .notifications import Notifications
+from .observe import bridge_filtered_families, macvlan_parents, observe_host_links, observe_tables
+from .repair_log import RepairLog
 from .rule_order import keep_first
 from .survey import survey_host
 from .underlay import ChecksumErrors, narrowest_path
@@ -80,8 +85,8 @@ class HostMonitor:
     """Logs each problem once, and again if it disappears and comes back.
 
     `requirements` gives what the networks need of the host now, and `have` what was built, by namespace. `host_changed`
-    is called with the interfaces that there are, the families of which bridged frames are filtered, and whether our
-    tables are gone or changed.
+    is called with the interfaces that there are, the families of which bridged frames are filtered, and whether
+    something of ours is gone or changed.
     """
 
     def __init__(
@@ -105,11 +110,15 @@ class HostMonitor:
         self._bad_checksums, self._checksum_errors = MonotonicCounter(), ChecksumErrors()
         self._restored_s: dict[str, float] = {}  # kernel settings that another program changed, and when
         self._generation = 0  # of the host's firewall, unless another program has changed it
+        self._notifications = Notifications(channels)
+        self._damage = list[str]()  # that is not repaired yet
+        self.repairs = RepairLog()
         self._soon = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._logged: set[HostProblem] = set()
         self._missing: dict[str, str] | None = None  # kernel features, once they were tried out
         self._error = ""  # why the last check failed
+        self._failure = ""  # why the networks could not be adapted
         # of the last check
         self.remarks: tuple[str, ...] = ()
         self.interfaces: tuple[str, ...] = ()
@@ -123,11 +132,12 @@ class HostMonitor:
         """Check soon: there is something new that may conflict with the host."""
         self._soon.set()
 
-    async def close(self) -> None:
+    async def close(self, run: RunOnThread) -> None:
         """Stop checking."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
+        await run(self._notifications.close)
 
     async def _check_periodically(self, run: RunOnThread) -> None:
         loop, due_s = asyncio.get_running_loop(), 0.0
@@ -145,6 +155,8 @@ class HostMonitor:
     def _check_briefly(self) -> None:
         self.check_tables()
         self.check_settings()
+        self.check_links()
+        self._repair()
         self.check_mtu()
         self.check_rule_order()
 
@@ -164,7 +176,7 @@ class HostMonitor:
         self._generation += sum(each.netns == NODE for each in on_tables)
 
     def check_tables(self) -> None:
-        """Restore our firewall tables if another program has removed, changed or loaded any. Blocks for a moment."""
+        """Note the firewall tables that another program has removed, changed or loaded. Blocks for a moment."""
         if (have := self._have().get(NODE)) is None:
             return
         try:
@@ -177,8 +189,24 @@ class HostMonitor:
             return
         self._generation, ours = generation, have.nft_states
         if wrong := sorted(name for name in {*there, *ours} if there.get(name) != ours.get(name)):
-            _log.warning("another program changed %s in this host's firewall; restoring", ", ".join(wrong))
-            self._report(frozenset(self.interfaces), tables_gone=True)
+            self._damage.append(f"another program changed {', '.join(wrong)} in this host's firewall")
+
+    def check_links(self) -> None:
+        """Note what another program has removed of our links and their entries. Blocks for a moment."""
+        if NODE not in (have := self._have()):
+            return
+        try:
+            if self._notifications.may_have_changed(have[NODE]):
+                self._damage += find_damage(observe_host_links(self._channels), have, self._self_managed())
+        except OSError as error:
+            self._notifications.close()  # so the next check reads them again
+            _log.warning("cannot read this host's links: %s", error)
+
+    def _repair(self) -> None:
+        """Repair the damage that checks have found. If that fails, the next period tries again."""
+        if self._damage and self._report(frozenset(self.interfaces), damaged=True):
+            self.repairs.note(self._damage)
+            self._damage = []
 
     def check_settings(self) -> None:
         """Restore the kernel settings that networks need, if another program has changed them."""
@@ -215,7 +243,7 @@ class HostMonitor:
             _log.warning(
                 "the interface's MTU has dropped from %d to %d; networks follow", needed.mtu, link_mtu
             )
-            self._report(frozenset(self.interfaces), tables_gone=True)
+            self._report(frozenset(self.interfaces), damaged=True)
 
     def check(self) -> None:
         """Check everything, and log new problems. Blocks for some milliseconds."""
@@ -240,11 +268,16 @@ class HostMonitor:
         self.remarks = tuple(str(problem) for problem in problems)
         self._report(interfaces)
 
-    def _report(self, interfaces: frozenset[str], *, tables_gone: bool = False) -> None:
+    def _report(self, interfaces: frozenset[str], *, damaged: bool = False) -> bool:
         try:
-            self._host_changed(interfaces, bridge_filtered_families(), tables_gone)
-        except CoveyError as error:
-            _log.warning("cannot adapt the networks to what has changed on this host: %s", error)
+            self._host_changed(interfaces, bridge_filtered_families(), damaged)
+        except (CoveyError, OSError) as error:
+            if str(error) != self._failure:
+                _log.warning("cannot adapt the networks to what has changed on this host: %s", error)
+            self._failure = str(error)
+            return False
+        self._failure = ""
+        return True
 
     def _find_problems(self, survey: HostSurvey) -> list[HostProblem]:
         needed = self._requirements()

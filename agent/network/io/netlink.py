@@ -9,7 +9,7 @@ import os
 import socket
 import struct
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, Self
@@ -166,10 +166,10 @@ def address_text(packed: bytes) -> str:
 class NetlinkChannel:
     """A netlink socket inside the namespace at `path` (None: the process's own), where it stays.
 
-    As a context manager it is closed in the end.
+    As a context manager it is closed in the end. With `groups`, a bit mask, it only receives their `notifications`.
     """
 
-    def __init__(self, protocol: int, path: Path | None = None) -> None:
+    def __init__(self, protocol: int, path: Path | None = None, *, groups: int = 0) -> None:
         opened = netns.socket_inside(path, socket.AF_NETLINK, socket.SOCK_RAW, protocol)
         self._socket = opened
         self._sequence = 0
@@ -177,8 +177,8 @@ class NetlinkChannel:
         opened.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER_BYTES)
         opened.setsockopt(_SOL_NETLINK, _NETLINK_CAP_ACK, 1)
         opened.setsockopt(_SOL_NETLINK, _NETLINK_EXT_ACK, 1)
-        opened.settimeout(NETLINK_TIMEOUT_S)
-        opened.bind((0, 0))
+        opened.settimeout(0 if groups else NETLINK_TIMEOUT_S)
+        opened.bind((0, groups))
 
     def __enter__(self) -> Self:
         """The channel."""
@@ -304,6 +304,12 @@ class NetlinkChannel:
                         raise InterruptedError
                     raise OSError(failure.number if failure else 0, str(failure))
                 found.append((kind, payload))
+
+    def notifications(self) -> Iterator[tuple[int, bytes]]:
+        """Yield kind and body of the notifications that have arrived, without waiting for more."""
+        with suppress(BlockingIOError):
+            while True:
+                yield from ((kind, payload) for kind, _, _, payload in self._receive())
 
     def _receive(self) -> Iterator[tuple[int, int, int, bytes]]:
         data = self._socket.recv(_RECEIVE_BYTES)

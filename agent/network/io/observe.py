@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from ipaddress import ip_interface
 
 from .. import names
 from ..firewall import RAW, Accept, BaseChain, Chain, Family, HasSocket, Hook, NftTable, NftTableState
@@ -51,13 +52,26 @@ def observe_node(channels: NetnsChannels) -> ObservedNode:
     """Read what is ours in the node's own namespace, and every namespace bound in our directory."""
     bound, unbound = channels.bound()
     outside, _ = dump.interfaces(channels.rtnetlink(NODE))
-    node = {NODE: _netns(channels, NODE)}
+    node = {NODE: replace(observe_host_links(channels), nft_states=observe_tables(channels, NODE))}
     for name in bound:
-        node[name] = _netns(channels, name, outside)
+        node[name] = replace(_netns(channels, name, outside), nft_states=observe_tables(channels, name))
         channels.close_routing(name)
     routes = dump.link_routes(channels.rtnetlink(NODE))
     foreign = tuple(route for route, link in routes if not names.link_is_ours(NODE, link))
     return ObservedNode(node, tuple(unbound), foreign)
+
+
+def observe_host_links(channels: NetnsChannels) -> Netns:
+    """Read our links in the node's own namespace, with their addresses, routes, FDB entries and neighbours."""
+    found, routes = _netns(channels, NODE), set(dump.link_routes(channels.rtnetlink(NODE)))
+    unrouted = (
+        each
+        for each in found.addresses
+        if found.links[each.link].up
+        and (subnet := ip_interface(each.cidr).network).num_addresses > 1
+        and (str(subnet), each.link) not in routes
+    )
+    return replace(found, unrouted=frozenset(unrouted))
 
 
 def observe_tables(channels: NetnsChannels, name: str) -> dict[str, NftTableState]:
@@ -146,6 +160,5 @@ def _netns(channels: NetnsChannels, name: str, outside: Mapping[int, str] = _NO_
         bridge_fdb=dump.bridge_fdb(channel, ports) if ports else frozenset(),
         vxlan_fdb=dump.vxlan_fdb(channel, vxlans) if vxlans else {},
         neighbours=dump.neighbours(channel, with_neighbours) if with_neighbours else {},
-        nft_states=observe_tables(channels, name),
         routing_rules=dump.routing_rules(channel) if name != NODE else frozenset(),
     )

@@ -10,7 +10,7 @@ from agent.network.desired.facts import is_encrypted
 from agent.network.networks import NO_PROCESSES, Networks, Sandbox
 from covey.errors import CoveyError
 from covey.io.netns import PinnedProcess
-from covey.model.objects import Network, Subnet
+from covey.model.objects import Network, NetworkRepair, Subnet
 from covey.model.tables import NetworkTable
 
 from ..tunnels import EncryptedNetwork, Tunnels
@@ -94,6 +94,10 @@ class TunnelledNetworks:
         if not wanted:
             await self._start(())
         return blocked
+
+    def last_repair(self) -> NetworkRepair:
+        """See `Networks.last_repair`."""
+        return max(self._inner.last_repair(), self._tunnels.last_repair(), key=lambda each: each.at_ns)
 
     def remarks(self) -> tuple[str, ...]:
         """See `Networks.remarks`."""

@@ -70,6 +70,7 @@ def events(
     Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`; a one-off task that has left
     its node has `started-without-files`. The event `autoscale` says
     that a service has scaled itself, and why; `run`, that a run of a scheduled job has begun or ended.
+    `network-repaired` says that a node has restored what another program had removed from its network.
     """
     times = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns()))
     since_ns, until_ns = (times.convert(text, None, None) or 0 for text in (since, until))

@@ -69,7 +69,7 @@ def test_tables_that_a_firewall_reload_removed_are_restored(bed: Bed) -> None:
     before = set(run_in(first.path, "nft", "list", "tables").splitlines())
     assert {"table ip covey_mesh", "table ip covey_gateway", "table ip covey_underlay"} <= before
     run_in(first.path, "nft", "flush", "ruleset")
-    wait_until("the tables to be restored", lambda: "restoring" in first.logged())
+    wait_until("the tables to be restored", lambda: "repaired" in first.logged())
     wait_until(
         "they are back", lambda: set(run_in(first.path, "nft", "list", "tables").splitlines()) == before
     )

@@ -75,7 +75,7 @@ def test_all_tables_load_from_their_listing_and_copies_are_replaced(scratch: Pat
         first.start()
         first.reconcile()
         assert served_by() == {"t2", "t4"}
-        assert "restoring" not in first.logged()
+        assert "repaired" not in first.logged()
 
         run_in(first.path, "nft", "-f", str(saved))
         wait_until("the running agent to replace the copies", lambda: first.ask("audit") == "")

@@ -69,6 +69,8 @@ async def perform(driver: Networks, call: Call) -> str:
             return "\n".join(f"{each.kind}\t{each.place}\t{each.words}" for each in found.findings)
         case "gateway_addresses":
             return " ".join(driver.gateway_addresses(call.name))
+        case "last_repair":
+            return driver.last_repair().damage
         case "remarks":
             return "\n".join(driver.remarks())
         case "examine":
@@ -97,6 +99,8 @@ async def main() -> None:
     directory, node_id, address, keeps, restores = sys.argv[1:]
     if restores != "restores":
         host_monitor.FIREWALL_CHECK_S = 3600.0  # tests delete tables, and must see the effect
+    else:
+        host_monitor.FIREWALL_CHECK_S = 0.2
     logging.basicConfig(level=logging.INFO, format=f"{node_id} %(message)s")
     can = keeps == "keeps"
     driver = NetlinkNetworks(NetworkSettings(Path(directory), node_id, address, keeps_client_address=can))

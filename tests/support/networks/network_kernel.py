@@ -174,5 +174,5 @@ class _HostMonitor:
     def check_soon(self) -> None:
         """It checks only when a test asks for it."""
 
-    async def close(self) -> None:
+    async def close(self, in_turn: object) -> None:
         """There is nothing to close."""

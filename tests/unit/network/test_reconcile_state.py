@@ -77,6 +77,6 @@ def test_an_error_that_is_no_fault_of_the_host_is_raised_and_nothing_is_forgotte
 
 def test_the_networks_follow_a_host_that_lost_their_tables() -> None:
     state = reconciled()
-    assert not state.host_changed(frozenset({"eth1"}), frozenset(), tables_gone=False), "no task is on a LAN"
-    assert state.host_changed(frozenset({"eth1"}), frozenset(), tables_gone=True)
+    assert not state.host_changed(frozenset({"eth1"}), frozenset(), damaged=False), "no task is on a LAN"
+    assert state.host_changed(frozenset({"eth1"}), frozenset(), damaged=True)
     assert state.phase is Phase.UNREAD
