@@ -4,10 +4,12 @@ The *current* revision is what was last asked for: updates, `inspect` and `stack
 how the service works: its tasks, ports, routes, names and number of replicas.
 """
 
+from functools import partial
+
 from msgspec.structs import astuple, replace
 
 from covey.errors import Bug
-from covey.model.canaries import settings_revision_id
+from covey.model import canaries
 from covey.model.objects import Revision, Service
 from covey.model.specs import ServiceSpec
 from covey.model.stored_objects import StoredObjects
@@ -35,20 +37,10 @@ def stable_revision(view: StoredObjects, service: Service) -> Revision:
       aliases on those networks, and everything outside the task's spec, such as ports and routes.
     * The number of replicas is `Trial.replicas`, or that of the current revision if this is 0.
     """
-    current, trial = current_revision(view, service), service.trial
-    if trial is None:
-        return current
-    old = _stored(view, service, trial.stable_revision_id)
-    settings = _stored(view, service, settings_revision_id(service)).spec
-    attachments = {each.target: each for each in settings.task.networks}
-    networks = tuple(
-        replace(each, aliases=attachments.get(each.target, each).aliases) for each in old.spec.task.networks
-    )
-    task = replace(
-        old.spec.task, networks=networks, placement=settings.task.placement, restart=settings.task.restart
-    )
-    mode = replace(settings.mode, replicas=trial.replicas or current.spec.mode.replicas)
-    return with_spec(old, replace(settings, mode=mode, task=task))
+    if service.trial is None:
+        return current_revision(view, service)
+    merged = canaries.stable_revision(service, partial(_stored, view, service))
+    return with_spec(merged, merged.spec)
 
 
 def with_spec(revision: Revision, spec: ServiceSpec) -> MergedRevision:

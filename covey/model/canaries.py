@@ -4,9 +4,34 @@ While `Service.trial` is set, the current revision is a *candidate*. A few of it
 of the stable revision (`covey.derived.stable_revision`). A *preview* is a canary that gets none of the service's traffic.
 """
 
-from .objects import Service, Task
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from .objects import Revision, Service, Task
 from .quantity import counted, duration_text
 from .specs import Canary, ServiceSpec
+
+
+def stable_revision(service: Service, revision_by_id: Callable[[str], Revision]) -> Revision:
+    """Return the revision that serves. During a trial it is merged from several, so never store it.
+
+    Covey's own code uses `covey.derived.stable_revision`, which explains the merge, and whose result cannot be stored.
+    """
+    current, trial = revision_by_id(service.revision_id), service.trial
+    if trial is None:
+        return current
+    old = revision_by_id(trial.stable_revision_id)
+    settings = revision_by_id(settings_revision_id(service)).spec
+    attachments = {each.target: each for each in settings.task.networks}
+    networks = tuple(
+        replace(each, aliases=attachments.get(each.target, each).aliases) for each in old.spec.task.networks
+    )
+    task = replace(
+        old.spec.task, networks=networks, placement=settings.task.placement, restart=settings.task.restart
+    )
+    mode = replace(settings.mode, replicas=trial.replicas or current.spec.mode.replicas)
+    return replace(old, spec=replace(settings, mode=mode, task=task))
 
 
 def settings_revision_id(service: Service) -> str:

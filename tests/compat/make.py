@@ -82,6 +82,13 @@ COMMANDS = """
     backup destination backups
     service update --backup '@yearly keep-last=2' db
     backup run db
+    network create --subnet 10.55.0.0/24 --ip-range 10.55.0.128/25 home
+    service create --name fixed --network name=home,ip=10.55.0.10 --constraint node.hostname==m1 IMAGES/tools:1
+    service create --name sidecar --network-of fixed IMAGES/web:1
+    service create --name grpc --replicas 0 --route grpc.localhost=80,protocol=h2c IMAGES/web:1
+    service create --name dumped --replicas 0 --backup '@yearly shrink-guard=off' --backup-database postgres IMAGES/web:1
+    cluster client-certificate --deploys blog --directory FILES/pipeline blog-ci
+    run --name noted --constraint node.hostname==m1 IMAGES/tools:1 sh -c 'echo grüß > /note'
     secret create alerts FILES/alerts
     cluster update --notify alerts --notify-after 10s
     service create --detach --name homeless --constraint node.labels.none==1 IMAGES/web:1
@@ -108,6 +115,7 @@ volumes:
 KEPT = (
     "state/node.json", "state/identity", "state/manager", "state/agent/t*", "state/containers/*/record.json",
     "state/volumes", "state/blobs", "state/interfaces.json", "run/node.json", "run/dns",
+    "state/kept/*/kept.json", "state/kept/*/upper/note",
 )  # fmt: skip
 
 

@@ -13,6 +13,7 @@ import msgspec
 from agent.dns.io.persistence import Persistence
 from agent.images.blobs import BlobStore
 from agent.runtime.oci.bundle import Bundle
+from agent.runtime.oci.io.kept_store import KeptStore
 from agent.runtime.oci.volumes import Volumes
 from agent.tasks.io.database import Database
 from agent.tunnels.io import keys as tunnel_keys
@@ -22,6 +23,7 @@ from manager.api.backup import open_archive
 from manager.raft.entry import EntryKind
 from manager.raft.io.sqlite_disk import SqliteDisk
 from node import membership
+from tests.fakes.fake_volumes import FakeVolumes
 from tests.support.store.store_alone import open_alone
 
 Values = dict[str, Any]
@@ -40,6 +42,7 @@ async def everything(folder: Path) -> Values:
         "names": names(run),
         "node": member,
         "containers": containers(state),
+        "kept": await kept(state),
     }
 
 
@@ -108,6 +111,13 @@ def containers(state: Path) -> Values:
     return {
         path.name: _plain(Bundle(path).read_record()) for path in sorted((state / "containers").iterdir())
     }
+
+
+async def kept(state: Path) -> Values:
+    """Return the single containers whose files an agent keeps."""
+    store = KeptStore(state / "kept", {}, FakeVolumes({}))
+    await store.open()
+    return _plain(store.containers)
 
 
 def volume(state: Path, name: str) -> Path:

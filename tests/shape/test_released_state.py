@@ -129,6 +129,23 @@ def test_the_fourth_release_stored_what_its_level_brought() -> None:
     assert cluster["backups"]
 
 
+def test_the_fifth_release_stored_what_its_level_brought() -> None:
+    contents = json.loads((STORED / "02c5448b" / "contents.json").read_text())
+    objects = contents["objects"]
+    services = {each["name"]: each for each in objects["Service"].values()}
+    specs = {name: objects["Revision"][each["revision_id"]]["spec"] for name, each in services.items()}
+    assert [each["ipv4_address"] for each in specs["fixed"]["task"]["networks"]] == ["10.55.0.10"]
+    assert specs["sidecar"]["task"]["network_of"]
+    assert any("owner_id" in each for each in objects["Task"].values())
+    assert [each["protocol"] for each in specs["grpc"]["endpoint"]["routes"]] == ["h2c"]
+    assert specs["dumped"]["backup_database"] == "postgres"
+    assert specs["dumped"]["backup"]["no_shrink_guard"]
+    assert services["noted"]["id"] in contents["kept"]
+    (cluster,) = objects["Cluster"].values()
+    assert cluster["feature_level"] == 5
+    assert "blog" in [each.get("stack") for each in cluster["client_certificates"]]
+
+
 def test_the_blobs_of_the_third_release_are_found(tmp_path: Path) -> None:
     (image,) = json.loads((STORED / "8469a1e3" / "contents.json").read_text())["objects"][
         "ClusterImage"

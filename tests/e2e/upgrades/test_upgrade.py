@@ -97,6 +97,8 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _guard_a_route(dev, release)
         _back_up(dev, release)
         _run_single_containers(dev, release)
+    if release.level >= 5:
+        _run_a_sidecar_at_a_fixed_address(dev, release)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
     containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
@@ -104,7 +106,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
     with (
         service.load(PAUSE_MS, connections=12) as load,
         Writer(host, f"{dev.web}:1", seed=1, replicas_max=0) as writer,
-        _requests_to_the_route(dev) if release.level >= 4 else nullcontext(),
+        _requests_to_the_route(dev, release) if release.level >= 4 else nullcontext(),
     ):
         with load.phase("upgrade of w1"):
             _upgrade(dev, release, "w1")
@@ -149,6 +151,8 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _start_the_single_containers(dev)
     else:
         _close_the_ingress_network(dev)
+    if release.level >= 5:
+        _replace_the_owner_of_the_sidecar(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -265,7 +269,7 @@ def _promote_the_canary(dev: SeveralManagers) -> None:
 
 
 @contextmanager
-def _requests_to_the_route(dev: SeveralManagers) -> Iterator[None]:
+def _requests_to_the_route(dev: SeveralManagers, release: Release) -> Iterator[None]:
     """Ask each node's proxy again and again. Each may have one gap, which begins when its node replaces it."""
     over, answered, replacing = threading.Event(), "answered", "failed while the proxy is replaced"
     outcomes = {node: list[str]() for node in dev.config.nodes}
@@ -302,7 +306,8 @@ def _requests_to_the_route(dev: SeveralManagers) -> Iterator[None]:
         assert [outcome for outcome, _ in groupby(each)] in ([answered], [answered, replacing, answered]), (
             node
         )
-        assert dev.paths.log(node).read_text().count("replacing HAProxy") == 1, "as the upgrade notes say"
+        replaced = dev.paths.log(node).read_text().count("replacing HAProxy")
+        assert replaced == (1 if release.level < 5 else 0), "as the upgrade notes say"
 
 
 def _run_single_containers(dev: SeveralManagers, release: Release) -> None:
@@ -319,6 +324,22 @@ def _start_the_single_containers(dev: SeveralManagers) -> None:
     dev.covey("stop", "-t", "0", "running")
     dev.covey("start", *SINGLE)
     dev.until("their second starts", lambda: all("start 2" in dev.covey("logs", name) for name in SINGLE))
+
+
+def _run_a_sidecar_at_a_fixed_address(dev: SeveralManagers, release: Release) -> None:
+    covey = partial(release.run, "-m", "covey.cli", COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+    covey("network", "create", "--subnet", "10.55.0.0/24", "--ip-range", "10.55.0.128/25", "home")
+    create = partial(covey, "service", "create", *SHORT_DELAYS, "--name")
+    create("owner", "--network", "name=home,ip=10.55.0.10", dev.tools)
+    create("sidecar", "--network-of", "owner", f"{dev.web}:1")
+
+
+def _replace_the_owner_of_the_sidecar(dev: SeveralManagers) -> None:
+    """The sidecar answers at the fixed address after the upgrade, and follows its owner's next task."""
+    ask = partial(dev.covey, "exec", "owner", "sh", "-c", "wget -T 2 -qO- http://10.55.0.10/; true")
+    assert "version=1" in ask()
+    dev.covey("service", "update", "--force", "owner")
+    dev.until("the sidecar", lambda: "version=1" in ask())
 
 
 def _guard_a_route(dev: SeveralManagers, release: Release) -> None:
