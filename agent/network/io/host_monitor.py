@@ -46,9 +46,9 @@ from ..ops import EditTable, NetworkOperation, RemoveTable, ReplaceTable
 from ..state import NODE, Netns
 from . import dump, neighbour_limits, sysctl
 from .conntrack_cleaner import RunOnThread
+from .link_notifications import LinkNotifications
 from .netns_channels import NetnsChannels
 from .nftables import counters, readback
-from .notifications import Notifications
 from .observe import bridge_filtered_families, macvlan_parents, observe_host_links, observe_tables
 from .repair_log import RepairLog
 from .rule_order import keep_first
@@ -110,7 +110,7 @@ class HostMonitor:
         self._bad_checksums, self._checksum_errors = MonotonicCounter(), ChecksumErrors()
         self._restored_s: dict[str, float] = {}  # kernel settings that another program changed, and when
         self._generation = 0  # of the host's firewall, unless another program has changed it
-        self._notifications = Notifications(channels)
+        self._notifications = LinkNotifications(channels)
         self._damage = list[str]()  # that is not repaired yet
         self.repairs = RepairLog()
         self._soon = asyncio.Event()

@@ -13,7 +13,7 @@ _GROUPS = 0x1 | 0x4 | 0x10 | 0x40 | 0x100 | 0x400
 _READ_MAX = 10_000  # notifications at a time; with more, reading the namespace costs less
 
 
-class Notifications:
+class LinkNotifications:
     """A subscription to the changes of links, addresses, routes, neighbours and FDB entries."""
 
     def __init__(self, channels: NetnsChannels) -> None:
