@@ -1,5 +1,6 @@
 """The health of one container, by Docker's rules."""
 
+import re
 from collections import deque
 from dataclasses import dataclass, field
 
@@ -11,6 +12,11 @@ from covey import limits
 from covey.model.states import HealthState
 
 from .check import Check
+
+# The usual check is `curl -f URL`, which prints this heading and these rows unless it has `-s`.
+_CURL_PROGRESS = re.compile(
+    r"% Total +% Received .*\n +Dload +Upload .*|\r *\d+(?: +(?:--:--:--|\d[\d.:]*[kMGT]?)){8,11}"
+)
 
 
 class CompletedCheck(Struct, frozen=True, gc=False):
@@ -86,10 +92,12 @@ class HealthMonitor:
 
 
 def describe_failure(result: ExecResult) -> str:
-    """How a check failed, in one line."""
+    """How a check failed, in one line, with the end of its output."""
     text = result.reason
     if result.code is not None:
         signal = f" (signal {result.code - 128})" if result.code > 128 else ""
         text = f"exit code {result.code}{signal}" + (f": {text}" if text else "")
-    output = " ".join(result.output.split())
+    output = " ".join(_CURL_PROGRESS.sub(" ", result.output).split())
+    if len(output) > limits.health_failure_chars_max:
+        output = "…" + output[-limits.health_failure_chars_max :]
     return f"{text}: {output}" if output else text

@@ -183,7 +183,7 @@ class ExecResult(Struct, frozen=True, gc=False):
 
     `code` None means that it did not exit by itself, or was never started. `reason` says why, as far as it is known: it
     took too long, there is no such program, the container has no memory left. `output` is the beginning of what it
-    wrote to stdout and stderr, at most `limits.exec_output_bytes_max` bytes.
+    wrote to stdout and stderr, at most the last `limits.exec_output_bytes_max` bytes.
     """
 
     code: int | None

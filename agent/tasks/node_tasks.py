@@ -532,10 +532,9 @@ class NodeTasks:
 
     def _give_up(self, record: TaskRecord, why: str, *, serves: bool) -> None:
         """Report a task as unhealthy, before it is stopped. If it still `serves`, its open connections may finish."""
-        record.health, record.unhealthy_reason = HealthState.UNHEALTHY, printable(f"unhealthy: {why}")
+        record.note_unhealthy(why)
         record.drain.begin(self.now_ms, unwell=not serves)
         self.checks.end(record.task.id)
-        record.status = replace(record.status, health=record.health, err=record.unhealthy_reason, reason="")
         self._effects.append(SaveRow("local", record.task.id, record.saved_state))
         self._report(record)
 
@@ -544,14 +543,13 @@ class NodeTasks:
         if event.trouble:
             text = f"its health check cannot be run: {event.trouble}"
             self._report_problem(record, text, text)
-        else:
+        elif monitor.failures:
             self._report_problem(record, monitor.failure_kind, f"its health check fails: {monitor.failure}")
+        elif monitor.failure and record.note_pending_check(monitor.failure_kind, monitor.failure):
+            self._report(record)
 
     def _report_problem(self, record: TaskRecord, kind: str, text: str) -> None:
-        """Report why a task does not get on, if its `kind` is not the one reported last."""
-        if kind != record.reported_problem:
-            record.reported_problem = kind
-            record.status = replace(record.status, err=printable(text), reason="")
+        if record.note_problem(kind, text):
             self._report(record)
 
     def _retry(self, record: TaskRecord, failure: ActionFailure) -> None:

@@ -12,7 +12,7 @@ from agent.runtime.runtime import HOST_NETNS, Exit
 from covey import limits
 from covey.model.fixed_addresses import AddressKey
 from covey.model.objects import Revision, Task, TaskStatus, Timeline
-from covey.model.reasons import TaskReason
+from covey.model.reasons import TaskReason, pending_check
 from covey.model.states import HealthState, TaskState
 from covey.model.timeline import Stage
 
@@ -245,6 +245,32 @@ class TaskRecord:
         else:
             self.drain.connections_done = True
 
+    def note_problem(self, kind: str, text: str) -> bool:
+        """Put into the status why the task does not get on, unless it has this `kind` already. Returns if it is new."""
+        if kind == self.reported_problem:
+            return False
+        self.reported_problem = kind
+        self._set_error(printable(text))
+        return True
+
+    def note_pending_check(self, kind: str, failure: str) -> bool:
+        """As `note_problem`, for a failed check that does not count, and so is no error."""
+        if not self.note_problem(f"pending {kind}", ""):
+            return False
+        message = printable(f"its health check has not passed yet: {failure}")
+        self.status = replace(self.status, message=message, reason=TaskReason.CHECK_PENDING)
+        return True
+
+    def note_unhealthy(self, why: str) -> None:
+        """Mark the task as unhealthy."""
+        self.health, self.unhealthy_reason = HealthState.UNHEALTHY, printable(f"unhealthy: {why}")
+        self.status = replace(self.status, health=self.health)
+        self._set_error(self.unhealthy_reason)
+
+    def _set_error(self, err: str) -> None:
+        message = _MESSAGES.get(self.status.state, self.status.message)
+        self.status = replace(self.status, message=message, err=err, reason="")
+
     def reach(self, stage: Stage, now_ns: int) -> None:
         """Note when the task reached a stage for the first time. Nothing is noted if an older release received it."""
         begun_at_ns, reached_ms = self.timeline.begun_at_ns, self.timeline.reached_ms
@@ -276,9 +302,14 @@ class TaskRecord:
         if state.terminal:
             err, reason = self._ending(state)
             exit_code = self.exit.code if self.exit is not None else None
+        message = _MESSAGES[state]
+        if (
+            state is S.SHUTDOWN and not err and pending_check(self.status)
+        ):  # it explains a missed start deadline
+            message, reason = self.status.message, self.status.reason
         return TaskStatus(
             state=state,
-            message=_MESSAGES[state],
+            message=message,
             err=printable(err),
             at_ns=now_ns,
             exit_code=exit_code,

@@ -9,14 +9,24 @@ from functools import partial
 from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress
+from covey.derived.failed_task import failed_task
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.lingering import rollout_lingering_ns
 
 from .app import print_warnings
-from .show.convergence import Convergence, DataWaitWatch
+from .last_output import LastOutput
+from .show.convergence import Convergence, DataWaitWatch, allocation_text
 from .show.progress_display import ProgressDisplay
 from .show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
+
+
+class _NotConvergedError(Exception):
+    """Waiting has failed or timed out, with the service as in `moment`."""
+
+    def __init__(self, text: str, moment: Progress | None) -> None:
+        super().__init__(text)
+        self.moment = moment
 
 
 async def converge(
@@ -42,9 +52,25 @@ async def converge(
     try:
         with screen:
             return await _until_steady(watching, assess, DataWaitWatch(stuck), screen, timeout_s)
+    except _NotConvergedError as error:
+        raise FailedPrecondition(await _with_cause(cluster, str(error), error.moment)) from None
     finally:
         print_warnings(() if watching.newest is None else _last_warnings(watching.newest))
         await cancel_and_wait(reader)
+
+
+async def _with_cause(cluster: ClusterClient, failure: str, moment: Progress | None) -> str:
+    """Add the last lines of the task that failed, and name it by slot and node instead of by its id."""
+    if moment is None or allocation_text(moment.detail):
+        return failure
+    spec = moment.detail.revision.spec
+    task = failed_task(moment.detail.service, spec, moment.tasks)
+    if task is None:
+        return failure
+    output = LastOutput(cluster, task)
+    await output.read(spec)
+    failure = failure.replace(f"task {task.id}", f"task {output.label}")
+    return f"{failure}\n    {output.text}" if output.text else failure
 
 
 def _last_warnings(moment: Progress) -> list[str]:
@@ -68,7 +94,7 @@ async def _until_steady(
             state = assess(moment)
             if state.failure:
                 print_warnings(moment.detail.awaited_data)
-                raise FailedPrecondition(state.failure)
+                raise _NotConvergedError(state.failure, moment)
             print_warnings(data_waits.check(moment, now))
             steady_at = (steady_at or now + state.steady_s(time.time_ns())) if state.converged else None
             screen.show(state, 0 if state.final else (steady_at or now) - now)
@@ -76,7 +102,7 @@ async def _until_steady(
                 return moment
         deadline = began + allowed_s(moment, timeout_s)
         if now >= deadline:
-            raise FailedPrecondition(_too_late(moment, assess, deadline - began))
+            raise _NotConvergedError(_too_late(moment, assess, deadline - began), moment)
         await watching.news(min(deadline, steady_at or deadline, now + 1) - now)
 
 

@@ -164,7 +164,7 @@ class Explanation(Part, frozen=True):
     """Why a service's tasks are where they are. `open` are the nodes that would take one more.
 
     If a task waits for its data, the nodes are judged for that one, and `nodes_for` is its name. `notes` say what
-    the service does by itself.
+    the service does by itself. `failed` is the task whose log shows best what is wrong.
     """
 
     service_id: str = ""
@@ -177,6 +177,7 @@ class Explanation(Part, frozen=True):
     nodes_for: str = ""
     notes: tuple[str, ...] = ()
     scales_itself: bool = False
+    failed: TaskExplanation | None = None
 
 
 class Progress(Part, frozen=True):

@@ -42,6 +42,8 @@ class TaskReason(StrEnum):
     """Its command has ended with an exit code other than 0, and no more is known."""
     OUT_OF_MEMORY = "out-of-memory"
     """It has failed, and the kernel had killed one of its processes for lack of memory."""
+    CHECK_PENDING = "check-pending"
+    """Its health check has failed, but only in the start period. That is no error, so the text is in `message`."""
     UNHEALTHY = "unhealthy"
     """It was stopped because it was unhealthy."""
     LOST = "lost"
@@ -70,6 +72,11 @@ class RunReason(StrEnum):
     """No node could run it, or what was left of it still waited for nodes when the next run was due."""
     TIME_LIMIT = "time-limit"
     """It took longer than `--time-limit`."""
+
+
+def pending_check(status: TaskStatus) -> str:
+    """Return how the health check has failed in the start period; empty if it has not, or has passed since."""
+    return status.message if status.reason == TaskReason.CHECK_PENDING else ""
 
 
 def with_error(task: Task, err: str, reason: str = "") -> Task:

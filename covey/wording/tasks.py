@@ -135,7 +135,8 @@ def error_text(task: Task, whole: bool) -> str:
         return first_line(waiting_summary(missing), whole=True)
     if not task.status.err and _is_delayed(task):
         return first_line(task.status.message, whole)
-    return first_line(task.status.err, whole, keep_end=task.status.state is TaskState.PENDING)
+    quotes_check = task.status.health in (HealthState.STARTING, HealthState.UNHEALTHY)  # its cause comes last
+    return first_line(task.status.err, whole, keep_end=quotes_check or task.status.state is TaskState.PENDING)
 
 
 def _is_delayed(task: Task) -> bool:

@@ -22,6 +22,7 @@ from covey.derived.stable_revision import stable_revision
 from covey.model.canaries import canaries_text, canary_count, preview_name
 from covey.model.objects import Service, Task, UpdateStatus
 from covey.model.quantity import counted, duration_text
+from covey.model.reasons import pending_check
 from covey.model.specs import Canary, ServiceSpec
 from covey.model.states import UpdateState
 
@@ -145,7 +146,8 @@ def _check_trial(ctx: ServiceContext, settings: Canary, slots: list[Slot]) -> No
         plan.wake_at(plan.now_ms)
         return
     elif allowed_ns and (task := waiting[0].newest) is not None:
-        why = f"not running within {duration_text(allowed_ns)}: {task.status.err or task.status.state.name.lower()}"
+        state = task.status.err or pending_check(task.status) or task.status.state.name.lower()
+        why = f"not running within {duration_text(allowed_ns)}: {state}"
         if rollout_outcome.fail(ctx, task.id, why):
             return
     _report(ctx, _message(ctx, settings, ready=not waiting), ready=not waiting)

@@ -16,6 +16,7 @@ from covey.derived.serving import is_open_to_clients
 from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
 from covey.model.quantity import deadline_text
+from covey.model.reasons import pending_check
 from covey.model.specs import UpdateConfig
 from covey.model.states import HealthState, RestartCondition, TaskState
 
@@ -160,7 +161,7 @@ def _describe_wait(ctx: ServiceContext, slot: Slot, task: Task) -> str:
     if status.state is TaskState.READY and before:
         return f"the task before it, {before[0].id}, has not stopped"
     if status.state is TaskState.STARTING and status.health is not HealthState.NONE:
-        return "its health check has not passed"
+        return pending_check(status) or "its health check has not passed"
     if status.state in (TaskState.ACCEPTED, TaskState.PREPARING):
         return "its image or networks are not ready"
     return "clients cannot reach it" if status.state is TaskState.RUNNING else f"it is {status.state.name}"

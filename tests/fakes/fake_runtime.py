@@ -276,7 +276,7 @@ class FakeRuntime:
             behaviour = self.host.behaviour(argv)
         except InvalidArgument as error:
             return ExecResult(None, reason=str(error))
-        output = behaviour.log.encode()[: limits.exec_output_bytes_max].decode(errors="replace")
+        output = behaviour.log.encode()[-limits.exec_output_bytes_max :].decode(errors="replace")
         if behaviour.exit_code is not None:
             return ExecResult(behaviour.exit_code, output)
         container.execs.append(tuple(argv))

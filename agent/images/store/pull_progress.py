@@ -27,7 +27,12 @@ class PullProgress:
         if size != self._bytes:
             self._bytes, self._changed_s = size, time.monotonic()
             return True
-        return time.monotonic() - self._changed_s < limits.image_unpack_timeout_s and _is_at_a_lock(pid)
+        return is_busy_with_store(self._changed_s, pid)
+
+
+def is_busy_with_store(since_s: float, pid: int) -> bool:
+    """Whether a process holds or awaits the store's lock, for no longer than unpacking a layer may take. It blocks."""
+    return time.monotonic() - since_s < limits.image_unpack_timeout_s and _is_at_a_lock(pid)
 
 
 def _is_at_a_lock(pid: int) -> bool:

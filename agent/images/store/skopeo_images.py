@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 import logging
 import os
+import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from collections.abc import Set as AbstractSet
 from functools import partial
@@ -45,7 +46,7 @@ from .containers_storage import (
     unpacked_digests,
 )
 from .host_policy import PolicyDemand, find_policy, read_demand
-from .pull_progress import PullProgress
+from .pull_progress import PullProgress, is_busy_with_store
 
 _log = logging.getLogger(__name__)
 _NOTHING = (b"", b"[]", b"null")
@@ -386,7 +387,9 @@ class SkopeoImages:
     async def _answer(self, *arguments: str) -> ProcessResult:
         program = require_program("containers-storage", "containers-storage")
         return await run(
-            self._store.containers_storage(program, *arguments), timeout_s=limits.image_query_timeout_s
+            self._store.containers_storage(program, *arguments),
+            timeout_s=limits.image_query_timeout_s,
+            advances=partial(is_busy_with_store, time.monotonic()),  # a pull locks the store while it unpacks
         )
 
     def _checked(self, done: ProcessResult) -> ProcessResult:

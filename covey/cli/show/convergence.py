@@ -114,8 +114,7 @@ def completing_text(slot: SlotProgress, service: str) -> str:
     """Describe a service whose command is not one that keeps running, and say what to do."""
     return (
         f"the command of task {service}.{slot.name} ends with exit code 0, and the service starts it again each time. "
-        "If it is meant to end, use --mode replicated-job, or --restart-condition on-failure; "
-        f"`covey service logs {service}` shows its output"
+        "If it is meant to end, use --mode replicated-job, or --restart-condition on-failure"
     )
 
 
@@ -124,5 +123,5 @@ def crash_loop_text(slot: SlotProgress, service: str) -> str:
     last = f", last error: {slot.error}" if slot.error else ""
     return (
         f"task {service}.{slot.name} keeps ending soon after it starts ({slot.crash_loops} times in a row{last}); "
-        f"`covey service logs {service}` shows its output, and `covey service why {service}` explains the state"
+        f"`covey service why {service}` explains the state"
     )

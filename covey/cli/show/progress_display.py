@@ -62,8 +62,7 @@ class ProgressDisplay(Screen):
             text.append(f" {enum_text(slot.state):<10}")
             if slot.error and not slot.ok:
                 before = "before: " if slot.error_is_previous else ""
-                keep_end = slot.state is TaskState.PENDING and not slot.error_is_previous
-                text.append(f" {before}{first_line(slot.error, keep_end=keep_end)}", style="red")
+                text.append(f" {before}{first_line(slot.error, keep_end=True)}", style="red")
             text.append("\n")
         if len(state.slots) > len(shown):
             text.append(f"  and {len(state.slots) - len(shown)} more\n")

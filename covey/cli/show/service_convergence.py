@@ -6,11 +6,13 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.client.views import Progress
+from covey.derived.failed_task import failed_task, rolled_back_tasks
 from covey.derived.serving import is_known_healthy
 from covey.model.canaries import canary_count
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
 from covey.model.quantity import counted
+from covey.model.reasons import pending_check
 from covey.model.states import SilenceState, TaskState, UpdateState
 from covey.wording.tasks import is_global
 from covey.wording.text import enum_text, short
@@ -174,23 +176,22 @@ def _failed_rollout(progress: Progress, goal: ConvergeGoal, revision_before: int
         return ""
     if update.state is UpdateState.ROLLBACK_COMPLETED:
         return problem + _last_failure(progress)
-    return f"{problem}: {update.message}" if update.message else problem
+    cause = update.message.removeprefix("update paused due to ").removeprefix("rollback paused due to ")
+    return f"{problem}: {cause}" if cause else problem
 
 
 def _last_failure(progress: Progress) -> str:
     """Say why the tasks of the failed revision did not run; the status of the rollback does not have it."""
     service, per_node = progress.detail.service, is_global(progress.detail)
-    others = [task for task in progress.tasks if task.revision_id != service.revision_id]
-    newest = max(others, key=lambda task: task.meta.created_at_ns, default=None)
-    failed = [
-        task
-        for task in others
-        if newest is not None and task.revision_id == newest.revision_id and task.status.err
-    ]
-    if not failed:
+    last = failed_task(service, progress.detail.revision.spec, progress.tasks) or max(
+        (task for task in rolled_back_tasks(service, progress.tasks) if task.status.err),
+        key=lambda task: task.status.at_ns,
+        default=None,
+    )
+    if last is None:
         return f"; `covey service ps {service.name}` shows what happened to its tasks"
-    last = max(failed, key=lambda task: task.status.at_ns)
-    return f"; last failed task {_name(last, per_node)}: {last.status.err}"
+    why = last.status.err or pending_check(last.status) or f"exit code {last.status.exit_code}"
+    return f"; last failed task {_name(last, per_node)}: {why}"
 
 
 def _assess_stopped(progress: Progress) -> Convergence:

@@ -16,7 +16,7 @@ from covey.io.clock import now_ms
 from covey.io.waiting import cancel_and_wait, within
 from covey.model.objects import Revision, Service, Task
 from covey.model.quantity import counted
-from covey.model.states import TaskState
+from covey.model.states import HealthState, TaskState
 from covey.v1.dispatcher_pb2 import LogOptions, LogSubscription, ManagerMessage
 from covey.v1.logs_pb2 import (
     LogPosition,
@@ -277,11 +277,12 @@ class LogsServer:
     def _new_tasks(self, reader: LogReader, tasks: Iterable[Task]) -> list[Task]:
         """Return the tasks with logs that the reader has not asked for yet.
 
-        Tasks that do not run yet are left out: they have written nothing, and their agents may not know them.
+        Tasks that have not started are left out: they have written nothing, and their agents may not know them.
         """
         new = dict[str, Task]()
         for task in tasks:
-            has_run = task.node_id and task.status.state >= TaskState.RUNNING
+            is_checked = task.status.health is not HealthState.NONE  # it is STARTING until a check passes
+            has_run = task.node_id and (task.status.state >= TaskState.RUNNING or is_checked)
             if not has_run or task.id in reader.positions:
                 continue
             if self._keeps_logs(task):

@@ -5,6 +5,7 @@
 from collections.abc import Sequence
 
 from covey import limits
+from covey.derived.failed_task import failed_task, has_failed
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
 from covey.errors import InvalidArgument, NotFound
@@ -85,7 +86,21 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         notes=[] if isinstance(target, Task) else service_notes(view, service, revision),
         scales_itself=isinstance(target, Service) and scales_itself(revision.spec),
         nodes_for="" if waiting is None else task_name(view, service, waiting),
+        failed=_explain_failed(view, service, revision, target, slots),
     )
+
+
+def _explain_failed(
+    view: View, service: Service, revision: Revision, target: Service | Task, slots: "TasksBySlot"
+) -> TaskExplanation | None:
+    """Find the task whose output tells most: of the service, or of the slot of the task that was asked for."""
+    if isinstance(target, Service):
+        found = failed_task(service, revision.spec, (task for tasks in slots.values() for task in tasks))
+    elif has_failed(service, revision.spec, target):
+        found = target
+    else:
+        found = failed_task(service, revision.spec, _tasks_of_slot(slots, target))
+    return None if found is None else _explain_task(view, service, found, slots)
 
 
 def _conditions(view: View, tasks: Sequence[Task]) -> list[str]:

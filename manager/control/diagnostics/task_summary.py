@@ -7,6 +7,7 @@ from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.quantity import counted
+from covey.model.reasons import pending_check
 from covey.model.states import Availability, HealthState, NodeState, RestartCondition, SilenceState, TaskState
 from manager.store.view import View
 
@@ -67,7 +68,7 @@ def _current_state(view: View, service: Service, task: Task) -> str:
         return _running(view, task, where)
     text = _NOT_RUNNING_YET[status.state].format(node=where or task.node_id)
     if status.state is S.STARTING and status.health is HealthState.STARTING:
-        text = f"has started on {where}, but its health check has not passed yet"
+        text = f"has started on {where}, but {pending_check(status) or 'its health check has not passed yet'}"
     elif status.state is S.STARTING and status.health is HealthState.UNHEALTHY:
         text = f"is unhealthy on {where}, and is being stopped"
     elif status.state <= S.READY and task.desired_state < S.RUNNING:

@@ -38,8 +38,9 @@ def process(dev: DevCluster, *, but: tuple[Process, ...] = ()) -> Process:
 def test_a_task_runs_once_it_is_healthy_and_is_replaced_once_it_is_not(dev: DevCluster) -> None:
     dev.covey("service", "create", "--detach", "--name", "web", *CHECK, *HERE, dev.tools)
     first = process(dev)
-    why = "its health check fails: exit code 3: not well"
-    dev.until("the failing check to be reported", lambda: has_error(dev, why))
+    why = "its health check has not passed yet: exit code 3: not well"
+    dev.until("the failing check to be reported", lambda: why in dev.covey("service", "why", "web"))
+    assert not has_error(dev, "not well"), "it is in its start period"
     assert dev.running("web") == []
     inside(first, "touch", "/well")
     dev.until("the healthy task to run", lambda: len(dev.running("web")) == 1)

@@ -31,7 +31,7 @@ from tests.support.waiting import wait_until_async
 
 EXITS_7 = ("sh", "-c", "exit 7")
 HANDLES_TERM = ("sh", "-c", "trap 'exit 5' TERM; while :; do sleep 0.05; done")
-PRINTS_9000_BYTES = ("sh", "-c", "head -c 9000 /dev/zero | tr '\\0' x; exit 3")
+PRINTS_9000_BYTES = ("sh", "-c", "head -c 9000 /dev/zero | tr '\\0' x; printf end; exit 3")
 PRINTS_TO_BOTH = ("sh", "-c", "echo out; sleep 0.1; echo err >&2")
 LEAVES_DAEMONS = ("sh", "-c", "setsid sleep 3601 & (trap '' TERM HUP; sleep 3602) & exit 4")
 IGNORES_SIGNALS = ("sh", "-c", "echo so far; trap '' TERM HUP INT; setsid sleep 3603 & sleep 3604")
@@ -320,10 +320,12 @@ async def a_command_runs_inside(bed: Bed) -> None:
 
 
 @case
-async def the_output_of_a_command_is_truncated(bed: Bed) -> None:
+async def the_end_of_a_long_output_is_kept(bed: Bed) -> None:
     await running(bed, "a", "sleep", "3600")
     await bed.settled("a")
-    assert await run_in(bed, "a", PRINTS_9000_BYTES) == ExecResult(3, "x" * limits.exec_output_bytes_max)
+    assert await run_in(bed, "a", PRINTS_9000_BYTES) == ExecResult(
+        3, "end".rjust(limits.exec_output_bytes_max, "x")
+    )
 
 
 @case

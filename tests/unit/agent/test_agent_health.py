@@ -1,7 +1,8 @@
 """A task with a health check runs once it is healthy, and fails once it is not."""
 
+from agent.health.monitor import describe_failure
 from agent.images.images import ImageConfig, ImageHealthcheck, LocalImage
-from agent.runtime.runtime import ContainerState
+from agent.runtime.runtime import ContainerState, ExecResult
 from agent.tasks.events import (
     AssignmentsReceived,
     CreateContainer,
@@ -14,9 +15,11 @@ from agent.tasks.events import (
     WallClock,
 )
 from covey import limits
-from covey.model.objects import Revision
+from covey.model.objects import Revision, Task
+from covey.model.reasons import pending_check
 from covey.model.specs import HealthCheck
 from covey.model.states import HealthState, TaskState
+from covey.wording.tasks import error_text
 from tests.support.agents.task_host import TaskHost, full, revision, task
 
 S, H = TaskState, HealthState
@@ -105,8 +108,39 @@ def test_a_check_that_cannot_be_read_rejects_the_task_with_the_reason() -> None:
     assert host.containers == {}
 
 
-def test_each_kind_of_failure_of_a_check_is_reported_once() -> None:
+def test_a_failed_check_is_an_error_only_after_the_start_period() -> None:
     host = started("t1")
+    for _ in range(4):
+        host.tick(1_000)
+        host.answer("t1", 7, "refused")
+    assert not any(each.status.err for each in host.reports)
+    assert (
+        pending_check(host.reports[-1].status) == "its health check has not passed yet: exit code 7: refused"
+    )
+    host.tick(2_000)
+    host.answer("t1", 7, "refused")
+    status = host.reports[-1].status
+    assert (status.message, status.err) == ("starting", "its health check fails: exit code 7: refused")
+
+
+def test_a_failed_check_shows_the_end_of_its_output_without_curls_progress_meter() -> None:
+    meter = (
+        "  % Total    % Received % Xferd  Average Speed   Time    Time     Time  Current\n"
+        "                                 Dload  Upload   Total   Spent    Left  Speed\n"
+        "\r  0     0    0     0    0     0      0      0 --:--:-- --:--:-- --:--:--     0"
+        "\r 12 14.5k    0     0    0     0      0      0 --:--:--  0:00:01 --:--:--     0"
+    )
+    cause = "curl: (22) The requested URL returned error: 500"
+    assert describe_failure(ExecResult(22, f"{meter}{cause}\n")) == f"exit code 22: {cause}"
+    host = healthy("t1")
+    for _ in range(CHECK.retries):
+        host.tick(10_000)
+        host.answer("t1", 1, "a long traceback\n" * 200 + cause)
+    assert error_text(Task(status=host.reports[-1].status), whole=False).endswith(f'{cause}"')
+
+
+def test_each_kind_of_failure_of_a_check_is_reported_once() -> None:
+    host = started("t1", of=revision(health=HealthCheck(CHECK.test, interval_ns=1_000_000_000, retries=9)))
     host.reports.clear()
     for code, output in ((1, "at 1"), (1, "at 2"), (7, "at 3"), (7, "at 4")):
         host.tick(1_000)
@@ -308,7 +342,7 @@ def test_control_characters_in_a_checks_output_are_removed() -> None:
     host.tick(1_000)
     host.answer("t1", 1, "\x1b[2J\x1b]0;title\a\u202ered\0\n  two\tthree")
     shown = "\ufffd[2J\ufffd]0;title\ufffd\ufffdred\ufffd two three"
-    assert reported(host, "t1")[-1][2] == f"its health check fails: exit code 1: {shown}"
+    assert host.reports[-1].status.message == f"its health check has not passed yet: exit code 1: {shown}"
 
 
 def test_nothing_is_decided_by_the_time_of_day() -> None:

@@ -28,7 +28,7 @@ class FakeBed:
             " ".join(EXITS_7): Behaviour(exit_code=7),
             " ".join(HANDLES_TERM): Behaviour(on_signal={SIGTERM: 5}),
             " ".join(PRINTS_TO_BOTH): Behaviour(exit_code=0, log="out\nerr\n"),
-            " ".join(PRINTS_9000_BYTES): Behaviour(exit_code=3, log="x" * 9000),
+            " ".join(PRINTS_9000_BYTES): Behaviour(exit_code=3, log="x" * 9000 + "end"),
             " ".join(LEAVES_DAEMONS): Behaviour(exit_code=4),
             " ".join(IGNORES_SIGNALS): Behaviour(log="so far\n"),
         }

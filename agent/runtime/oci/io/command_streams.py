@@ -27,11 +27,11 @@ _READ_BYTES = 64 * 1024
 _OVERFLOW_PAUSE_S = 0.01  # a command that writes more than is kept is slowed down
 
 
-class CommandBeginning:
-    """Keeps the beginning of what comes through a pipe. The rest is read slowly, and dropped."""
+class CommandOutput:
+    """Keeps the beginning and the end of what comes through a pipe. Long output is read slowly."""
 
     def __init__(self) -> None:
-        self._kept = b""
+        self._kept = self._end = b""
         self._fd = -1
         self._pausing: asyncio.TimerHandle | None = None
 
@@ -47,8 +47,16 @@ class CommandBeginning:
             os.close(writing)
 
     @property
-    def text(self) -> str:
-        """The output so far."""
+    def end(self) -> str:
+        """The end of the output so far."""
+        for _ in range(_PIPE_BYTES_MAX // _READ_BYTES):
+            if self._fd < 0 or not self._take():
+                break
+        return self._end.decode(errors="replace")
+
+    @property
+    def beginning(self) -> str:
+        """The beginning of the output."""
         while self._fd >= 0 and len(self._kept) < limits.exec_output_bytes_max and self._take():
             pass
         return self._kept.decode(errors="replace")
@@ -77,6 +85,7 @@ class CommandBeginning:
         except BlockingIOError:
             return False
         self._kept += data[: limits.exec_output_bytes_max - len(self._kept)]
+        self._end = (self._end + data)[-limits.exec_output_bytes_max :]
         return bool(data)
 
 

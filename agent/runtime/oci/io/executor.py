@@ -43,7 +43,7 @@ from covey.errors import InvalidArgument, Unavailable
 from covey.io.waiting import cancel_and_wait
 
 from .command_process import CommandProcess, command_files
-from .command_streams import CommandBeginning, CommandStreams
+from .command_streams import CommandOutput, CommandStreams
 from .process_tree import kill_process_tree
 from .programs import OciPrograms
 
@@ -103,7 +103,7 @@ class Executor:
         host's OCI runtime does not support this.
         """
         process = msgspec.json.encode(check_process(_own_process(bundle), argv))
-        output = CommandBeginning()
+        output = CommandOutput()
         kills = cgroups.oom_kills(self._host.trees, cgroup)
         try:
             async with self._attempt(bundle, cgroup) as (attempt, runtime):
@@ -115,11 +115,11 @@ class Executor:
                     async with asyncio.timeout(timeout_s):
                         code = await attempt.wait_ended()
                 except TimeoutError:
-                    return ExecResult(None, output.text, f"it took longer than {timeout_s:g} s")
-                if not attempt.pid or (code != 0 and is_go_crash(output.text)):
-                    why = _why_not_started(bundle.id, argv[0], output.text, self._host, cgroup)
+                    return ExecResult(None, output.end, f"it took longer than {timeout_s:g} s")
+                if not attempt.pid or (code != 0 and is_go_crash(output.beginning)):
+                    why = _why_not_started(bundle.id, argv[0], output.beginning, self._host, cgroup)
                     return ExecResult(None, reason=str(why))
-                return ExecResult(code, output.text, self._reason(cgroup, code, kills))
+                return ExecResult(code, output.end, self._reason(cgroup, code, kills))
         finally:
             output.close()  # not earlier: a shell that cannot say that its child was killed does not wait for others
 

@@ -6,6 +6,7 @@ import click
 from click import echo
 
 from covey.cli.app import for_each, print_warnings, run
+from covey.cli.last_output import LastOutput
 from covey.cli.options import BoundedInt, detach, example, output_format_of_one, stale
 from covey.cli.plan_option import plan_option, print_plan
 from covey.cli.show.jsonable import formatted
@@ -111,13 +112,18 @@ def roll_back(host: Host, service: str, number: int, *, planned: bool, quiet: bo
 def why(host: Host, target: str, form: str | ListTemplate) -> None:
     """Explain the state of a service or task.
 
-    This says what it is waiting for, and what to do about it.
+    This says what it is waiting for, and what to do about it. If a task has failed, it shows the last lines of its log.
     """
 
     async def work() -> None:
         async with connect(host) as cluster:
             answer = await explain_fully(cluster, target, stale=host.stale is not None)
-        echo(formatted(form, [answer], lambda: why_text(answer)))
+            echo(formatted(form, [answer], lambda: why_text(answer)))
+            if (failed := answer.failed) is not None and form == "table":
+                output = LastOutput(cluster, failed.task, failed.name, failed.node_name)
+                await output.read()
+                if output.text:
+                    echo(f"\n{output.text}")
 
     run(work)
 

@@ -1,0 +1,100 @@
+"""The output of a command is enough to tell why a release has failed, or what a task lacks."""
+
+import signal
+from pathlib import Path
+
+import pytest
+
+from tests.support.clusters.dev_cluster import SHORT_DELAYS, DevCluster
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(300), pytest.mark.usefixtures("quick_commands")]
+
+HERE = ("--constraint", "node.hostname==w1")
+CRASHES = r"seq 20; printf 'no module %s\033[2J\n' $RELEASE; exit 3"
+APP = ("sh", "-c", f'[ -z "$RELEASE" ] && exec sleep 1000; {CRASHES}')
+WATCHED = ("--update-monitor", "60s")
+
+
+def quoted(text: str) -> list[str]:
+    return [line.partition("| ")[2] for line in text.splitlines() if line.startswith("    | ")]
+
+
+def last_lines(release: str) -> list[str]:
+    return [*map(str, range(12, 21)), rf"no module {release}\x1b[2J"]
+
+
+def test_a_failed_update_and_why_show_the_last_lines_of_the_task(dev: DevCluster) -> None:
+    dev.create("web", *HERE, dev.tools, *APP)
+    said = dev.refused("service", "update", *WATCHED, "--env-add=RELEASE=b", "--restart-delay=1h", "web")
+    assert "task web.1 on node w1 (exit code 3)" in said
+    assert said.count("paused") == 1
+    assert quoted(said) == last_lines("b")
+    assert quoted(dev.covey("service", "why", "web")) == last_lines("b")
+    assert "no module b" not in dev.covey("service", "why", "--format=json", "web")
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize(
+    "how", ["--update-order=stop-first", "--update-order=start-first", "--update-canary=1"]
+)
+def test_each_rolled_back_release_shows_its_own_lines(dev: DevCluster, how: str) -> None:
+    check = ("--health-cmd=true", "--health-interval=1s")
+    dev.create("web", *HERE, how, *check, "--update-failure-action=rollback", dev.tools, *APP)
+    for release in "bc":
+        said = dev.refused("service", "update", *WATCHED, f"--env-add=RELEASE={release}", "web")
+        assert "was rolled back" in said
+        assert quoted(said) == last_lines(release)
+        assert quoted(dev.covey("service", "why", "web")) == last_lines(release)
+    dev.covey("service", "update", "--env-add=GOOD=1", "web")
+    assert not quoted(dev.covey("service", "why", "web"))
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("action", ["pause", "rollback"])
+def test_a_release_that_never_gets_healthy_shows_its_check_and_its_lines(
+    dev: DevCluster, action: str
+) -> None:
+    dev.create("web", *HERE, dev.tools, "sh", "-c", "echo release $RELEASE; exec sleep 1000")
+    said = dev.refused(
+        "service", "update", "--env-add=RELEASE=b", "--health-cmd=seq 5000; false", "--health-start-period=1h",
+        "--health-start-interval=300ms", "--update-start-deadline=10s", f"--update-failure-action={action}", "web",
+    )  # fmt: skip
+    assert "4999 5000" in said
+    assert quoted(said) == ["release b"]
+
+
+@pytest.mark.campaign
+def test_a_failed_create_job_deploy_and_compose_up_show_the_last_lines(
+    dev: DevCluster, tmp_path: Path
+) -> None:
+    create = ("service", "create", *SHORT_DELAYS, *HERE, "--restart-condition=none")
+    for mode in ("replicated", "global", "replicated-job"):
+        check = ("--health-cmd=true", f"--name={mode}", f"--mode={mode}", "--env=RELEASE=a")
+        assert quoted(dev.refused(*create, *check, dev.tools, *APP)) == last_lines("a")
+    slow = (
+        "--name=slow",
+        "--mode=replicated-job",
+        "--time-limit=8s",
+        dev.tools,
+        "sh",
+        "-c",
+        "echo lock; sleep 99",
+    )
+    assert quoted(dev.refused(*create, *slow)) == ["lock"]
+    file = tmp_path / "compose.yaml"
+    file.write_text(f"""
+services:
+  migrate:
+    image: {dev.tools}
+    command: [sh, -c, "echo no such column; exit 1"]
+    deploy: {{mode: replicated-job, restart_policy: {{condition: none}}}}
+""")
+    assert quoted(dev.refused("stack", "deploy", "-q", "-c", str(file), "shop")) == ["no such column"]
+    assert quoted(dev.refused("compose", "-f", str(file), "-p", "blog", "up")) == ["no such column"]
+    dev.kill("w1", "agent", signal.SIGSTOP)
+    try:
+        assert "Cannot show the output of task replicated.1 on node w1" in dev.covey(
+            "service", "why", "replicated"
+        )
+    finally:
+        dev.kill("w1", "agent", signal.SIGCONT)
