@@ -248,6 +248,7 @@ scheduler_failure_window_ms = 300_000
 endless_stop_grace_s = 365 * 86_400  # what `docker run --stop-timeout -1` waits for
 stop_grace_ns = 10_000_000_000
 task_history_per_slot = 5
+failed_canary_kept_ms = 600_000  # with its log, after a rollback; the next update deletes it sooner
 task_history_max = 1_000  # the largest value that can be set; -1 keeps all tasks, as in Swarm
 job_history_slots_max = 1_000  # a larger job keeps one completed task per slot
 revisions_kept_per_service = 10

@@ -8,8 +8,9 @@ A command has four steps, each in its own package:
 4. `show` formats the results. Pure, except for the progress display.
 
 The modules here are what several groups of commands share: rows of flags (`*_options`), waiting for a change (`wait_for`,
-`converge`, `last_output`), finding what people name (`nodes`, `find_task`), printing lists (`print_*`), and the hints for commands and
-flags of Docker that Covey lacks (`docker_words`, `compose_words`). `hosts` installs the package through ssh.
+`converge`, `last_output`), finding what people name (`nodes`, `find_task`), printing lists (`print_*`), and the hints
+for commands and flags of Docker that Covey lacks (`docker_words`, `compose_words`). `hosts` installs
+the package through ssh.
 
 `app` has the command tree, the exit codes, and the one place where errors become messages. Other packages add
 commands (such as `covey dev`) by entry points of the group `covey.commands`; nothing of them is imported here.

@@ -5,7 +5,7 @@ import sys
 from covey import limits
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import may_have_files
-from covey.model.states import TaskState
+from covey.model.states import HealthState, TaskState
 from manager.store.view import BY_SERVICE
 
 from . import jobs, restart, revisions
@@ -16,7 +16,7 @@ from .slots import Slot, age_key
 def delete_old(ctx: ServiceContext) -> None:
     """Delete old tasks and revisions of a service."""
     for task in ctx.removing:
-        if not ctx.plan.exhausted and is_deletable(task):
+        if not ctx.plan.exhausted and is_deletable(task) and not _keeps_log(ctx, task):
             ctx.plan.delete(task)
     kept = _kept_per_slot(ctx)
     large_job = ctx.is_job and len(ctx.slots) > limits.job_history_slots_max
@@ -30,6 +30,19 @@ def delete_old(ctx: ServiceContext) -> None:
 def is_deletable(task: Task) -> bool:
     """Tell whether a task that is to be removed can be deleted: it has ended, or no agent ever had it."""
     return task.status.state.terminal or task.status.state < TaskState.ASSIGNED
+
+
+def _keeps_log(ctx: ServiceContext, task: Task) -> bool:
+    """Keep a canary that failed for a while after the rollback: its log, which goes with it, has the cause."""
+    status, update = task.status, ctx.service.update_status
+    is_unwell = status.health in (HealthState.STARTING, HealthState.UNHEALTHY)
+    has_failed = is_unwell or status.state in (TaskState.FAILED, TaskState.REJECTED)
+    if not (task.canary and has_failed and update.state.rollback):
+        return False
+    left_ms = limits.failed_canary_kept_ms - (ctx.plan.now_ns - update.started_at_ns) // 1_000_000
+    if left_ms > 0:
+        ctx.plan.wake_at(ctx.plan.now_ms + left_ms)
+    return left_ms > 0
 
 
 def _kept_per_slot(ctx: ServiceContext) -> int:

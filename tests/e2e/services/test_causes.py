@@ -5,14 +5,21 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.clusters.dev_cluster import SHORT_DELAYS, DevCluster
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.commands import warm_covey
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300), pytest.mark.usefixtures("quick_commands")]
 
-HERE = ("--constraint", "node.hostname==w1")
+HERE = ("--constraint", "node.hostname==w1", "--stop-grace-period", "100ms")
 CRASHES = r"seq 20; printf 'no module %s\033[2J\n' $RELEASE; exit 3"
 APP = ("sh", "-c", f'[ -z "$RELEASE" ] && exec sleep 1000; {CRASHES}')
 WATCHED = ("--update-monitor", "60s")
+
+
+@pytest.fixture(autouse=True)
+def patient_commands(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, a node may need more than two seconds to send the lines."""
+    monkeypatch.setenv(warm_covey.OUTPUT_WAIT_S, "30")
 
 
 def quoted(text: str) -> list[str]:
@@ -65,12 +72,13 @@ def test_a_release_that_never_gets_healthy_shows_its_check_and_its_lines(
 
 @pytest.mark.campaign
 def test_a_failed_create_job_deploy_and_compose_up_show_the_last_lines(
-    dev: DevCluster, tmp_path: Path
+    dev: DevCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    create = ("service", "create", *SHORT_DELAYS, *HERE, "--restart-condition=none")
+    create = ("service", "create", *HERE, "--restart-condition=none")
     for mode in ("replicated", "global", "replicated-job"):
         check = ("--health-cmd=true", f"--name={mode}", f"--mode={mode}", "--env=RELEASE=a")
-        assert quoted(dev.refused(*create, *check, dev.tools, *APP)) == last_lines("a")
+        said = dev.refused(*create, *check, dev.tools, *APP)
+        assert quoted(said) == last_lines("a"), said
     slow = (
         "--name=slow",
         "--mode=replicated-job",
@@ -91,6 +99,7 @@ services:
 """)
     assert quoted(dev.refused("stack", "deploy", "-q", "-c", str(file), "shop")) == ["no such column"]
     assert quoted(dev.refused("compose", "-f", str(file), "-p", "blog", "up")) == ["no such column"]
+    monkeypatch.delenv(warm_covey.OUTPUT_WAIT_S)
     dev.kill("w1", "agent", signal.SIGSTOP)
     try:
         assert "Cannot show the output of task replicated.1 on node w1" in dev.covey(

@@ -141,3 +141,22 @@ def test_zstd_in_dockers_format_is_not_tried_again(tmp_path: Path) -> None:
     store = SkopeoImages(tmp_path / "images", tmp_path / "run")
     with serving(compression="zstd") as address, pytest.raises(InvalidArgument, match="oci-mediatypes=true"):
         asyncio.run(store.ensure(f"{address}/web:1"))
+
+
+def test_a_query_waits_while_another_pull_has_locked_the_store(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store = SkopeoImages(tmp_path / "images", tmp_path / "run")
+
+    async def steps(address: str) -> None:
+        await store.ensure(f"{address}/web:1")
+        monkeypatch.setattr(limits, "image_query_timeout_s", 2)
+        with (tmp_path / "images/overlay-layers/layers.lock").open("r+b") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)  # as skopeo does while it unpacks
+            query = asyncio.create_task(store.list())
+            await asyncio.wait([query], timeout=3)
+            assert not query.done()
+        assert (await query).images
+
+    with serving() as address:
+        asyncio.run(steps(address))

@@ -25,6 +25,7 @@ from covey import limits
 
 STABLE_MS = "COVEY_TEST_STABLE_MS"  # a variable that shortens `limits.converge_stable_ms` for a command
 DATA_WAIT_S = "COVEY_TEST_DATA_WAIT_S"  # likewise for `limits.converge_data_wait_s`
+OUTPUT_WAIT_S = "COVEY_TEST_OUTPUT_WAIT_S"  # sets `limits.failure_output_wait_s`
 _BYTES_MAX = 1 << 20
 
 
@@ -109,6 +110,8 @@ def _command(connection: socket.socket) -> int:
         limits.converge_stable_ms = int(stable_ms)
     if data_wait_s := os.environ.get(DATA_WAIT_S):
         limits.converge_data_wait_s = float(data_wait_s)
+    if output_wait_s := os.environ.get(OUTPUT_WAIT_S):
+        limits.failure_output_wait_s = float(output_wait_s)
     os.chdir(request["cwd"])
     sys.argv = ["covey", *request["arguments"]]
     code = 0
