@@ -12,19 +12,23 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo test check bench campaign faults overload clients client-programs newest deb hosts vm soak fuzz sim \
+.PHONY: help setup demo-setup demo test check bench campaign faults overload clients client-programs newest deb hosts vm soak fuzz sim \
 	everything nightly proto docs site screenshots clean lock gates python fuzzer
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-setup:  ## install what is missing: system packages (as root) and .venv
+setup:  ## install what all tests need: system packages (as root) and .venv
 	@deploy/setup.sh
 
 python:
 	@deploy/setup.sh --python
 
-demo: setup  ## a cluster of five nodes on this machine, with services on it (as root)
+demo-setup:  ## install only what the demo, `covey dev` and the tutorials need (as root)
+	@deploy/install.sh --demo
+	@deploy/setup.sh --host
+
+demo: demo-setup  ## a cluster of five nodes on this machine, with services on it (as root)
 	@$(BIN)/python -m devcluster.demo
 
 test: root setup  ## gates and the short tests, with real containers and clusters: 10 to 20 minutes (as root)

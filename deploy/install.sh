@@ -3,7 +3,8 @@
 # missing, it changes nothing. It fails if a program is too old.
 #
 #   deploy/install.sh            what a node needs to run services, and what only some features need
-#   deploy/install.sh --dev      also what `covey dev`, the demo and the tests need
+#   deploy/install.sh --demo     also what `covey dev`, the demo and the tutorials need
+#   deploy/install.sh --dev      all that, and what the tests need
 #   deploy/install.sh --list     list the missing packages that a node cannot do without, and install nothing
 #   deploy/install.sh --control  print the packages as fields of a Debian package, and install nothing
 #
@@ -34,15 +35,18 @@ optional=(
 )
 # The oldest versions that will do. Programs that are not named may have any.
 declare -A oldest=([runc]=1.1 [crun]=1.4 [conmon]=2.1 [skopeo]=1.4 [python3]=3.11)
-dev=(
+demo=(
     docker-registry=docker-registry              # registry of dev clusters
     busybox-static=busybox iputils-ping=ping curl=curl  # contents of the sample images
     vde-wirefilter=wirefilter vdeplug=vde_plug   # `covey dev slow`, if the kernel has no netem
-    dnsmasq-base=dnsmasq                         # a server at a fixed address in tests
-    bind9-dnsutils=dig                           # asks the DNS server in tests
     redis-tools=redis-check-rdb                  # the sample database
     buildah=buildah                              # builds images for `covey build` and `docker build`
-    util-linux=nsenter make=make git=git
+    util-linux=nsenter
+)
+dev=(
+    "${demo[@]}" make=make git=git
+    dnsmasq-base=dnsmasq                         # a server at a fixed address in tests
+    bind9-dnsutils=dig                           # asks the DNS server in tests
     etcd-server=etcd                             # started by the tests that store the cluster state in etcd
     prometheus=promtool                          # tests the alerts of deploy/monitoring
     iptables=iptables-legacy mount=mount         # for the tests with a host's firewall, and with a full disk
@@ -67,7 +71,7 @@ fail() {
 }
 
 usage() {
-    sed -n '2,10s/^# \{0,1\}//p' "$0"
+    sed -n '2,11s/^# \{0,1\}//p' "$0"
 }
 
 control_fields() {
@@ -79,10 +83,11 @@ control_fields() {
 needs=("${runtime[@]}")
 # In a clone, setup.sh needs a Python. An installed package has one, perhaps that of uv.
 [[ ! -e ${0%install.sh}setup.sh ]] || needs+=(python3=python3 python3-venv=venv)
-only_list=
+only_list= quiet=
 for argument in "$@"; do
     case "$argument" in
-        --dev) needs+=("${dev[@]}") ;;
+        --demo) needs+=("${demo[@]}") quiet=yes ;;
+        --dev) needs+=("${dev[@]}") quiet=yes ;;
         --list) only_list=yes ;;
         --control) control_fields; exit 0 ;;
         -h | --help) usage; exit 0 ;;
@@ -211,19 +216,38 @@ done
 printf 'installing: %s\n' "${missing[*]}"
 export DEBIAN_FRONTEND=noninteractive
 apt=(apt-get -q -y -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3)
+log=$root/var/log/covey-install.log
+if [[ $quiet ]]; then
+    : >"$log"
+    printf "apt's output goes to %s\n" "$log"
+fi
+run_apt() {
+    if [[ $quiet ]]; then
+        "${apt[@]}" "$@" </dev/null &>>"$log"
+    else
+        "${apt[@]}" "$@" </dev/null
+    fi
+}
 # Nothing on the host is removed for Covey's sake: apt then refuses, and says what stands in the way.
 install() {
-    "${apt[@]}" install --no-install-recommends --no-remove "$@" </dev/null
+    local options=(install --no-install-recommends --no-remove "$@") all
+    if [[ $quiet ]]; then
+        mapfile -t all < <("${apt[@]}" --simulate "${options[@]}" 2>/dev/null | sed -n 's/^Inst \([^ ]*\).*/\1/p' | sort)
+        ((${#all[@]} == 0)) || printf 'with dependencies, %d packages: %s\n' "${#all[@]}" "${all[*]}"
+    fi
+    run_apt "${options[@]}"
 }
 # The existing package lists usually suffice; updating them takes half a minute.
-if ! install "${missing[@]}" && ! { "${apt[@]}" update && install "${missing[@]}"; }; then
+if ! install "${missing[@]}" && ! { run_apt update && install "${missing[@]}"; }; then
     refused=()
     for package in "${missing[@]}"; do
         install "$package" || refused+=("$package")
     done
-    ((${#refused[@]} == 0)) ||
+    if ((${#refused[@]} > 0)); then
+        [[ -z $quiet ]] || cat "$log" >&2
         fail "apt-get could not install ${refused[*]} without removing other packages, or could not find them; see its" \
             "output above. Check the network and the package sources, or install what these packages contain in another way." \
             "$(this_system)"
+    fi
 fi
 refuse_old_programs

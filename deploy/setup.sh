@@ -40,13 +40,18 @@ compile() {
 }
 
 stamp=.venv/.covey-setup
-want=$({ "$python" --version; pwd; cat "$lock" pyproject.toml deploy/setup.sh; } 2>/dev/null | sha256sum)
-if [[ -x .venv/bin/python && -x .venv/bin/covey && -x .venv/bin/coveyd && -r $stamp && $(<"$stamp") == "$want" ]]; then
+digest() {
+    { "$python" --version; pwd; cat "$1" pyproject.toml deploy/setup.sh; } 2>/dev/null | sha256sum
+}
+want=$(digest "$lock")
+# requirements.lock includes the packages of hosts.
+if [[ -x .venv/bin/python && -x .venv/bin/covey && -x .venv/bin/coveyd && -r $stamp ]] &&
+    [[ $(<"$stamp") == "$want" || $(<"$stamp") == "$(digest requirements.lock)" ]]; then
     compile
     exit 0
 fi
 
-printf 'creating .venv\n'
+printf 'installing the Python packages of %s into .venv\n' "$lock"
 # After an upgrade of the system, .venv may belong to a Python that is gone, or hold packages for another version.
 version=$("$python" -c 'import sys; print("python%d.%d" % sys.version_info[:2])')
 if [[ ! -d .venv/lib/$version ]] || ! .venv/bin/python -c '' 2>/dev/null; then

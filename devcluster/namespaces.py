@@ -60,7 +60,7 @@ def run(path: Path, argv: Sequence[str], given: str = "", timeout_s: float = 30.
     except subprocess.TimeoutExpired as error:
         raise Unavailable(f"{' '.join(argv)}: timed out after {timeout_s:g} s") from error
     except FileNotFoundError as error:
-        raise Unavailable(f"{error.filename} is not installed; run `make setup`") from error
+        raise Unavailable(f"{error.filename} is not installed; run `make demo-setup`") from error
     if done.returncode != 0:
         words = (done.stderr or done.stdout).strip()
         raise Unavailable(f"{' '.join(argv)}: exit code {done.returncode}: {words}")

@@ -25,7 +25,7 @@ def start(paths: ClusterPaths) -> None:
     """Start the registry and push the sample images, unless it is running and has them."""
     program = shutil.which(PROGRAM, path="/usr/bin:/usr/local/bin")
     if program is None:
-        raise Unavailable(f"{PROGRAM} is not installed; run `make setup`")
+        raise Unavailable(f"{PROGRAM} is not installed; run `make demo-setup`")
     if not (members.is_running(paths, REGISTRY) and netns.exists(paths.netns(REGISTRY))):
         members.power_off(paths, REGISTRY)
         Fabric(paths).plug(REGISTRY)

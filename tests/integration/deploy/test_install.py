@@ -36,6 +36,7 @@ class Host:
             "lists/partial",
             "cache/archives/partial",
             "repository",
+            "var/log",
             "etc/apt.conf.d",
             "etc/preferences.d",
         ):
@@ -115,6 +116,25 @@ def test_what_cannot_be_had_without_removing_something_is_named(tmp_path: Path) 
     assert "could not install runc without removing other packages" in done.stderr
     assert "Inst conmon" in done.stdout, "the others are installed all the same"
     assert "Remv" not in done.stdout
+
+
+DEMO = (
+    "docker-registry", "busybox-static", "iputils-ping", "curl", "vde-wirefilter", "vdeplug", "redis-tools", "util-linux",
+)  # fmt: skip
+
+
+def test_the_demo_lists_its_few_packages_and_logs_the_output_of_apt(tmp_path: Path) -> None:
+    done = Host(tmp_path, [], [*OFFERED, *DEMO, "buildah\nDepends: libextra", "libextra"]).run(SCRIPT, "--demo")
+    assert (done.returncode, done.stderr) == (0, ""), "also without package lists"
+    assert {"buildah", "libextra"} <= set(done.stdout.split())
+    assert "Inst " not in done.stdout
+    assert "Inst buildah" in (tmp_path / "var/log/covey-install.log").read_text()
+
+
+def test_the_demo_shows_the_output_of_apt_if_it_fails(tmp_path: Path) -> None:
+    done = Host(tmp_path, [], [*OFFERED, *DEMO]).run(SCRIPT, "--demo")
+    assert done.returncode == 1
+    assert "Unable to locate package buildah" in done.stderr
 
 
 def test_old_programs_are_named_with_the_supported_systems_before_anything_is_installed(
