@@ -6,6 +6,7 @@ COMPILE := $(BIN)/uv pip compile --universal --python-version 3.11 --generate-ha
 	--no-emit-find-links --custom-compile-command "make lock" --quiet
 SIDE_BY_SIDE := -p tests.support.runs.sharing
 LONG := COVEY_E2E_LONG=1
+LONG_RUN = exec $(BIN)/python -m tests.everything $(if $(MINUTES),--minutes="$$MINUTES") --file="$$FILE" --cause="$$CAUSE"
 PROTOS := $(wildcard proto/covey/v1/*.proto)
 # pytest refuses a folder that is not there, and git keeps no empty ones.
 tests = $(wildcard $(addprefix tests/,$(1)))
@@ -31,7 +32,7 @@ demo-setup:  ## install only what the demo, `covey dev` and the tutorials need (
 demo: demo-setup  ## a cluster of five nodes on this machine, with services on it (as root)
 	@$(BIN)/python -m devcluster.demo
 
-test: root setup  ## gates and the short tests, with real containers and clusters: 10 to 20 minutes (as root)
+test: root setup  ## gates and the short tests, with real containers and clusters (as root)
 	@tests/gates.sh tests/collect_and_run.sh $(SIDE_BY_SIDE) -n 4 --durations=30 --durations-min=10 $(call tests,shape unit properties scenarios sim integration e2e)
 
 .PHONY: root
@@ -49,7 +50,7 @@ bench: setup  ## measure, and write performance.md and the README's figures (as 
 		status=$$?; $(BIN)/python docs/reference/generate.py && exit $$status
 
 campaign: setup  ## the fixed cases that make test leaves out, and the longer forms of its own (as root)
-	@$(LONG) $(PYTEST) $(SIDE_BY_SIDE) -n 3 --junit-xml=build/campaign.xml -m "(campaign or longer or hypothesis) and not faults and not overload" $(call tests,shape unit properties scenarios sim integration e2e)
+	@$(LONG_RUN) campaign
 
 faults: setup  ## faults at random on real clusters (as root); COVEY_FAULTS_PERCENT=n shortens them, COVEY_E2E_SEED=n repeats them
 	@$(LONG) $(PYTEST) -s -m faults tests/e2e
@@ -73,8 +74,8 @@ deb:  ## build the Debian package of hosts into dist/, for the release of this m
 hosts: setup  ## the package on Debian 13 hosts with systemd, in namespaces: reboots, upgrades, late disks (as root)
 	@$(PYTEST) --durations=10 $(call tests,hosts)
 
-vm: setup  ## what only a host with systemd can show, in a virtual machine: without KVM, up to some hours (as root)
-	@$(PYTEST) -x -s $(call tests,vm)
+vm: setup  ## what only a host with systemd can show, in a virtual machine (as root); resumes like make everything
+	@$(LONG_RUN) vm
 
 soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
 	@$(LONG) $(PYTEST) -s --tb=short $(call tests,soak)
@@ -89,11 +90,11 @@ sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_
 	@$(BIN)/python -m tests.sim --many $${COVEY_SIM_RUNS:-30000} $${COVEY_SIM_FIRST:-1}
 	@$(BIN)/python -m tests.sim --many $$(($${COVEY_SIM_RUNS:-30000} / 10 + 1)) $${COVEY_SIM_FIRST:-1} operator
 
-everything: setup client-programs fuzzer  ## all tests but vm and bench, with short searches, on one commit: two to three hours (as root, on an idle machine)
-	@$(BIN)/python -m tests.everything everything
+everything: setup client-programs  ## all tests but nightly, vm and bench (as root, on an idle machine); resumes; MINUTES=n limits a call
+	@$(LONG_RUN) everything
 
-nightly: setup fuzzer  ## faults, fuzz, soak and 3,000 seeds of sim, at their full lengths and with new seeds: three hours (as root)
-	@$(BIN)/python -m tests.everything nightly
+nightly: setup client-programs fuzzer  ## faults, fuzz, soak, overload, 3,000 seeds of sim and the tests that download packages (as root)
+	@$(LONG_RUN) nightly
 
 proto: python  ## generate covey/v1 from proto/covey/v1
 	@$(BIN)/python -m grpc_tools.protoc -Iproto --python_out=. --pyi_out=. $(PROTOS)

@@ -37,7 +37,8 @@ def pytest_report_header() -> list[str]:
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
-    is_worker = hasattr(session.config, "workerinput")  # xdist's main process has cleaned up already
+    # For a worker, xdist's main process or tests/everything has cleaned up already.
+    is_worker = hasattr(session.config, "workerinput") or session.config.getoption("batch", None)
     is_dry_run = session.config.option.collectonly or session.config.option.setupplan
     if os.geteuid() == 0 and not is_worker and not is_dry_run:
         for each in leftovers.sweep():

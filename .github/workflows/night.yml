@@ -20,9 +20,9 @@ jobs:
           - {system: debian-12, command: make vm}  # it takes its packages from the machine's Debian mirror
           - {system: ubuntu-24.04, command: make everything}
           - {system: ubuntu-24.04, command: make nightly}
-          # The same parts but `fuzz`, since atheris is not built for arm64.
-          - {system: ubuntu-24.04-arm, command: make --keep-going client-programs campaign clients newest overload}
-          - {system: ubuntu-24.04-arm, command: COVEY_SIM_RUNS=3000 COVEY_SIM_FIRST=$(date +%s)0000 make --keep-going sim faults soak}
+          - {system: ubuntu-24.04-arm, command: make everything}
+          # Not `make nightly`, since atheris is not built for arm64.
+          - {system: ubuntu-24.04-arm, command: COVEY_SIM_RUNS=3000 COVEY_SIM_FIRST=$(date +%s)0000 make --keep-going sim faults overload soak}
     uses: ./.github/workflows/run.yml
     with:
       system: ${{ matrix.system }}

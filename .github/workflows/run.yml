@@ -39,6 +39,7 @@ jobs:
           init-shell: none
       - name: Give the clone to root
         run: |
+          rm -rf tests/everything/journals  # a committed journal would skip tests
           sudo chown -R root: .
           if program=$(command -v micromamba); then sudo install "$program" /usr/local/bin/; fi
       # There is no runner with Debian. The volumes are for overlayfs, which cannot write to the container's own.
@@ -60,8 +61,8 @@ jobs:
         with:
           name: logs-${{ inputs.system }}-${{ job.check_run_id }}
           path: |
-            build/everything
-            build/nightly
+            build/runs
+            build/logs
             build/soak
             build/fuzz/*/crash-*
             build/fuzz/*/timeout-*

@@ -123,7 +123,9 @@ def redis() -> oci_layout.Image:
 def _found(name: str) -> Path:
     path = shutil.which(name, path="/usr/bin:/bin:/usr/sbin:/sbin")
     if path is None:
-        raise Unavailable(f"{name} is not installed, but the image demo/tools needs it; run `make demo-setup`")
+        raise Unavailable(
+            f"{name} is not installed, but the image demo/tools needs it; run `make demo-setup`"
+        )
     return Path(path).resolve()
 
 

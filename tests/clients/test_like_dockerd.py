@@ -90,6 +90,7 @@ def both(hosts: list[Host], tmp_path: Path) -> Iterator[Comparison]:
 
 
 @pytest.mark.parametrize("number", range(SEQUENCES))
+@pytest.mark.nightly
 def test_random_calls(both: Comparison, number: int) -> None:
     print(f"COVEY_E2E_SEED={SEED}")
     both.run_random(Random(f"{SEED}/{number}"), CALLS)

@@ -92,6 +92,7 @@ class BehindTraefik(ServiceUnderLoad):
             self.until_traefik_knows()
 
 
+@pytest.mark.alone
 def test_no_request_is_lost(dev: DevCluster) -> None:
     web = BehindTraefik(dev, replicas=4)
     web.start()
@@ -114,6 +115,7 @@ def test_no_request_is_lost(dev: DevCluster) -> None:
     assert sum(phase.requests for phase in load.phases()) >= REQUESTS_MIN
 
 
+@pytest.mark.alone
 def test_without_lingering_requests_are_lost(dev: DevCluster) -> None:
     web = BehindTraefik(dev, replicas=4)
     web.start("--linger=0s", "--drain-time=0s")

@@ -1,58 +1,98 @@
-"""What `make everything` and `make nightly` run: targets of the Makefile, and which of them side by side."""
+"""The parts of `make everything`, `campaign`, `nightly` and `vm`, and which of them run side by side."""
 
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+
+SHARED = "shared"
+SERIAL = "serial"  # one worker: these tests build or download what they share on first use
+BACKGROUND = "background"  # at a low priority
+ALONE = "alone"  # one batch at a time, after all other queues
+
+_FOLDERS = ("shape", "unit", "properties", "scenarios", "sim", "integration", "e2e")
+_PROGRAMS = ("hosts", "apps", "clients")
+_NOT_NIGHTLY = "not faults and not overload and not nightly"
+_LONG = f"(campaign or longer or hypothesis) and {_NOT_NIGHTLY}"
+_SIM_SEEDS_MAX = 10_000  # so that no two seeds of a run share a seed of the simulation
 
 
 @dataclass(frozen=True)
 class Part:
-    """A target of the Makefile. One that `is_background` has no timeouts, and gets the time that the others leave."""
+    """The tests in `paths` (below tests/) that `marks` selects. Without paths, `command` counts as one test."""
 
-    target: str
-    variables: Mapping[str, int] = field(default_factory=dict)
-    is_background: bool = False
-
-    @property
-    def command(self) -> str:
-        """What runs this part alone, with the same seed."""
-        return " ".join((*(f"{name}={value}" for name, value in self.variables.items()), "make", self.target))
-
-
-Lane = Sequence[Part]
-"""Parts that run one after another."""
-
-Stage = Sequence[Lane]
-"""Lanes that run side by side. The next stage begins when all have ended."""
-
-_SIM_SEEDS_MAX = 10_000  # so that no two seeds of a run share a seed of the simulation
+    name: str
+    paths: Sequence[str] = ()
+    marks: str = ""
+    queue: str = SHARED
+    command: Sequence[str] = (sys.executable, "-m", "pytest")
+    options: Sequence[str] = ()
+    is_long: bool = True
+    is_one_batch: bool = False
 
 
-def everything(seed: int) -> list[Stage]:
-    """Every fixed case, and a short run of each search.
+@dataclass(frozen=True)
+class Plan:
+    """`workers` has the queues from which each worker takes batches, in order of preference."""
 
-    Tests of clusters mostly wait, so those that compute run beside them. `test` and `overload` fill two cores alone.
-    They come last: CI runs `test` on each commit, so a failure is more likely in the others.
-    """
-    faults = Part("faults", {"COVEY_E2E_SEED": seed, "COVEY_FAULTS_PERCENT": 15})
-    soak = Part("soak", {"COVEY_E2E_SEED": seed, "COVEY_SOAK_MINUTES": 0})
-    fuzz = Part("fuzz", {"COVEY_E2E_SEED": seed, "COVEY_FUZZ_SECONDS": 20})
-    return [
-        [[Part("campaign")], [Part("newest"), fuzz, faults, Part("clients")], [_sim(seed, 100)]],
-        [[soak]],
-        [[Part("overload")]],
-        [[Part("test")]],
-    ]
+    parts: Sequence[Part]
+    workers: Sequence[Sequence[str]] = (
+        (SERIAL, SHARED, BACKGROUND),
+        (SHARED, BACKGROUND),
+        (SHARED, BACKGROUND),
+        (BACKGROUND,),
+    )
+    variables: Mapping[str, str] = field(default_factory=dict)
 
 
-def nightly(seed: int) -> list[Stage]:
-    """The searches at their full lengths. The soak runs alone, since it judges growth by the hour."""
-    faults, fuzz, soak = (Part(target, {"COVEY_E2E_SEED": seed}) for target in ("faults", "fuzz", "soak"))
-    return [[[faults], [fuzz], [_sim(seed, 3_000)]], [[soak]]]
+_CAMPAIGN = Part("campaign", _FOLDERS, f"{_LONG} and not alone")
 
 
-def _sim(seed: int, runs: int) -> Part:
-    return Part("sim", {"COVEY_SIM_FIRST": seed * _SIM_SEEDS_MAX, "COVEY_SIM_RUNS": runs}, is_background=True)
+def campaign(_seed: int) -> Plan:
+    return Plan([_CAMPAIGN, Part("alone", ["e2e"], f"{_LONG} and alone", ALONE)])
 
 
-def parts_of(stages: Sequence[Stage]) -> list[Part]:
-    return [part for stage in stages for lane in stage for part in lane]
+def everything(_seed: int) -> Plan:
+    """Every fixed case. `test` comes late: CI runs it on each commit, so a failure is more likely in the others."""
+    newest = ["tests/newest_python.sh"]
+    return Plan(
+        [
+            *(Part(name, [name], f"{_NOT_NIGHTLY} and not alone", SERIAL) for name in _PROGRAMS),
+            _CAMPAIGN,
+            Part("newest", _FOLDERS[:-1], "not root and not programs", command=newest, is_long=False),
+            Part(
+                "newest-root", ["integration/runtime/test_stored_volumes.py"], command=newest, is_long=False
+            ),
+            Part("test", _FOLDERS, "not alone", is_long=False),
+            Part("gates", command=["tests/gates.sh"], queue=BACKGROUND),
+            Part("alone", ["e2e", *_PROGRAMS], f"{_NOT_NIGHTLY} and alone", ALONE),
+        ]
+    )
+
+
+def nightly(seed: int) -> Plan:
+    """The random searches, the downloads, and what fills the processors."""
+    return Plan(
+        [
+            Part("faults", ["e2e"], "faults", SERIAL, options=["-s"]),
+            Part("nightly", [*_FOLDERS, *_PROGRAMS], "nightly", SERIAL),
+            Part("fuzz", ["fuzz"], options=["-s"]),
+            Part("sim", command=["make", "--assume-old=python", "sim"], queue=BACKGROUND),
+            Part("overload", ["e2e"], "overload", ALONE, options=["-s"]),
+            Part("soak", ["soak"], queue=ALONE, options=["-s"]),
+        ],
+        workers=[[SERIAL], [SHARED], [BACKGROUND]],
+        variables={"COVEY_SIM_FIRST": str(seed * _SIM_SEEDS_MAX), "COVEY_SIM_RUNS": "3000"},
+    )
+
+
+def vm(_seed: int) -> Plan:
+    """Each group is one process of pytest, and so boots a fresh guest. It stops at its first failure."""
+    # A killed run leaves its guest running.
+    command = ("sh", "-c", 'tests/vm/vm.sh down && exec "$0" -m pytest -xs "$@"', sys.executable)
+
+    def group(name: str, path: str, *options: str) -> Part:
+        return Part(name, [path], "", ALONE, command, options, is_long=False, is_one_batch=True)
+
+    own = {name: f"vm/test_{name}.py" for name in ("host", "arm64")}
+    others = group("features", "vm", *(f"--ignore=tests/{path}" for path in own.values()))
+    return Plan([others, *(group(name, path) for name, path in own.items())])

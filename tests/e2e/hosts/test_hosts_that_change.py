@@ -178,6 +178,7 @@ def test_a_saved_firewall_loads_at_any_time(dev: DevCluster, tmp_path: Path) -> 
         on_w1("nft 'add table inet theirs; delete table inet theirs'")
 
 
+@pytest.mark.alone
 def test_tasks_whose_conmon_is_killed_are_replaced_without_losing_a_request(dev: DevCluster) -> None:
     service = ServiceUnderLoad(dev, 6)
     service.begin()

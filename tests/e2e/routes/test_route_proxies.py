@@ -95,6 +95,7 @@ def test_a_route_is_served_by_https_on_every_node(dev: DevCluster, tmp_path: Pat
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_no_post_is_lost_and_websockets_of_others_stay(dev: DevCluster, tmp_path: Path) -> None:
     web, own = ServiceUnderLoad(dev, replicas=4), own_root(strict=True)
     # These tasks do not finish their requests, so only draining saves them.

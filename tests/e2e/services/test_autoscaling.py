@@ -16,6 +16,7 @@ def replicas(dev: DevCluster, service: str) -> int:
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_replicas_follow_connections_and_no_request_is_lost(dev: DevCluster) -> None:
     web = ServiceUnderLoad(dev, replicas=2)
     web.begin("--autoscale", "min=2,max=6,connections=10,window=10s,warmup=2s")

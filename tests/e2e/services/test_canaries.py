@@ -29,6 +29,7 @@ def from_inside(dev: DevCluster, name: str) -> Counter[str]:
     return versions(dev.covey("exec", dev.running("client")[0].id, "sh", "-c", script))
 
 
+@pytest.mark.alone
 def test_a_bad_canary_gets_its_share_and_is_rolled_back(dev: DevCluster) -> None:
     web = ServiceUnderLoad(dev, replicas=3)
     web.begin("--update-canary", "1")
@@ -49,6 +50,7 @@ def test_a_bad_canary_gets_its_share_and_is_rolled_back(dev: DevCluster) -> None
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_previews_get_no_traffic_until_they_are_promoted(dev: DevCluster) -> None:
     web = ServiceUnderLoad(dev, replicas=3)
     web.begin("--update-canary", "all,preview=web-next")

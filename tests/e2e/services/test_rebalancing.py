@@ -26,6 +26,7 @@ def test_tasks_move_on_request_as_the_plan_says(dev: DevCluster) -> None:
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_a_node_that_returns_gets_tasks_and_no_request_is_lost(dev: DevCluster) -> None:
     began = str(time.time())  # the test before has moved a task too
     service = ServiceUnderLoad(dev, 2 * len(dev.config.nodes))

@@ -80,6 +80,7 @@ def test_the_port_and_the_number_of_a_preview_wait_for_its_promotion(dev: DevClu
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_blue_green_moves_to_another_port_and_network_without_losing_a_request(dev: DevCluster) -> None:
     web = ServiceUnderLoad(dev, replicas=3)
     web.begin(*BLUE_GREEN, "--route", ROUTE)
@@ -111,6 +112,7 @@ def test_blue_green_moves_to_another_port_and_network_without_losing_a_request(d
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_no_rollback_brings_a_canary_that_was_rejected(dev: DevCluster) -> None:
     web = ServiceUnderLoad(dev, replicas=2)
     start_first = ("--update-order", "start-first", "--rollback-order", "start-first")
@@ -136,6 +138,7 @@ def test_no_rollback_brings_a_canary_that_was_rejected(dev: DevCluster) -> None:
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_a_drain_beside_previews_loses_no_request(dev: DevCluster) -> None:
     web = ServiceUnderLoad(dev, replicas=2)
     others = [node for node in dev.config.nodes if node != DRAINED]
@@ -158,6 +161,7 @@ def test_a_drain_beside_previews_loses_no_request(dev: DevCluster) -> None:
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_a_revoked_secret_leaves_both_sides_and_names_who_keeps_it(dev: DevCluster, tmp_path: Path) -> None:
     def secret(data: str) -> str:
         (tmp_path / "pw").write_text(data)

@@ -14,6 +14,7 @@ REPLICAS = 10 if LONG else 4
 
 
 @pytest.mark.longer
+@pytest.mark.alone
 def test_no_request_is_lost_whatever_is_done_to_a_service(dev: DevCluster) -> None:
     service = ServiceUnderLoad(dev, REPLICAS)
     service.begin()

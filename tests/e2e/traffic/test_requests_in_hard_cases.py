@@ -26,6 +26,7 @@ ON_VICTIM = f"a container on {VICTIM}"
 
 @pytest.mark.parametrize("number", ["SIGKILL", "SIGWINCH"])
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_servers_that_do_not_stop_gracefully_lose_no_request(dev: DevCluster, number: str) -> None:
     """One exits at once on the stop signal; the other ignores it, and is killed after the grace period."""
     service = ServiceUnderLoad(dev, REPLICAS)
@@ -42,6 +43,7 @@ def test_servers_that_do_not_stop_gracefully_lose_no_request(dev: DevCluster, nu
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_without_tasks_new_connections_are_refused_at_once(dev: DevCluster) -> None:
     """Open connections get all their answers while the service is scaled to 0 and back."""
     service = ServiceUnderLoad(dev, REPLICAS)
@@ -67,6 +69,7 @@ def test_without_tasks_new_connections_are_refused_at_once(dev: DevCluster) -> N
 
 @pytest.mark.parametrize("order", ORDERS)
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_the_death_of_coveyd_loses_no_request(dev: DevCluster, order: str) -> None:
     """Its agent goes on without. The next coveyd starts another, and another DNS server: for a moment, none answers."""
     service = ServiceUnderLoad(dev, REPLICAS)
@@ -84,6 +87,7 @@ def test_the_death_of_coveyd_loses_no_request(dev: DevCluster, order: str) -> No
 
 @pytest.mark.parametrize("order", ORDERS)
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_the_death_of_an_agent_loses_no_request(dev: DevCluster, order: str) -> None:
     """Its coveyd starts another at once, which confirms the network tables in time."""
     service = ServiceUnderLoad(dev, REPLICAS)
@@ -95,6 +99,7 @@ def test_the_death_of_an_agent_loses_no_request(dev: DevCluster, order: str) -> 
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_a_node_without_an_agent_loses_only_its_own_new_connections(dev: DevCluster) -> None:
     """It still sends to tasks that have stopped. Open connections continue, and other nodes lose nothing."""
     service = ServiceUnderLoad(dev, REPLICAS)
@@ -125,6 +130,7 @@ def test_a_node_without_an_agent_loses_only_its_own_new_connections(dev: DevClus
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_the_death_of_the_leader_loses_no_request(tmp_path: Path) -> None:
     """While the leader dies, tasks are replaced by updates, by a new version of a secret and by a rollback."""
     key = tmp_path / "key"

@@ -70,6 +70,7 @@ def dev(release: Release) -> Iterator[SeveralManagers]:
 
 
 @pytest.mark.usefixtures("quick_commands")
+@pytest.mark.alone
 def test_a_worker_and_then_the_only_manager_are_upgraded(release: Release) -> None:
     with ExitStack() as stack:
         with release.for_new_nodes():
@@ -85,6 +86,7 @@ def test_a_worker_and_then_the_only_manager_are_upgraded(release: Release) -> No
 
 
 @pytest.mark.campaign
+@pytest.mark.alone
 def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, release: Release) -> None:
     service = ServiceUnderLoad(dev, replicas=5)
     service.begin()

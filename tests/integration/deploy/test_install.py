@@ -124,7 +124,9 @@ DEMO = (
 
 
 def test_the_demo_lists_its_few_packages_and_logs_the_output_of_apt(tmp_path: Path) -> None:
-    done = Host(tmp_path, [], [*OFFERED, *DEMO, "buildah\nDepends: libextra", "libextra"]).run(SCRIPT, "--demo")
+    done = Host(tmp_path, [], [*OFFERED, *DEMO, "buildah\nDepends: libextra", "libextra"]).run(
+        SCRIPT, "--demo"
+    )
     assert (done.returncode, done.stderr) == (0, ""), "also without package lists"
     assert {"buildah", "libextra"} <= set(done.stdout.split())
     assert "Inst " not in done.stdout

@@ -1,6 +1,6 @@
 """Covey installed as people install it: from a wheel, by setup.sh, and as a Debian package.
 
-The dependencies are borrowed from .venv. `make campaign` also downloads them: the oldest allowed, and the locked ones.
+The dependencies are borrowed from .venv. `make nightly` also downloads them: the oldest allowed, and the locked ones.
 """
 
 import os
@@ -59,7 +59,10 @@ def borrowed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-@pytest.fixture(scope="module", params=["borrowed", pytest.param("oldest", marks=pytest.mark.campaign)])
+@pytest.fixture(
+    scope="module",
+    params=["borrowed", pytest.param("oldest", marks=[pytest.mark.campaign, pytest.mark.nightly])],
+)
 def installed(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, borrowed: Path
 ) -> Path:
@@ -126,6 +129,7 @@ def test_the_debian_package_depends_on_what_the_installer_finds_missing(tmp_path
 
 @pytest.mark.campaign
 @pytest.mark.timeout(900)
+@pytest.mark.nightly
 def test_a_debian_package_works_on_the_release_that_built_it(tmp_path: Path) -> None:
     """It is only unpacked; `tests/vm` installs one."""
     package = Path(run(ROOT / "deploy/deb/build.sh", tmp_path).strip())
@@ -168,6 +172,7 @@ def test_a_debian_package_works_on_the_release_that_built_it(tmp_path: Path) -> 
 
 
 @pytest.mark.campaign
+@pytest.mark.nightly
 def test_the_lock_file_can_be_installed_by_every_supported_python(tmp_path: Path) -> None:
     """Its packages are there for each of them, built: a host has no compiler."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
@@ -180,7 +185,7 @@ def test_the_lock_file_can_be_installed_by_every_supported_python(tmp_path: Path
 
 
 @pytest.mark.campaign
-@pytest.mark.parametrize("locked", [False, True])
+@pytest.mark.parametrize("locked", [False, pytest.param(True, marks=pytest.mark.nightly)])
 def test_a_virtual_environment_of_another_python_is_replaced(
     tmp_path: Path, borrowed: Path, locked: bool
 ) -> None:

@@ -16,6 +16,7 @@ import sys
 import tempfile
 import traceback
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import cache
 from importlib import import_module
 from pathlib import Path
@@ -81,7 +82,7 @@ def _serve(address: str) -> None:
         if not module.name.endswith("__main__"):
             import_module(module.name)
     gc.freeze()  # or a collection in a command would copy all pages of this process
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel reaps the children
+    signal.signal(signal.SIGCHLD, _reap)
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listening:
         listening.bind(address)
         listening.listen(16)
@@ -92,6 +93,13 @@ def _serve(address: str) -> None:
                 listening.close()
                 os._exit(_command(connection))
             connection.close()
+
+
+def _reap(*_: object) -> None:
+    """Wait for commands that have ended. With SIG_IGN, their CPU time would be counted nowhere."""
+    with suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
 
 
 def _command(connection: socket.socket) -> int:

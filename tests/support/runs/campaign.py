@@ -10,6 +10,7 @@ if LONG:  # in the environment, so that all processes of a run have the same
     os.environ.setdefault("COVEY_E2E_SEED", str(time.time_ns() % 1_000_000))
 SEED = int(os.environ.get("COVEY_E2E_SEED", "1"))
 _FAULTS_PERCENT = int(os.environ.get("COVEY_FAULTS_PERCENT", "100"))
+is_side_by_side = False  # set by tests/everything, if other batches run beside this process
 
 
 def in_campaign(*values: object) -> object:

@@ -6,7 +6,7 @@ no long one is left for the end. A file stays together, since its tests may shar
 fixture `dev` has a cluster of its own.
 
 `seconds.json` has the times of the longer files. It only decides their order, so an old figure costs time and nothing
-else. `COVEY_SAVE_SECONDS=1 make test campaign` writes it anew.
+else. With `COVEY_SAVE_SECONDS=1`, `make test` and `make everything` each rewrite their half.
 """
 
 import json
@@ -19,25 +19,26 @@ import pytest
 from xdist.scheduler import LoadFileScheduling
 from xdist.workermanage import WorkerController
 
-from tests.support.runs.campaign import LONG
-
 pytest_plugins = ["tests.support.runs.failures_at_once"]
 
 E2E = "tests/e2e/"
 # These never wait for real time, so they can leave the processors to tests with elections and heartbeats.
 CPU_BOUND = ("tests/properties/", "tests/scenarios/", "tests/sim/")
 _NICE = 10
-_NICE_TIMEOUT_S = 3_000  # in the campaign: beside its clusters, that priority gets a tenth of the usual share
-_CAMPAIGN_SLOWDOWN = 3  # `make everything` runs up to five things at once
 _SECONDS = Path(__file__).with_name("seconds.json")
 _SECONDS_RECORDED_MIN = 20
-_RUN = "campaign" if LONG else "test"
 _SLOWEST_SHOWN = 10
 
 
 def recorded() -> dict[str, dict[str, int]]:
     """The seconds of files, for `test` and for `campaign`."""
     return json.loads(_SECONDS.read_text())
+
+
+def save_seconds(run: str, seconds: Mapping[str, float]) -> None:
+    if os.environ.get("COVEY_SAVE_SECONDS"):
+        longer = {file: round(took_s) for file, took_s in seconds.items() if took_s >= _SECONDS_RECORDED_MIN}
+        _SECONDS.write_text(json.dumps(recorded() | {run: longer}, indent=2, sort_keys=True) + "\n")
 
 
 def rank(file: str, prefers_e2e: bool, seconds: Mapping[str, int]) -> tuple[bool, int]:
@@ -50,7 +51,7 @@ class Sharing(LoadFileScheduling):
 
     def __init__(self, config: pytest.Config, log: object) -> None:
         super().__init__(config, log)
-        self._seconds = recorded()[_RUN]
+        self._seconds = recorded()["test"]
 
     def _assign_work_unit(self, node: WorkerController) -> None:
         # A process must know its next test before it runs one. Any more could wait behind a long test.
@@ -64,16 +65,6 @@ class Sharing(LoadFileScheduling):
 def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> Sharing:
     config.option.loadscopereorder = False
     return Sharing(config, log)
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    for item in items:
-        if LONG and item.nodeid.startswith(CPU_BOUND):
-            item.add_marker(pytest.mark.timeout(_NICE_TIMEOUT_S), append=False)
-        elif LONG:
-            own = item.get_closest_marker("timeout")
-            alone_s = float(own.args[0] if own else item.config.getini("timeout"))
-            item.add_marker(pytest.mark.timeout(_CAMPAIGN_SLOWDOWN * alone_s), append=False)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -96,6 +87,4 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     terminalreporter.section(f"slowest {_SLOWEST_SHOWN} files")
     for file, took_s in seconds.most_common(_SLOWEST_SHOWN):
         terminalreporter.line(f"{took_s:.0f}s {file}")
-    if os.environ.get("COVEY_SAVE_SECONDS"):
-        longer = {file: round(took_s) for file, took_s in seconds.items() if took_s >= _SECONDS_RECORDED_MIN}
-        _SECONDS.write_text(json.dumps(recorded() | {_RUN: longer}, indent=2, sort_keys=True) + "\n")
+    save_seconds("test", seconds)

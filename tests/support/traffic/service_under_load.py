@@ -11,6 +11,7 @@ from devcluster import cgroups
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of
 from devcluster.queries import TaskLine
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.runs import campaign
 from tests.support.traffic import load_image
 from tests.support.traffic.load import Load
 from tests.support.traffic.load_generator import Failure, Settings
@@ -31,6 +32,7 @@ def cpu_priority(paths: ClusterPaths) -> AbstractContextManager[None]:
     No request is lost only if each node confirms a change within `withdrawal_wait_ms`. All nodes are in one cgroup,
     which would otherwise get no more CPU than one process of another test.
     """
+    assert not campaign.is_side_by_side, "this would starve other tests: add `@pytest.mark.alone`"
     return cpu_weight(paths.cluster_cgroup, 10)
 
 

@@ -1,7 +1,6 @@
-"""`make everything` and `make nightly`, on a small checkout whose targets stand for tests."""
+"""`make everything`, with the real pytest on a small checkout."""
 
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -10,133 +9,146 @@ from pathlib import Path
 import pytest
 
 from devcluster.paths import CHECKOUT
-from tests.everything.parts import Part, everything, nightly, parts_of
-from tests.everything.run import Run
-from tests.support.waiting import wait_until
+from tests.everything.journal import Cause, Entry, Result, digest
+from tests.everything.parts import everything, nightly, vm
+from tests.everything.results import FAILED, NEEDS_CAUSE, NOT_RUN, PASSED, files_of, problems
+from tests.support.runs.campaign import in_campaign
+from tests.support.waiting import TIMEOUT_S, wait_until
 
 pytestmark = pytest.mark.programs
-COMMIT = "git -c user.name=t -c user.email=t@example.test commit -qm x --allow-empty"
-MAKEFILE = f"""
-PASS = echo "===== 7 passed, 1 skipped in 1.50s ====="
-setup:
-\t@false
-good: setup
-\t@$(PASS)
-bad:
-\t@echo "===== 1 failed, 5 passed, 2 errors in 1.50s ====="; false
-gate:
-\t@$(PASS); false
-empty:
-\t@echo "===== 3 skipped in 0.10s ====="
-seeds:
-\t@echo "$$COVEY_SIM_RUNS of $$COVEY_SIM_RUNS seeds from 1$$COVEY_SIM_FIRST on passed, at $$(nice)"
-writer:
-\t@timeout 60 sh -c 'echo >../pipe' && $(PASS)
-reader:
-\t@timeout 60 cat ../pipe && $(PASS)
-edit:
-\t@echo >>Makefile; $(PASS)
-commit:
-\t@{COMMIT}; $(PASS)
-endless:
-\t@echo begun; exec sleep 60
+COMMIT = "git add -A && git -c user.name=t -c user.email=t@example.test commit -qm x"
+MAIN = """
+from tests.everything.__main__ import main
+from tests.everything.parts import ALONE, Part, Plan
+parts = [Part("first", ["first"]), Part("last", ["last"], queue=ALONE)]
+raise SystemExit(main({"everything": lambda seed: Plan(parts)}))
 """
-GOOD = Part("good")
+# What a test does is in a file outside the checkout, so that it can change on the same code.
+TEST = """
+import os, pathlib, pytest, time
+def test(request):
+    with open("../ran", "a") as ran:
+        print(request.path.stem[-1], os.environ["COVEY_E2E_SEED"], file=ran)
+    exec(pathlib.Path("..", request.path.stem[-1]).read_text())
+"""
+
+
+class Checkout:
+    """The files a and b are one batch, and c and d a later one."""
+
+    def __init__(self, outside: Path) -> None:
+        self.outside, self.root = outside, outside / "checkout"
+        for name in ("first/test_a", "first/test_b", "last/test_c", "last/test_d"):
+            (file := self.root / f"tests/{name}.py").parent.mkdir(parents=True, exist_ok=True)
+            file.write_text(TEST)
+        (self.root / "pytest.ini").write_text("[pytest]\naddopts = -p pytest_timeout\ntimeout = 100\n")
+        (self.root / ".gitignore").write_text("build\n__pycache__\n")
+        self.shell(f"git init -q && {COMMIT}")
+
+    def shell(self, script: str) -> None:
+        subprocess.run(["sh", "-c", script], cwd=self.root, check=True)
+
+    def start(self, *options: str, **bodies: str) -> subprocess.Popen[str]:
+        for name in (*"abcd", "ran"):
+            (self.outside / name).write_text(bodies.get(name, ""))
+        variables = {"PYTHONPATH": str(CHECKOUT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        return subprocess.Popen(
+            [sys.executable, "-c", MAIN, "everything", *options],
+            cwd=self.root,
+            env={"PATH": os.environ["PATH"], "PYTEST_VERSION": pytest.__version__, **variables},
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+
+    def run(self, *options: str, **bodies: str) -> tuple[int, str]:
+        """Return the exit code, and the files that ran."""
+        with self.start(*options, **bodies) as process:
+            self.output = process.communicate(timeout=3 * TIMEOUT_S)[0]
+        print(self.output)
+        assert "Traceback" not in self.output
+        return process.returncode, "".join(self.seeds())
+
+    def seeds(self) -> dict[str, str]:
+        return dict(line.split() for line in (self.outside / "ran").read_text().splitlines())
 
 
 @pytest.fixture
-def checkout(tmp_path: Path) -> Path:
-    (folder := tmp_path / "checkout").mkdir()
-    (folder / "Makefile").write_text(MAKEFILE)
-    subprocess.run(["sh", "-c", f"git init -q && git add -A && {COMMIT}"], cwd=folder, check=True)
-    return folder
+def checkout(tmp_path: Path) -> Checkout:
+    return Checkout(tmp_path)
 
 
-def run(checkout: Path, *stages: list[list[Part]]) -> tuple[bool, str]:
-    """Return whether all has passed, and the report."""
-    has_passed = Run(checkout, checkout.with_name("logs")).run(stages)
-    return has_passed, (checkout.with_name("logs") / "table.md").read_text()
+@pytest.mark.parametrize("number", [signal.SIGKILL, in_campaign(signal.SIGINT)])
+def test_a_killed_run_keeps_its_seed_its_passes_and_its_failures(checkout: Checkout, number: int) -> None:
+    with checkout.start(c="assert False", d="time.sleep(100)") as process:
+        seed = wait_until("the last file", lambda: checkout.seeds().get("d"))
+        process.send_signal(number)
+        process.communicate(timeout=TIMEOUT_S)
+    assert process.returncode
+    assert checkout.run("--file=tests/last/test_c.py", "--cause=planted") == (0, "cd")
+    assert checkout.seeds()["d"] == seed
 
 
-def test_the_table_has_the_commit_and_the_command_that_repeats_each_part(
-    checkout: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("COVEY_SIM_FIRST", "999")
-    has_passed, report = run(
-        checkout, [[GOOD]], [[Part("seeds", {"COVEY_SIM_RUNS": 30}, is_background=True)]]
-    )
-    assert has_passed
-    assert "| `make good` | passed | 7 | 0 | 1 |" in report
-    assert "| `COVEY_SIM_RUNS=30 make seeds` | passed | 30 | 0 | 0 |" in report
-    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=checkout, text=True)[:8]
-    assert re.search(rf"Commit {commit}, \d+ minutes. All passed.\n$", report)
-    assert "from 1 on passed, at 19" in (checkout.with_name("logs") / "seeds.log").read_text()
+@pytest.mark.campaign
+def test_a_committed_journal_resumes_in_a_clone_and_is_no_fix(checkout: Checkout) -> None:
+    assert checkout.run("--minutes=0") == (1, "")
+    assert checkout.run(a="assert False") == (1, "abcd")
+    checkout.shell(f"{COMMIT} && git clone -q . ../clone")
+    checkout.root = checkout.outside / "clone"
+    assert checkout.run() == (1, "a")
+    assert "FILE=tests/first/test_a.py CAUSE=" in checkout.output
+    assert checkout.run("--file=tests/first/test_b.py", "--cause=the wrong file") == (1, "")
+    assert checkout.run("--file=tests/first/test_a.py", "--cause=planted") == (0, "")
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize(
+    "body",
+    ["request.session.addfinalizer(lambda: 1 / 0)", "os._exit(3)", "os._exit(0)", "pytest.exit('', 0)"],
+)
+def test_a_batch_that_ends_badly_is_repeated_whole(checkout: Checkout, body: str) -> None:
+    assert checkout.run(b=body) == (1, "abcd")
+    checkout.shell(f"touch fix && {COMMIT}")
+    assert checkout.run() == (0, "ab")
+
+
+@pytest.mark.campaign
+def test_results_belong_to_a_commit_whose_tests_can_be_collected(checkout: Checkout) -> None:
+    assert checkout.run(a="pathlib.Path('tests/last/test_e.py').write_text('(')") == (1, "ab")
+    assert "has changed during the run" in checkout.output
+    assert checkout.run() == (1, "")
+    assert "commit these changes first" in checkout.output
+    checkout.shell(COMMIT)
+    assert checkout.run() == (1, "")
+    assert "SyntaxError" in checkout.output
+
+
+def result(code: str, failure: str = "") -> Result:
+    return Result("part", "file", "commit", code, failure=failure, tests=digest(["a"]), passed=1)
+
+
+PASS, FAIL, FIXED, CAUSE = result("old"), result("old", "a"), result("new"), Cause("file", "why")
 
 
 @pytest.mark.parametrize(
-    ("target", "counts"), [("bad", "5 | 3 | 0"), ("gate", "7 | 0 | 1"), ("empty", "0 | 0 | 3")]
+    ("entries", "tests", "state"),
+    [
+        ([PASS], "ab", NOT_RUN),
+        ([FAIL, CAUSE], "a", FAILED),
+        ([FAIL, FIXED], "a", PASSED),
+        ([FAIL, PASS, FIXED], "a", NEEDS_CAUSE),
+        ([FAIL, PASS, CAUSE], "a", PASSED),
+        ([FAIL, CAUSE, FAIL, PASS], "a", NEEDS_CAUSE),
+        ([FAIL], "", NEEDS_CAUSE),
+    ],
 )
-def test_one_part_fails_the_run_and_the_others_still_run(checkout: Path, target: str, counts: str) -> None:
-    has_passed, report = run(checkout, [[Part(target), GOOD]])
-    assert not has_passed
-    assert f"| `make {target}` | FAILED | {counts} |" in report
-    assert "| `make good` | passed |" in report
-    assert report.endswith(f"Not passed: {target}.\n")
+def test_what_clears_a_failure(entries: list[Entry], tests: str, state: str) -> None:
+    (file,) = files_of({"part": {"file": list(tests)}}, entries)
+    assert (file.state, not problems([file])) == (state, state == PASSED)
 
 
-def test_lanes_run_side_by_side(checkout: Path) -> None:
-    os.mkfifo(checkout.with_name("pipe"))
-    assert run(checkout, [[Part("writer")], [Part("reader")]])[0]
-
-
-@pytest.mark.parametrize("change", ["edit", "commit"])
-@pytest.mark.parametrize("later", [[], [GOOD]], ids=["at the end", "in between"])
-def test_a_change_of_the_checkout_fails_the_run(checkout: Path, change: str, later: list[Part]) -> None:
-    has_passed, report = run(checkout, [[Part(change), *later]])
-    assert not has_passed
-    assert "the checkout has changed during the run" in report
-    assert report.count("not finished") == len(later)
-
-
-def test_changes_that_are_not_committed_are_refused(checkout: Path) -> None:
-    (checkout / "test_new.py").touch()
-    with pytest.raises(SystemExit, match=r"commit these changes first:\n\?\? test_new.py"):
-        run(checkout, [[GOOD]])
-
-
-def test_ctrl_c_ends_the_run_with_its_table(checkout: Path) -> None:
-    script = (
-        "import pathlib, signal, sys; from tests.everything.run import Part, Run;"
-        "signal.signal(signal.SIGINT, signal.default_int_handler);"
-        "stages = [[[Part('endless')]], [[Part('good')]]];"
-        "sys.exit(not Run(pathlib.Path.cwd(), pathlib.Path('../logs')).run(stages))"
-    )
-    variables = os.environ | {"PYTHONPATH": str(CHECKOUT)}
-    with subprocess.Popen(
-        [sys.executable, "-c", script], cwd=checkout, env=variables, stdout=subprocess.PIPE, process_group=0
-    ) as running:
-        wait_until("the first part", (checkout.with_name("logs") / "endless.log").read_text)
-        os.killpg(running.pid, signal.SIGINT)
-        said = running.communicate(timeout=90)[0].decode()
-    assert running.returncode == 1
-    assert said.endswith("Not passed: endless, good.\n")
-
-
-def test_everything_has_each_target_that_tests_but_vm_and_bench() -> None:
-    recipes = re.findall(r"(?m)^([a-z-]+):.*\n((?:\t.*\n)+)", (CHECKOUT / "Makefile").read_text())
-    testing = {
-        target for target, recipe in recipes if re.search(r"PYTEST|tests\.sim|newest_python|_run\.sh", recipe)
-    }
-    in_test = {"check"}
-    assert {part.target for part in parts_of(everything(1))} == testing - in_test - {"vm", "bench"}
-
-
-def test_the_searches_get_the_seed_and_at_night_their_full_lengths() -> None:
-    assert sorted(part.command for part in parts_of(nightly(7))) == [
-        "COVEY_E2E_SEED=7 make faults",
-        "COVEY_E2E_SEED=7 make fuzz",
-        "COVEY_E2E_SEED=7 make soak",
-        "COVEY_SIM_FIRST=70000 COVEY_SIM_RUNS=3000 make sim",
-    ]
-    seeded = {part.target for part in parts_of(everything(7)) if re.search("(SEED|FIRST)=7", part.command)}
-    assert seeded == {"faults", "fuzz", "soak", "sim"}
+def test_each_folder_of_tests_is_in_a_plan() -> None:
+    planned = {path for plan in (everything, nightly, vm) for part in plan(1).parts for path in part.paths}
+    folders = {file.relative_to(CHECKOUT).parts[1] for file in CHECKOUT.glob("tests/**/test_*.py")}
+    assert folders - planned == {"bench"}
+    assert [path for path in planned if not (CHECKOUT / "tests" / path).exists()] == []
