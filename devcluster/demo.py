@@ -1,4 +1,4 @@
-"""`make demo`: services on five nodes with real containers, in about two minutes.
+"""`make demo`: services on five nodes with real containers.
 
 Every step prints a command, runs exactly that command, and says what happened. If a step does not succeed in
 time, the demo ends with exit code 1 and the cluster keeps running.

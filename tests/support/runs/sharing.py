@@ -5,8 +5,8 @@ half with the rest; a process that has none of its kind left helps the others. E
 no long one is left for the end. A file stays together, since its tests may share fixtures. Each process that needs the
 fixture `dev` has a cluster of its own.
 
-`seconds.json` has the times of the longer files. It only decides their order, so an old figure costs time and nothing
-else. With `COVEY_SAVE_SECONDS=1`, `make test` and `make everything` each rewrite their half.
+`seconds.json` has the times of the longer files. It only decides order and batches, so an old figure only costs
+time. With `COVEY_SAVE_SECONDS=1`, `make test` and `make everything` each rewrite their half.
 """
 
 import json
