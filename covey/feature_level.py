@@ -80,6 +80,7 @@ def _feature(kind: type[Struct], field: str, name: str) -> Feature:
 BASELINE = Feature(1, "")
 FILES = Feature(KINDS_SINCE[StoredFile], "secrets and configs")
 STACKS = Feature(2, "covey stack")
+STACK_ROLLBACKS = _feature(Service, "last_deploy", "covey stack rollback (unlike `covey service rollback`)")
 CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certificates")
 VIEWERS = _feature(ClientCertificate, "role", "client certificates with the role viewer")
 PIPELINES = _feature(ClientCertificate, "stack", "--deploys")

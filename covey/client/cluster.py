@@ -51,6 +51,7 @@ from .views import (
     ResolveImages,
     ServiceDetail,
     StackDeployment,
+    StackRollback,
     StateChange,
     StoredKind,
 )
@@ -375,7 +376,11 @@ class ClusterClient:
         return answer.revision
 
     async def roll_back_together(
-        self, services: Sequence[tuple[str, int, int]], *, automatic: bool = False
+        self,
+        services: Sequence[tuple[str, int, int]],
+        *,
+        automatic: bool = False,
+        warn: Callable[[Sequence[str]], object] = lambda _warnings: None,
     ) -> None:
         """Roll back services that exchange ports in one change. Each is given as for `roll_back_service`.
 
@@ -387,7 +392,7 @@ class ClusterClient:
         )
         for service_id, version, revision in others:
             request.together.add(service_id=service_id, version=version, revision=revision)
-        await self._change(ControlService.roll_back_service, request)
+        warn(list((await self._change(ControlService.roll_back_service, request)).warnings))
 
     async def stop_service(self, service_id: str) -> None:
         """Stop all tasks of a service, and keep everything else."""
@@ -468,8 +473,12 @@ class ClusterClient:
         *,
         prune: bool = False,
         plan: bool = False,
+        continues: bool = False,
     ) -> StackDeployment:
-        """Create and update all that belongs to a stack. `prune` removes its other services; `plan` changes nothing."""
+        """Create and update all that belongs to a stack. `prune` removes its other services; `plan` changes nothing.
+
+        If the call `continues` the last deploy, a rollback treats both as one.
+        """
         specs, warnings = await without_unknown_keys(self.channel, specs)
         request = pb.DeployStackRequest(
             feature_level=FEATURE_LEVEL,
@@ -481,11 +490,17 @@ class ClusterClient:
             prune=prune,
             by_compose=specs.maker is StackMaker.COMPOSE,
             take_over=specs.takes_over,
+            continues=continues,
             plan=plan,
         )
         answer = await self._change(ControlService.deploy_stack, request)
         answer.warnings.extend(warnings)
         return from_message(answer, StackDeployment)
+
+    async def roll_back_stack(self, name: str, *, plan: bool = False) -> StackRollback:
+        """Roll back the services that the last deploy of a stack has changed. `plan` changes nothing."""
+        request = pb.RollBackStackRequest(name=name, plan=plan)
+        return from_message(await self._change(ControlService.roll_back_stack, request), StackRollback)
 
     async def tasks(self, service_id: str = "", node_id: str = "") -> list[Task]:
         """Return all tasks, or those of one service or node."""

@@ -122,7 +122,7 @@ class StackStep(Part, frozen=True):
     """What happens to one part of a stack. `kind` is `service`, `network`, `secret` or `config`.
 
     The rest is for services: `revision_before` is the number of the revision that was current, 0 for a new service.
-    `tasks` says in a plan what would happen to them.
+    `tasks` says in a plan what would happen to them. In a rollback, `restores` is the number of the target revision.
     """
 
     action: StackAction = StackAction.KEEP
@@ -133,6 +133,18 @@ class StackStep(Part, frozen=True):
     replaces_tasks: bool = False
     revision_before: int = 0
     tasks: Plan = Plan()
+    restores: int = 0
+
+
+class StackRollback(Part, frozen=True):
+    """What rolling back a stack did, or would do. A step with the action KEEP was rolled back before.
+
+    `notes` say which services are skipped, and what happens to secrets, configs and access limits.
+    """
+
+    steps: tuple[StackStep, ...] = ()
+    warnings: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
 
 
 class StackDeployment(Part, frozen=True):

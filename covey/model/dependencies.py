@@ -1,6 +1,6 @@
 """Says in words that tasks wait for other services. Pure."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from .objects import Service, Task
 from .quantity import duration_text
@@ -47,3 +47,12 @@ def with_wait(task: Task, service: Service, spec: ServiceSpec) -> Task:
     if not ((service.awaited or service.hold) and waits) or task.status.err or task.quick_ends:
         return task
     return with_error(task, describe_wait(service, spec))
+
+
+def run_once(specs: Sequence[ServiceSpec]) -> set[str]:
+    """Name the services that run once, as migrations do: unscheduled jobs, and those whose completion is waited for."""
+    completed = DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY
+    awaited = {each.service for spec in specs for each in spec.depends_on if each.condition is completed}
+    return {
+        spec.name for spec in specs if spec.schedule is None and (spec.mode.kind.job or spec.name in awaited)
+    }

@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from covey.model.autoscaling import with_replicas
-from covey.model.objects import Revision, Service
+from covey.model.objects import Revision, Service, Trial
 from covey.model.specs import ServiceMode, ServiceSpec
 
 AUTOMATIC: Final = "covey"
@@ -24,12 +24,39 @@ def other_tasks(one: Revision, other: Revision) -> bool:
     )
 
 
+def is_skipped(revision: Revision) -> bool:
+    """Tell whether a revision was never rolled out, so that only a rollback that names it restores it."""
+    return revision.unpromoted or revision.abandoned
+
+
+def last_served(revision: Revision, revisions: Iterable[Revision]) -> Revision | None:
+    """Return `revision`, or if rollbacks skip it, the newest one before it that they do not skip."""
+    if not is_skipped(revision):
+        return revision
+    older = (
+        each
+        for each in revisions
+        if each.service_id == revision.service_id and each.number < revision.number and not is_skipped(each)
+    )
+    return max(older, key=lambda each: each.number, default=None)
+
+
+def deployed_revision(revisions: Iterable[Revision]) -> Revision | None:
+    """Find the newest revision that a deploy of a stack has made."""
+    return max((each for each in revisions if each.deploy), key=lambda each: each.number, default=None)
+
+
+def same_settings(one: ServiceSpec, other: ServiceSpec) -> bool:
+    """Tell whether two specs are equal apart from scaling, restarts and the suspension of a schedule."""
+    return _restored(one) == _restored(other)
+
+
 def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision | None:
     """Find the revision that a rollback restores by default: the newest older one with other tasks.
 
     The number of replicas does not count, because a rollback keeps it. After an automatic rollback, the failed
     revision is skipped: the result is the one before the restored one, also if the service was scaled since. So are
-    candidates that were never promoted. Of a job, only the settings count: running it again is nothing to undo.
+    revisions that were never rolled out. Of a job, only the settings count: running it again is nothing to undo.
     """
     history = {revision.number: revision for revision in revisions}
     since = current
@@ -40,10 +67,10 @@ def goes_back_to(current: Revision, revisions: Iterable[Revision]) -> Revision |
         if number is None:
             return None
         since = history[number]
-        if since.unpromoted:
+        if is_skipped(since):
             continue
         replaced_tasks = other_tasks(since, current) and not current.spec.mode.kind.job
-        if replaced_tasks or _restored(since.spec) != _restored(current.spec):
+        if replaced_tasks or not same_settings(since.spec, current.spec):
             return since
 
 
@@ -51,11 +78,17 @@ def rollback_target(service: Service, revisions: Iterable[Revision]) -> Revision
     """Find the revision that a rollback of a service restores: during a trial or a hold, the one that runs."""
     kept = {revision.id: revision for revision in revisions}
     if service.trial is not None:
-        return kept.get(service.trial.stable_revision_id)
+        return _stable_target(service.trial, kept)
     if service.hold is not None and service.hold.serving_revision_id in kept:
-        return kept[service.hold.serving_revision_id]
+        return last_served(kept[service.hold.serving_revision_id], kept.values())
     current = kept.get(service.revision_id)
     return current and goes_back_to(current, kept.values())
+
+
+def _stable_target(trial: Trial, kept: Mapping[str, Revision]) -> Revision | None:
+    """A trial may have begun beside the tasks of a failed update. It can be ended even if nothing served before that."""
+    stable = kept.get(trial.stable_revision_id)
+    return stable and (last_served(stable, kept.values()) or stable)
 
 
 def only_runs_again(before: ServiceSpec, after: ServiceSpec) -> bool:
@@ -70,16 +103,20 @@ def _unforced(spec: ServiceSpec) -> ServiceSpec:
 def previous_revision(service: Service, current: Revision, kept: Mapping[str, Revision]) -> Revision | None:
     """Return Docker's `PreviousSpec`, which its rollback restores. As with Docker, an automatic rollback leaves none.
 
-    During a trial it is the stable revision, with the number that the service has.
+    During a trial it is the stable revision, with the number that the service has. Abandoned revisions are skipped.
     """
     if (trial := service.trial) is not None and not trial.promoted:
-        stable = kept.get(trial.stable_revision_id)
+        stable = _stable_target(trial, kept)
         return stable and replace(
             stable, spec=with_replicas(stable.spec, trial.replicas or current.spec.mode.replicas)
         )
     if current.author == AUTOMATIC and current.restores and service.previous_revision_id != current.id:
         return None
-    return kept.get(service.previous_revision_id)
+    previous = kept.get(service.previous_revision_id)
+    if previous is None or not previous.abandoned:
+        return previous
+    served = last_served(previous, kept.values())
+    return None if served is None or served.number == current.restores else served
 
 
 def _restored(spec: ServiceSpec) -> ServiceSpec:

@@ -450,6 +450,20 @@ class ScheduleState(Part, frozen=True):
     runs: tuple[JobRun, ...] = ()
 
 
+class LastDeploy(Part, frozen=True):
+    """The last deploy that changed anything in the stack of a service. `number` counts such deploys.
+
+    If it has `changed` this service, `revision_before` is the number of the revision that it found, or 0 if it created
+    the service. `rolled_back`: `stack rollback` has undone that. `pruned` names the services that the deploy removed.
+    """
+
+    number: int = 0
+    changed: bool = False
+    revision_before: int = 0
+    rolled_back: bool = False
+    pruned: tuple[str, ...] = ()
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -493,6 +507,7 @@ class Service(Part, frozen=True):
     """Counts the loads of dumps, also those that have failed."""
     ended: Annotated[bool, Option(since=5)] = False
     """It is a one-off task whose command has ended, and runs again only if somebody starts it."""
+    last_deploy: Annotated[LastDeploy | None, Option(since=6)] = None
 
 
 class Scaling(Part, frozen=True):
@@ -532,6 +547,10 @@ class Revision(Part, frozen=True):
     """The version that it had before the autoscaler changed it; 0 if somebody else has changed it last."""
     unpromoted: Annotated[bool, Option(since=4, managers_only=True)] = False
     """It was a candidate, and its trial ended without a promotion. Only a rollback that names it restores it."""
+    abandoned: Annotated[bool, Option(since=6, managers_only=True)] = False
+    """It was replaced while it was held, or after its update had failed. Only a rollback that names it restores it."""
+    deploy: Annotated[int, Option(since=6, managers_only=True)] = 0
+    """The `LastDeploy.number` of the deploy that made it; 0 if none did."""
 
 
 class TaskStatus(Part, frozen=True):

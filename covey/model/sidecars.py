@@ -112,3 +112,10 @@ def dns_warnings(owner: ServiceSpec) -> list[str]:
         f"{owner.name} has no DNS servers of its own, so the node looks up names for its sidecars, outside any tunnel; "
         f"if {owner.name} is a VPN, give it a server behind the tunnel, with `dns:` or --dns-add"
     ]
+
+
+def left_network_text(spec: ServiceSpec, before: ServiceSpec | None) -> str:
+    """Say that a change takes a sidecar out of its owner's network; empty if it does not."""
+    if before is None or before.task.network_of in ("", spec.task.network_of):
+        return ""
+    return f"{spec.name} leaves the network of {before.task.network_of}, and with it any tunnel and firewall there"

@@ -19,6 +19,7 @@ from covey.model.quantity import counted, duration_text
 from covey.model.reasons import TaskReason
 from covey.model.released_texts import task_reason
 from covey.model.schedules import explained_run_text
+from covey.model.sidecars import left_network_text
 from covey.model.states import RunState, TaskState
 
 from .facts import ProblemFacts
@@ -89,13 +90,15 @@ class ServiceCheck:
         has_lost_backups = (
             undone is not None and undone.spec.backup is not None and current.spec.backup is None
         )
+        left = left_network_text(current.spec, undone.spec if undone else None)
         return ClusterProblem(
             f"rolled-back:{self._name}",
             ProblemKind.ROLLED_BACK,
             ProblemSeverity.WARNING,
             f"{self._name}: update rolled back",
             f"tasks of an update failed, so {self._name} went back to revision {current.restores}"
-            + (", which has no backups" if has_lost_backups else ""),
+            + (", which has no backups" if has_lost_backups else "")
+            + (left and f"; {left}"),
             f"`covey service history {self._name}` shows what the update changed",
             began_at_ns=status.started_at_ns,
             service=self._name,

@@ -1046,7 +1046,7 @@ class WatchServiceResponse(_message.Message):
     def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class DeployStackRequest(_message.Message):
-    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "feature_level")
+    __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "continues", "feature_level")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
@@ -1056,6 +1056,7 @@ class DeployStackRequest(_message.Message):
     PLAN_FIELD_NUMBER: _ClassVar[int]
     BY_COMPOSE_FIELD_NUMBER: _ClassVar[int]
     TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
+    CONTINUES_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     name: str
     networks: _containers.RepeatedCompositeFieldContainer[_specs_pb2.NetworkSpec]
@@ -1066,8 +1067,9 @@ class DeployStackRequest(_message.Message):
     plan: bool
     by_compose: bool
     take_over: bool
+    continues: bool
     feature_level: int
-    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., networks: _Optional[_Iterable[_Union[_specs_pb2.NetworkSpec, _Mapping]]] = ..., files: _Optional[_Iterable[_Union[NewFile, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[_specs_pb2.ServiceSpec, _Mapping]]] = ..., resolve_images: _Optional[_Union[ResolveImages, str]] = ..., prune: _Optional[bool] = ..., plan: _Optional[bool] = ..., by_compose: _Optional[bool] = ..., take_over: _Optional[bool] = ..., continues: _Optional[bool] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class NewFile(_message.Message):
     __slots__ = ("spec", "data")
@@ -1078,7 +1080,7 @@ class NewFile(_message.Message):
     def __init__(self, spec: _Optional[_Union[_specs_pb2.StoredFileSpec, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class StackStep(_message.Message):
-    __slots__ = ("action", "kind", "id", "name", "changes", "replaces_tasks", "revision_before", "tasks")
+    __slots__ = ("action", "kind", "id", "name", "changes", "replaces_tasks", "revision_before", "tasks", "restores")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -1087,6 +1089,7 @@ class StackStep(_message.Message):
     REPLACES_TASKS_FIELD_NUMBER: _ClassVar[int]
     REVISION_BEFORE_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
+    RESTORES_FIELD_NUMBER: _ClassVar[int]
     action: StackAction
     kind: str
     id: str
@@ -1095,7 +1098,8 @@ class StackStep(_message.Message):
     replaces_tasks: bool
     revision_before: int
     tasks: PlanServiceResponse
-    def __init__(self, action: _Optional[_Union[StackAction, str]] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., replaces_tasks: _Optional[bool] = ..., revision_before: _Optional[int] = ..., tasks: _Optional[_Union[PlanServiceResponse, _Mapping]] = ...) -> None: ...
+    restores: int
+    def __init__(self, action: _Optional[_Union[StackAction, str]] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., replaces_tasks: _Optional[bool] = ..., revision_before: _Optional[int] = ..., tasks: _Optional[_Union[PlanServiceResponse, _Mapping]] = ..., restores: _Optional[int] = ...) -> None: ...
 
 class DeployStackResponse(_message.Message):
     __slots__ = ("steps", "warnings")
@@ -1104,6 +1108,24 @@ class DeployStackResponse(_message.Message):
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RollBackStackRequest(_message.Message):
+    __slots__ = ("name", "plan")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PLAN_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    plan: bool
+    def __init__(self, name: _Optional[str] = ..., plan: _Optional[bool] = ...) -> None: ...
+
+class RollBackStackResponse(_message.Message):
+    __slots__ = ("steps", "warnings", "notes")
+    STEPS_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    steps: _containers.RepeatedCompositeFieldContainer[StackStep]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
     __slots__ = ("service_id", "node_id")

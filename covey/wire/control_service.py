@@ -85,6 +85,7 @@ class ControlService:
         pb.WatchServiceRequest, pb.WatchServiceResponse, STACK_READERS, ServedBy.UP_TO_DATE
     )
     deploy_stack = Unary(pb.DeployStackRequest, pb.DeployStackResponse, OPERATORS)
+    roll_back_stack = Unary(pb.RollBackStackRequest, pb.RollBackStackResponse, OPERATORS)
     list_tasks = ServerStream(pb.ListTasksRequest, pb.ListTasksResponse, STACK_READERS, ServedBy.UP_TO_DATE)
     create_network = Unary(pb.CreateNetworkRequest, pb.CreateNetworkResponse, OPERATORS)
     list_networks = ServerStream(

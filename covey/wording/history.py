@@ -40,7 +40,9 @@ def entries(
     for revision in reversed(ordered):
         before = by_number.get(revision.number - 1)
         mark = "current" if revision is current else "previous" if revision is back else ""
-        mark = mark or ("not promoted" if revision.unpromoted else "")
+        mark = mark or (
+            "not promoted" if revision.unpromoted else "not rolled out" if revision.abandoned else ""
+        )
         changed = changes(before.spec, revision.spec, networks) if before is not None else []
         found.append(HistoryEntry(revision, mark, tuple(changed), before is None and revision.number > 1))
     return found
@@ -94,6 +96,7 @@ def history_json(found: Sequence[HistoryEntry]) -> list[dict[str, object]]:
             "created_at": date(entry.revision.meta.created_at_ns),
             "author": entry.revision.author,
             "restores": entry.revision.restores,
+            "deploy": entry.revision.deploy,
             "changes": list(entry.changed),
             "scalings": [
                 {"at": date(each.at_ns), "before": each.before, "after": each.after, "reason": each.reason}

@@ -24,6 +24,7 @@ The words that its files use:
 | stale | of a task: it has another *restart generation* than the service, so a rollout replaces it | `service_context` |
 | current, stable revision | what was last asked for; how the service works | `covey.derived.stable_revision` |
 | trial | canaries of the current revision run beside the stable tasks, until a promotion or a rollback | `trials` |
+| abandoned revision | one that was replaced while it was held or failing; rollbacks skip it | `abandoned` |
 | hold | a deploy keeps a service's new revision back, until the services that it depends on have theirs | `holds` |
 | awaited | the services that must be up before its tasks start, after its creation or an outage | `start_order` |
 | leaving | of a task: it runs only until another takes over, as its node is drained or unreachable | `drain` |

@@ -1,6 +1,6 @@
 """Keeps the secrets and configs of a revision from being removed while it becomes the current one."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -14,18 +14,21 @@ from manager.store.draft import Draft
 from manager.store.view import View
 
 
-def with_present_files(draft: Draft, current: Revision, back: Revision) -> Revision:
+def with_present_files(
+    draft: Draft, current: Revision, back: Revision, versions: Mapping[str, int] | None = None
+) -> Revision:
     """Return `back`, a rollback's revision, with versions that exist. Raises `FailedPrecondition` for removed files.
 
     A version that was revoked is replaced by the newest one. Tasks that still have the revoked one are replaced then.
+    `versions`, by the ids of secrets and configs, are used in place of those of `back`.
     """
-    container = back.spec.task.container
+    container = with_versions(back.spec, versions or {}).task.container
     present = replace(
         container,
         secrets=tuple(present_reference(draft, "secret", each) for each in container.secrets),
         configs=tuple(present_reference(draft, "config", each) for each in container.configs),
     )
-    if present != container:
+    if present != back.spec.task.container:
         spec = replace(back.spec, task=replace(back.spec.task, container=present))
         back = replace(back, spec=spec, restart_generation=back.number)
         try:
@@ -34,6 +37,17 @@ def with_present_files(draft: Draft, current: Revision, back: Revision) -> Revis
             raise FailedPrecondition(f"the version of that revision was revoked, and {error}") from None
     touch_files(draft, back.spec, files_of(current.spec))
     return back
+
+
+def with_versions(spec: ServiceSpec, versions: Mapping[str, int]) -> ServiceSpec:
+    """Return a spec with other versions of the secrets and configs that have these ids."""
+
+    def moved(references: tuple[FileReference, ...]) -> tuple[FileReference, ...]:
+        return tuple(replace(each, version=versions.get(each.file, each.version)) for each in references)
+
+    container = spec.task.container
+    container = replace(container, secrets=moved(container.secrets), configs=moved(container.configs))
+    return replace(spec, task=replace(spec.task, container=container))
 
 
 def present_reference(view: View, noun: str, reference: FileReference) -> FileReference:

@@ -13,7 +13,14 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
 from covey.model.autoscaling import with_kept_replicas
 from covey.model.canaries import revision_ids_in_force
-from covey.model.history import goes_back_to, only_runs_again, other_tasks
+from covey.model.history import (
+    deployed_revision,
+    goes_back_to,
+    is_skipped,
+    last_served,
+    only_runs_again,
+    other_tasks,
+)
 from covey.model.objects import Revision, ScheduleState, Service, UpdateStatus
 from covey.model.specs import Schedule, ServiceSpec
 from covey.model.stacks import maker_of, with_maker
@@ -108,10 +115,10 @@ def without_hold(service: Service) -> Service:
 def rollback_target(current: Revision, revisions: Iterable[Revision]) -> Revision | None:
     """Find the target of an automatic rollback: the newest older revision whose tasks differ from those of `current`.
 
-    A difference in the placement constraints alone counts, too. Candidates that were never promoted do not.
+    A difference in the placement constraints alone counts, too. Revisions that were never rolled out do not.
     """
     older = [
-        r for r in revisions if r.number < current.number and not r.unpromoted and other_tasks(r, current)
+        r for r in revisions if r.number < current.number and not is_skipped(r) and other_tasks(r, current)
     ]
     return max(older, key=lambda r: r.number, default=None)
 
@@ -134,6 +141,8 @@ def find_rollback(current: Revision, revisions: Iterable[Revision], number: int 
     if (older := goes_back_to(current, history)) is not None:
         return older
     tried = ", apart from canaries that were never promoted" if any(r.unpromoted for r in history) else ""
+    if any(r.abandoned for r in history):
+        tried = ", apart from those that were never rolled out"
     raise FailedPrecondition(
         f"revision: none before {current.number} differs from it in more than the number of replicas{tried}; "
         f"choose one of: {kept}"
@@ -195,7 +204,7 @@ def begin_rollback(
 def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection[str]) -> list[Revision]:
     """List the revisions to delete: beyond the history limit, and neither current, previous nor in use.
 
-    The target of a rollback is kept too, however often the service was scaled since.
+    The targets of rollbacks, also of its stack, are kept too, however often the service was scaled since.
     """
     kept = {*revision_ids_in_force(service), service.previous_revision_id, *in_use}
     if service.hold:
@@ -204,5 +213,12 @@ def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection
     if current is not None:
         rollback_targets = (rollback_target(current, revisions), goes_back_to(current, revisions))
         kept.update(r.id for r in rollback_targets if r is not None)
+    if service.last_deploy and service.last_deploy.changed:
+        deployed = deployed_revision(revisions)
+        kept.update(
+            r.id for r in revisions if r is deployed or r.number == service.last_deploy.revision_before
+        )
+    served = [last_served(r, revisions) for r in revisions if r.id in kept]
+    kept.update(r.id for r in served if r is not None)
     by_age = sorted(revisions, key=lambda r: r.number, reverse=True)
     return [r for r in by_age[limits.revisions_kept_per_service :] if r.id not in kept]

@@ -8,9 +8,10 @@ from msgspec.structs import replace
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
 from covey.model import predefined
 from covey.model.access import with_limits_kept
-from covey.model.history import AUTOMATIC
+from covey.model.history import AUTOMATIC, rollback_target
 from covey.model.objects import Revision, UpdateStatus
 from covey.model.quantity import counted
+from covey.model.sidecars import left_network_text
 from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
 from manager.allocator.address_claims import claim_addresses
@@ -19,6 +20,7 @@ from manager.store.route_logins import require_login
 from manager.store.view import BY_SERVICE
 
 from . import revisions, trials
+from .abandoned import mark_abandoned
 from .revision_files import with_present_files
 from .service_context import ServiceContext
 from .trackers import RolloutTracker
@@ -108,7 +110,7 @@ def _pause(ctx: ServiceContext, task: str, obstacle: str = "") -> None:
 
 
 def _roll_back(ctx: ServiceContext, task: str) -> bool:
-    """Make the revision before the current one current again; false if there is none. It admits nobody anew.
+    """Make the revision that last served current again; false if there is none. It admits nobody anew.
 
     Raises `FailedPrecondition` if that one needs a secret or config that was removed or revoked, and what
     `claim_routes` raises if others have taken its routes, ports or fixed addresses.
@@ -117,11 +119,11 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
     history = list(plan.draft.find(Revision, BY_SERVICE, ctx.service.id))
     trial = ctx.service.trial
     target = (
-        plan.revision(trial.stable_revision_id) if trial else revisions.rollback_target(ctx.revision, history)
+        rollback_target(ctx.service, history) if trial else revisions.rollback_target(ctx.revision, history)
     )
     if target is None:
         return False
-    if target.id == ctx.revision.id:
+    if trial and trial.stable_revision_id == ctx.revision.id:
         raise FailedPrecondition(
             "these are the stable tasks of a trial, which a revocation or a restart replaces"
         )
@@ -136,12 +138,15 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
     back = replace(back, spec=kept)
     require_login(plan.draft, back.spec, ctx.revision.spec)
     back = with_present_files(plan.draft, ctx.revision, back)
-    if back.spec == ctx.revision.spec:
+    if kept != back.spec == ctx.revision.spec:
         raise FailedPrecondition("the earlier version of its secret or config was revoked")
     claim_routes(plan.draft, back.spec, ctx.revision.spec)
     claim_addresses(plan.draft, back.spec, ctx.revision.spec)
     trials.mark_candidates(plan.draft, ctx.service)
+    mark_abandoned(plan.draft, ctx.service, back, failed=True)
     plan.draft.put(back)
+    if left := left_network_text(back.spec, ctx.revision.spec):
+        stay += f"; {left}"
     message = f"rolling back update due to failure or early termination of {task}{stay}"
     ctx.service = revisions.begin_rollback(ctx.service, ctx.revision, back, plan.now_ns, message)
     plan.draft.put(ctx.service)

@@ -12,7 +12,7 @@ from manager.backups import planner, restore_plan
 from manager.orchestrator import trials
 from manager.store.view import View
 from tests.sim.__main__ import run_seed, run_seeds, world_of
-from tests.sim.operations.operator import BACKUP_COMMANDS, COMMANDS, PAIR_EVERY
+from tests.sim.operations.operator import BACKUP_COMMANDS, COMMANDS, PAIR_EVERY, RELEASE_COMMANDS
 from tests.sim.operations.world import OperatorWorld
 from tests.sim.planted import Plant, assert_detected
 
@@ -36,7 +36,7 @@ def test_a_seed_gives_the_same_commands_again() -> None:
 
 @pytest.mark.campaign
 def test_each_command_takes_effect_in_some_run() -> None:
-    missing = {*COMMANDS, *BACKUP_COMMANDS}
+    missing = {*COMMANDS, *BACKUP_COMMANDS, *RELEASE_COMMANDS}
     for seed in range(1, 301):
         world = OperatorWorld(seed)
         world.run()
@@ -48,6 +48,12 @@ def test_each_command_takes_effect_in_some_run() -> None:
 def forget_rejected_canaries(patch: pytest.MonkeyPatch) -> None:
     """A candidate that was never promoted is a revision like any other."""
     patch.setattr(trials, "mark_candidates", lambda draft, service, but="": None)
+
+
+def roll_back_to_held_revisions(patch: pytest.MonkeyPatch) -> None:
+    """A revision that was never rolled out is a target like any other, as in release 0.5.0."""
+    for module in ("covey.model.history", "manager.orchestrator.revisions"):
+        patch.setattr(f"{module}.is_skipped", lambda revision: revision.unpromoted)
 
 
 def publish_the_ports_of_canaries(patch: pytest.MonkeyPatch) -> None:
@@ -152,6 +158,7 @@ def take_addresses_from_silent_lans(patch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("plant", "expected"),
     [
+        (roll_back_to_held_revisions, "an automatic rollback .* was replaced while held"),
         (publish_the_ports_of_canaries, "is reached during its trial"),
         (limit_at_the_promotion, "which its allow list excludes|has the login"),
         pytest.param(roll_back_limits, "nothing loosens the limits", marks=pytest.mark.campaign),

@@ -65,6 +65,11 @@ def _step_lines(step: StackStep, services: Mapping[str, ServiceSpec]) -> Iterato
     spec = services.get(step.name) if step.kind == "service" else None
     image = f" ({spec.task.container.image})" if spec and step.action is StackAction.CREATE else ""
     yield f"{_PLANNED[step.action]} {step.kind} {step.name}{image}"
+    yield from detail_lines(step, spec)
+
+
+def detail_lines(step: StackStep, spec: ServiceSpec | None) -> Iterator[str]:
+    """Yield the indented lines of a step in a plan: its changes and, for a service, what happens to its tasks."""
     # The change of the image says the same as that of its label.
     own = (change for change in step.changes if change.path != f"label {IMAGE_LABEL}")
     yield from (f"    {line}" for line in changes_text(own))

@@ -24,7 +24,7 @@ from covey.model.objects import (
     Task,
     content_id,
 )
-from covey.model.specs import FileReference, ServiceSpec, StoredFileSpec, files_of
+from covey.model.specs import StoredFileSpec, files_of
 from covey.model.states import FileKind
 from covey.validation.errors import check_labels, invalid
 from manager.backups.destination import is_destination, set_destination
@@ -36,7 +36,8 @@ from manager.certificates.own_certificates import (
 )
 from manager.notifications.receivers import check_notify_change, check_notify_removal
 from manager.orchestrator import trials
-from manager.orchestrator.revision_files import check_variables
+from manager.orchestrator.abandoned import mark_abandoned
+from manager.orchestrator.revision_files import check_variables, with_versions
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
 from manager.store.route_logins import check_login_change, check_login_removal
@@ -142,7 +143,7 @@ def _check_as_variable(view: View, file: StoredFile, without: Container[str]) ->
         ):
             continue
         if revision.id in revision_ids_in_force(service):
-            renewed = _with_version(revision.spec, file.id, file.versions[-1].number)
+            renewed = with_versions(revision.spec, {file.id: file.versions[-1].number})
             try:
                 check_variables(view, renewed.task.container)
             except InvalidArgument as error:
@@ -235,7 +236,7 @@ def roll_services(
     One-off tasks keep theirs, and so do jobs without a schedule: every revision runs them anew. To `revoke`, all
     tasks are replaced: no trial begins, and one that has begun goes on with the newest version on both sides.
     """
-    renewed = partial(_with_version, file_id=file.id, version=file.versions[-1].number)
+    renewed = partial(with_versions, versions={file.id: file.versions[-1].number})
     for service in list(map(trials.after_promotion, draft.all(Service))):
         current = current_revision(draft, service)
         keeps = (
@@ -247,24 +248,17 @@ def roll_services(
             after = trials.adopt_renewal(draft, service, renewed, rng, author)
         elif (spec := renewed(current.spec)) == current.spec:
             continue
-        elif revoke:
-            draft.put(revision := next_revision(service, current, spec, rng, author=author))
-            after = adopt(service, current, revision)
         else:
             revision = next_revision(service, current, spec, rng, author=author)
-            after = trials.adopt_update(draft, service, current, revision)
+            mark_abandoned(draft, service, revision)
+            if revoke:
+                draft.put(revision)
+                after = adopt(service, current, revision)
+            else:
+                after = trials.adopt_update(draft, service, current, revision)
         if after != service:
             draft.put(after)
             yield service.name
-
-
-def _with_version(spec: ServiceSpec, file_id: str, version: int) -> ServiceSpec:
-    def moved(references: tuple[FileReference, ...]) -> tuple[FileReference, ...]:
-        return tuple(replace(each, version=version) if each.file == file_id else each for each in references)
-
-    container = spec.task.container
-    container = replace(container, secrets=moved(container.secrets), configs=moved(container.configs))
-    return replace(spec, task=replace(spec.task, container=container))
 
 
 def _forget_versions(draft: Draft, file: StoredFile, *, all_older: bool) -> StoredFile:

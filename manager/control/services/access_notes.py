@@ -15,13 +15,16 @@ from manager.store.route_logins import logins_in_use
 from manager.store.view import BY_NAME, View
 
 
-def access_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+def access_warnings(
+    view: View, spec: ServiceSpec, before: ServiceSpec | None, *, is_rollback: bool = False
+) -> list[str]:
     """Warn if a new spec admits more clients than the one before, and of new ways around its limits."""
-    may_wait = spec.canary is not None or bool(spec.depends_on)
+    may_wait = not is_rollback and (spec.canary is not None or bool(spec.depends_on))
     later = " (if the update waits, from when it goes on)" if may_wait else ""
     warnings = [text + later for text in loosening_warnings(spec, before)] if before is not None else []
     known = list(_gaps(view, before)) if before is not None and access_of(before) == access_of(spec) else []
-    gaps = [text for text in _gaps(view, spec) if text not in known]
+    gaps = _restored_login(spec, before) if is_rollback and before is not None else []
+    gaps += [text for text in _gaps(view, spec) if text not in known]
     gaps += _unaware_nodes(view, spec, before) if before is not None else ()
     return warnings + [f"service {spec.name}: {text}" for text in gaps]
 
@@ -37,11 +40,9 @@ def misplaced_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> l
     ]
 
 
-def rollback_warnings(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
-    """Warn if a rollback admits other clients than the spec before it."""
+def _restored_login(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
     old, new = before.endpoint.route_login, restored.endpoint.route_login
-    other = [f"service {before.name}: this brings back the login {new} in place of {old}"]
-    return loosening_warnings(restored, before) + (other if old and new and old != new else [])
+    return [f"this brings back the login {new} in place of {old}"] if old and new and old != new else []
 
 
 def loosening_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:

@@ -4,7 +4,7 @@ Where several services change at once, ports and routes can move among them. `to
 no obstacle, and the caller calls `claim_endpoint` when it has written all of them.
 """
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
 from random import Random
 
 from msgspec.structs import replace
@@ -19,6 +19,7 @@ from covey.model.access import with_limits_kept
 from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
+from covey.model.history import rollback_target
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import follows_docker, is_over
 from covey.model.routes import uses_ingress
@@ -37,6 +38,7 @@ from manager.control.files.references import with_files
 from manager.control.services.backup_notes import require_able_nodes
 from manager.images.changes import refer_to_image
 from manager.orchestrator import trials
+from manager.orchestrator.abandoned import mark_abandoned
 from manager.orchestrator.holds import after_update
 from manager.orchestrator.revision_files import with_present_files
 from manager.orchestrator.revisions import (
@@ -139,6 +141,7 @@ def update_service(
     refer_to_image(draft, spec)
     revision = next_revision(service, current, spec, rng, author=author)
     revision = with_wording(draft, revision, docker_wording)
+    mark_abandoned(draft, service, revision)
     service = after_update(draft, service, current.spec, spec)
     service = trials.adopt_update(draft, service, current, revision, scale=scale)
     if service.schedule is not None and spec.task.force_update > current.spec.task.force_update:
@@ -216,32 +219,32 @@ def roll_back_service(
     together: Container[str] = (),
     with_replicas: bool = False,
     automatic: bool = False,
+    versions: Mapping[str, int] | None = None,
 ) -> Revision:
-    """Bring back an older revision: the one with a number, or with 0 the one before. Returns it.
+    """Bring back an older revision: the one with a number, or with 0 the one that last served. Returns it.
 
     The number of replicas stays as it is now, unless it is restored `with_replicas`. If it is `automatic`, no person has
-    looked at it, so it removes and widens no limit of who may connect.
+    looked at it, so it removes and widens no limit of who may connect. `versions`: see `with_present_files`.
     """
     service = _get_unchanged(draft, service_id, version)
     current = trials.with_stable_number(draft, service)
-    # Older gateways name the revision before, maybe a candidate.
-    if service.trial and (with_replicas or not number):
-        number, with_replicas = stable_revision(draft, service).number, False
-    elif not number and service.hold and (serving := draft.get(Revision, service.hold.serving_revision_id)):
-        number = serving.number  # those in between have never run
-    to = find_rollback(current, draft.find(Revision, BY_SERVICE, service.id), number)
+    history = draft.find(Revision, BY_SERVICE, service.id)
+    if service.trial and with_replicas:  # older gateways name the revision before, maybe a candidate
+        number, with_replicas = 0, False
+    to = (None if number else rollback_target(service, history)) or find_rollback(current, history, number)
     revision = rollback_revision(service, current, to, rng, author=author)
     if with_replicas:
         restored = replace(revision.spec, mode=to.spec.mode)
         revision = replace(revision, spec=with_kept_replicas(restored, current.spec))
     if automatic:
         revision = replace(revision, spec=with_limits_kept(revision.spec, current.spec))
-    revision = with_present_files(draft, current, revision)
+    revision = with_present_files(draft, current, revision, versions)
     spec = with_networks(draft, revision.spec)  # they may have been removed
     check_feasible(draft, spec, current.spec)
     claim_endpoint(draft, spec, current.spec, together)
     require_login(draft, spec, current.spec)
     trials.mark_candidates(draft, service)
+    mark_abandoned(draft, service, revision)
     draft.put(revision)
     draft.put(begin_rollback(service, current, revision, now_ns))
     return to

@@ -5,7 +5,6 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator
-from itertools import chain
 from random import Random
 
 from covey import limits
@@ -34,8 +33,7 @@ from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
 
 from . import changes, details
-from .access_notes import rollback_warnings
-from .backup_notes import ended_backups_warnings
+from .change_warnings import rollback_warnings
 from .notes import kept_replicas_warnings, port_warnings
 from .route_notes import route_warnings
 from .spec_checker import FindImageVolumes, RequireFeature, ResolveImage, SpecChecker
@@ -181,10 +179,7 @@ class ServiceServer:
                 with_replicas=request.with_replicas,
                 automatic=request.automatic,
             )
-            warnings = chain(
-                *map(_rollback_warnings, specs(), before),
-                route_warnings(draft, before, specs(), is_rollback=True),
-            )
+            warnings = rollback_warnings(draft, specs(), before)
             return pb.RollBackServiceResponse(revision=restored[0].number, warnings=warnings)
 
         return await self._store.update(roll_back)
@@ -223,8 +218,7 @@ class ServiceServer:
         names = {network.id: network.spec.name for network in self._store.all(Network)}
         found = difference.changes(before, result.after, names) if request.service_id else []
         if request.roll_back:
-            warnings += _rollback_warnings(result.after, before)
-            warnings += route_warnings(self._store, [before], [result.after], is_rollback=True)
+            warnings += rollback_warnings(self._store, [result.after], [before])
         return pb.PlanServiceResponse(
             steps=result.steps[: limits.plan_steps_max],
             changes=[to_message(change, pb.FieldChange) for change in found],
@@ -388,10 +382,6 @@ def _concerns(item: object, service_id: str) -> bool:
             return True
         case _:
             return False
-
-
-def _rollback_warnings(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
-    return rollback_warnings(restored, before) + ended_backups_warnings(restored, before)
 
 
 def _left_out(steps: int) -> list[str]:

@@ -8,9 +8,9 @@ from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.names import container_id, listed, place_name
 from covey.model.objects import Revision, Task
-from covey.model.sidecars import dns_warnings, owner_fault, with_owner
+from covey.model.sidecars import dns_warnings, left_network_text, owner_fault, with_owner
 from covey.model.specs import JoinedTask, ServiceSpec
-from covey.model.states import TaskState
+from covey.model.states import FailureAction, TaskState
 from manager.scheduler.sidecars import owner_service, owner_tasks, sidecar_services
 from manager.store.draft import Draft
 from manager.store.lookup import find_service
@@ -79,13 +79,18 @@ def sidecar_warnings(view: View, spec: ServiceSpec, before: ServiceSpec | None) 
     """Warn of traffic that does not take an owner's tunnel, if that has one."""
     if spec.one_off is not None:
         return []
-    if before is not None and before.task.network_of and not spec.task.network_of:
-        return [
-            f"{spec.name} leaves the network of {before.task.network_of}, and with it any tunnel and firewall there"
-        ]
+    warnings = [left] if (left := left_network_text(spec, before)) else []
     if (owner := owner_service(view, spec)) is not None:
-        return dns_warnings(current_revision(view, owner).spec)
-    return dns_warnings(spec) if sidecar_services(view, spec.name) else []
+        return warnings + dns_warnings(current_revision(view, owner).spec)
+    return warnings + (dns_warnings(spec) if sidecar_services(view, spec.name) else [])
+
+
+def joining_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn if an update makes a service a sidecar, and an automatic rollback would undo that when nobody is watching."""
+    if before is None or spec.update.failure_action is not FailureAction.ROLLBACK:
+        return []
+    left = left_network_text(before, spec)
+    return [f"if this update fails, it is rolled back, and {left}"] if left else []
 
 
 def sidecar_note(view: View, spec: ServiceSpec) -> str:

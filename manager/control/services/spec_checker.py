@@ -18,22 +18,17 @@ from covey.model.address import port_of
 from covey.model.cluster_images import is_pinned_name
 from covey.model.objects import Cluster, Service
 from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec
-from covey.parse.labelled_options import misspelled_labels
 from covey.v1 import specs_pb2
 from covey.validation import validate
 from covey.wire.codec import from_message
-from manager.control.files.references import variable_warnings
 from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
 from manager.store.store import Store
 
 from . import changes
-from .access_notes import access_warnings, misplaced_label_warnings
-from .backup_notes import backup_warnings, has_new_backups
+from .backup_notes import has_new_backups
+from .change_warnings import update_warnings
 from .last_image import last_image
-from .notes import dependency_warnings, volume_warnings
 from .older_clients import with_unknown_fields
-from .route_notes import route_warnings
-from .sidecars import sidecar_warnings
 
 RequireFeature = Callable[[int, str], None]
 """Refuse something (named by the text) that needs a feature level which the cluster does not have yet."""
@@ -102,22 +97,9 @@ class SpecChecker:
         )
         if keep_platforms:
             spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
-        if spec.depends_on != (() if before is None else before.depends_on):
-            warnings += dependency_warnings(self._store, spec)
-        warnings += variable_warnings(self._store, spec, before) + sidecar_warnings(self._store, spec, before)
-        known_doubts = [] if before is None else validate.doubts_about(before)
-        warnings += [": ".join(each) for each in validate.doubts_about(spec) if each not in known_doubts]
-        own = before if spec.one_off is None else None  # a one-off task is only like that service
-        declared = await self._declared_volumes(spec) if has_new_backups(spec, own) else ()
-        warnings += backup_warnings(self._store, spec, own, declared)
-        new_labels = (label for label in spec.labels if before is None or label not in before.labels)
-        warnings += [
-            f"label {label} has no effect; did you mean {meant}?"
-            for label, meant in misspelled_labels(new_labels)
-        ]
-        warnings += misplaced_label_warnings(spec, own)
-        warnings += route_warnings(self._store, [own] if own else [], [spec])
-        return spec, warnings + volume_warnings(spec, before) + access_warnings(self._store, spec, own)
+        is_new = has_new_backups(spec, before if spec.one_off is None else None)
+        declared = await self._declared_volumes(spec) if is_new else ()
+        return spec, warnings + update_warnings(self._store, spec, before, declared)
 
     async def image_problem(self, message: specs_pb2.ServiceSpec, service_id: str) -> str:
         """Say why the image of a spec cannot be had. Unlike `with_digest`, this also asks for one that is pinned."""

@@ -4,6 +4,7 @@
   uses the same function, so a plan says what would happen.
 * `anonymous_volumes`: those of a Compose project get names, so that they outlive their tasks.
 * `kept_settings`: what a redeployed service keeps, because no stack file can say it.
+* `last_deploy` records what a deploy has changed, and `rollback` undoes that.
 * `makers`: which command made a stack, and what the other one may do to it.
 * `order` decides which updates a deploy holds back for the services that they depend on.
 * `parts` divides a stack that is too large for one log entry.

@@ -43,7 +43,7 @@ from manager.control.services.changes import (
 )
 from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings, volume_warnings
 from manager.control.services.route_notes import route_warnings
-from manager.control.services.sidecars import sidecar_warnings
+from manager.control.services.sidecars import joining_warnings, sidecar_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
@@ -52,6 +52,7 @@ from manager.store.view import BY_NAME, View, file_key
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
 from .fixed_addresses import with_possible_addresses
 from .kept_settings import with_kept_replicas_of, with_kept_settings
+from .last_deploy import record_deploy
 from .makers import check_maker, check_no_project, take_over
 from .order import DeployOrder
 
@@ -61,7 +62,7 @@ class WantedStack(Struct, frozen=True):
 
     If `prune` is set, services of the stack whose names are not in `members` are removed. `members` are all that its
     files have, also in a part. `image_volumes` has what the images declare, by the names of the services; None for one
-    that could not be read.
+    that could not be read. If it `continues` the last deploy, both are recorded as one.
     """
 
     name: str
@@ -73,10 +74,11 @@ class WantedStack(Struct, frozen=True):
     maker: StackMaker = StackMaker.STACK
     takes_over: bool = False
     image_volumes: dict[str, tuple[str, ...] | None] = {}
+    continues: bool = False
 
 
 class DeployedPart(Struct, frozen=True):
-    """What happened to one part of a stack. The last two fields are those of a service, see `StackStep` in the API."""
+    """What happened to one part of a stack. The last three fields are those of a service, see `StackStep` in the API."""
 
     action: StackAction
     kind: str
@@ -85,6 +87,7 @@ class DeployedPart(Struct, frozen=True):
     changes: tuple[FieldChange, ...] = ()
     replaces_tasks: bool = False
     revision_before: int = 0
+    restores: int = 0
 
 
 class Deployment(Struct, frozen=True):
@@ -92,6 +95,7 @@ class Deployment(Struct, frozen=True):
 
     parts: tuple[DeployedPart, ...]
     warnings: tuple[str, ...]
+    is_recorded: bool = False
 
 
 def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, author: str = "") -> Deployment:
@@ -175,11 +179,19 @@ class _StackWriter:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
             self._warnings += sidecar_warnings(self._draft, spec, before.get(spec.name))
+            self._warnings += joining_warnings(spec, before.get(spec.name))
             self._warnings += access_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += self._backup_warnings(spec, before.get(spec.name))
             self._note_suspension(spec)
-        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)))
+        is_recorded = record_deploy(
+            self._draft,
+            present,
+            services_of(self._draft, self._stack.name),
+            changed_more=any(part.kind != "service" and part.action != STACK_ACTION_KEEP for part in parts),
+            continues=self._stack.continues,
+        )
+        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), is_recorded)
 
     def _note_suspension(self, spec: ServiceSpec) -> None:
         """Remember whether the files suspend the autoscaling of a service, and say so if it stays suspended without."""
@@ -314,7 +326,7 @@ class _StackWriter:
                     )
                 self._check_owner(other_spec.labels)
             spec = self._with_named_volumes(spec, None)
-            self._warn_of_volumes(spec, has_new_tasks=True)
+            self._warn_of_volumes(spec, None, has_new_tasks=True)
             service = create_service(self._draft, spec, self._rng, self._author, together=self._stack.members)
             return DeployedPart(STACK_ACTION_CREATE, "service", service.id, spec.name)
         before = current_revision(self._draft, service)
@@ -334,7 +346,9 @@ class _StackWriter:
         present = self._draft.get(Service, service.id)
         assert present is not None, "an update removes no service"
         after = current_revision(self._draft, present)
-        self._warn_of_volumes(spec, has_new_tasks=after.restart_generation != before.restart_generation)
+        self._warn_of_volumes(
+            spec, before.spec, has_new_tasks=after.restart_generation != before.restart_generation
+        )
         if after.id == before.id:
             if service.update_status.state.paused and not service.hold:
                 noun = "rollback" if service.update_status.state.rollback else "update"
@@ -375,8 +389,8 @@ class _StackWriter:
         stored = spec if service is None else current_revision(self._draft, service).spec
         return backup_warnings(self._draft, stored, before, self._stack.image_volumes.get(spec.name) or ())
 
-    def _warn_of_volumes(self, spec: ServiceSpec, *, has_new_tasks: bool) -> None:
-        self._warnings += volume_warnings(spec, None)
+    def _warn_of_volumes(self, spec: ServiceSpec, before: ServiceSpec | None, *, has_new_tasks: bool) -> None:
+        self._warnings += volume_warnings(spec, None if has_new_tasks else before)
         if has_new_tasks:
             declared = self._stack.image_volumes.get(spec.name)
             is_project = self._stack.maker is StackMaker.COMPOSE

@@ -15,6 +15,7 @@ from covey.model.objects import ChangedDependency, Cluster, Hold, Service, Task,
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import DependencyCondition, TaskState, UpdateState
 from manager.orchestrator import holds
+from manager.orchestrator.abandoned import mark_abandoned
 from manager.orchestrator.dependency_graph import dependencies_first, find_named, find_nearest
 from manager.orchestrator.plan_context import PlanContext
 from manager.orchestrator.revisions import adopt, next_revision
@@ -51,6 +52,7 @@ class DeployOrder:
             revision = next_revision(
                 service, current, current.spec, self._plan.rng, force=True, author=author
             )
+            mark_abandoned(self._draft, service, revision, failed=True)
             self._draft.put(revision)
             self._draft.put(adopt(service, current, revision))
             self.warnings.append(f"{service.name} runs again, because other services wait for it and {why}")

@@ -1,11 +1,11 @@
-"""Serves the requests that deploy stacks."""
+"""Serves the requests that deploy stacks and roll them back."""
 
 # shell: looks up images, commits the changes of a stack, and has dry runs made
 
 import asyncio
 import logging
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from random import Random
 
@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.stable_revision import current_revision
-from covey.errors import CoveyError, FailedPrecondition, Refused
-from covey.feature_level import COMPOSE, FILES, needed_by_managers
+from covey.errors import Conflict, CoveyError, FailedPrecondition, Refused
+from covey.feature_level import COMPOSE, FILES, STACK_ROLLBACKS, needed_by_managers
 from covey.images.registry import ResolvedImage
 from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
@@ -40,6 +40,7 @@ from manager.store.store import Store
 from .anonymous_volumes import has_same_digest
 from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, keeps_data, reworded, services_of
 from .parts import parts_of
+from .rollback import RolledBackStack, roll_back_stack
 
 # At the same time, so that an unreachable registry delays a deployment only once.
 STACK_IMAGE_LOOKUPS_MAX = 64
@@ -69,7 +70,10 @@ class StackServer:
 
     def bindings(self) -> list[Binding]:
         """List the methods this serves."""
-        return [bind(ControlService.deploy_stack, self._deploy_stack)]
+        return [
+            bind(ControlService.deploy_stack, self._deploy_stack),
+            bind(ControlService.roll_back_stack, self._roll_back_stack),
+        ]
 
     async def _deploy_stack(self, request: pb.DeployStackRequest, caller: Caller) -> pb.DeployStackResponse:
         stack = self._checked(request)
@@ -79,11 +83,30 @@ class StackServer:
         author = author_of(self._store, caller, self._node_id)
         if request.plan:
             planned = self._write(Draft(self._store), stack, author)
-            tasks = await self._plan_tasks(stack, planned)
+            tasks = await self._plan_tasks(
+                planned.parts, lambda draft, rng: deploy_stack(draft, stack, rng, time.time_ns()).parts
+            )
             return _response(planned.parts, [*warnings, *planned.warnings], tasks)
         done = await self._commit(stack, author)
         parts = [part for each in done for part in each.parts]
         return _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
+
+    async def _roll_back_stack(
+        self, request: pb.RollBackStackRequest, caller: Caller
+    ) -> pb.RollBackStackResponse:
+        self._require_feature(*STACK_ROLLBACKS)
+        author = author_of(self._store, caller, self._node_id)
+
+        def write(draft: Draft, rng: Random = self._rng) -> RolledBackStack:
+            return roll_back_stack(draft, request.name, rng, time.time_ns(), author)
+
+        if request.plan:
+            done = write(Draft(self._store))
+            tasks = await self._plan_tasks(done.parts, lambda draft, rng: write(draft, rng).parts)
+        else:
+            done, tasks = await self._store.update(write), None
+        steps = _response(done.parts, (), tasks).steps
+        return pb.RollBackStackResponse(steps=steps, warnings=done.warnings, notes=done.notes)
 
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
         """Read what a stack should consist of, and check it as far as it does not depend on other objects."""
@@ -113,7 +136,15 @@ class StackServer:
         maker = StackMaker.COMPOSE if request.by_compose else StackMaker.STACK
         return with_maker_labels(
             WantedStack(
-                request.name, networks, files, services, names, request.prune, maker, request.take_over
+                request.name,
+                networks,
+                files,
+                services,
+                names,
+                request.prune,
+                maker,
+                request.take_over,
+                continues=request.continues,
             )
         )
 
@@ -177,7 +208,8 @@ class StackServer:
         done, parts = list[Deployment](), parts_of(stack)
         # What cannot be done must not be half done, and only the whole shows what moves from one part to another.
         warnings = self._write(Draft(self._store), stack, author).warnings if len(parts) > 1 else ()
-        for part in parts:
+        for each in parts:
+            part = replace(each, continues=stack.continues or any(earlier.is_recorded for earlier in done))
             try:
                 done.append(await self._store.update(partial(self._write, stack=part, author=author)))
             except CoveyError as error:
@@ -194,15 +226,18 @@ class StackServer:
     def _write(self, draft: Draft, stack: WantedStack, author: str) -> Deployment:
         return deploy_stack(draft, stack, self._rng, time.time_ns(), author)
 
-    async def _plan_tasks(self, stack: WantedStack, planned: Deployment) -> dict[str, pb.PlanServiceResponse]:
+    async def _plan_tasks(
+        self, planned: Sequence[DeployedPart], change: Callable[[Draft, Random], Sequence[DeployedPart]]
+    ) -> dict[str, pb.PlanServiceResponse]:
         """Return what would happen to the tasks of the services that change, by the names of these."""
-        changing = [part.name for part in planned.parts if part.kind == "service" and _changes_service(part)]
+        changing = [part.name for part in planned if part.kind == "service" and _changes_service(part)]
         if not changing:
             return {}
 
         def write(draft: Draft, rng: Random) -> Sequence[str]:
-            parts = deploy_stack(draft, stack, rng, time.time_ns()).parts
-            ids = {part.name: part.id for part in parts if part.kind == "service"}
+            ids = {part.name: part.id for part in change(draft, rng) if part.kind == "service"}
+            if not ids.keys() >= set(changing):
+                raise Conflict("the stack was changed while the plan was made; repeat the command")
             return [ids[name] for name in changing]
 
         results = await self._dry_runner.run_all(write)
@@ -265,6 +300,7 @@ def _response(
             changes=[to_message(change, pb.FieldChange) for change in part.changes],
             replaces_tasks=part.replaces_tasks,
             revision_before=part.revision_before,
+            restores=part.restores,
         )
         if tasks and part.kind == "service" and part.name in tasks:
             step.tasks.CopyFrom(tasks[part.name])

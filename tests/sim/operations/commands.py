@@ -22,6 +22,7 @@ from manager.control.one_offs import updates as one_off_updates
 from manager.control.rebalancing import request_rebalance
 from manager.control.services.changes import promote_service
 from manager.control.stacks.deploy import WantedStack, deploy_stack
+from manager.control.stacks.rollback import roll_back_stack
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 from tests.sim.operations import stack
@@ -55,6 +56,20 @@ def deploy_again(operator: "Operator", draft: Draft) -> Typed:
     wanted = WantedStack(stack.STACK, services=tuple(map(_checked, specs.values())), members=frozenset(specs))
     deploy_stack(draft, wanted, operator.rng, operator.now_ns, _AUTHOR)
     return Typed("deploy", specs=specs)
+
+
+def roll_back_deploy(operator: "Operator", draft: Draft) -> Typed:
+    """`covey stack rollback`."""
+    roll_back_stack(draft, stack.STACK, operator.rng, operator.now_ns, _AUTHOR)
+    return Typed("stack rollback")
+
+
+def release(operator: "Operator", draft: Draft) -> Typed:
+    """Deploy new images for all services. In most releases, one of them is broken."""
+    broken = operator.rng.choice([*operator.file, ""])
+    for name, spec in operator.file.items():
+        operator.file[name] = (stack.bad_image if name == broken else stack.good_image)(operator.rng, spec)
+    return deploy_again(operator, draft)
 
 
 # --- services ---

@@ -12,7 +12,7 @@ from manager.store import entry as entries
 from manager.store.draft import Draft
 from manager.store.transaction import Commit, Transaction
 from tests.sim.operations import access, backup_commands, commands, data_commands
-from tests.sim.operations.stack import draw_fixed_stack, draw_pair, draw_stack
+from tests.sim.operations.stack import draw_app, draw_fixed_stack, draw_pair, draw_stack
 from tests.sim.operations.told import Typed, find_service, inspect
 
 if TYPE_CHECKING:
@@ -59,6 +59,10 @@ BACKUP_COMMANDS: dict[Command, int] = {
 }
 """More of them, for a stack that has a service with backups."""
 
+RELEASE_COMMANDS: dict[Command, int] = {commands.release: 20, commands.roll_back_deploy: 8}
+"""More of them, for one in `RELEASES_EVERY` seeds. Half of those have an application with a migration."""
+RELEASES_EVERY = 5
+
 _MENDS: tuple[Command, ...] = (
     commands.activate,
     commands.start,
@@ -83,13 +87,17 @@ class Operator:
         self.world = world
         self.rng = Random(f"{world.seed} operator")
         self.fixes_addresses = Random(f"{world.seed} addresses").random() < 0.12
+        releases = (world.seed + 1) % RELEASES_EVERY == 0
         if world.seed % PAIR_EVERY == 0:
             self.file = draw_pair(self.rng, fixed=self.fixes_addresses)
+        elif releases and world.seed % 2 == 0:
+            self.file = draw_app(self.rng)
         else:
             self.file = (draw_fixed_stack if self.fixes_addresses else draw_stack)(self.rng)
         offered = COMMANDS | (BACKUP_COMMANDS if any(spec.backup for spec in self.file.values()) else {})
         self._commands = {each: weight for each, weight in offered.items() if self.rng.random() < 0.7}
         self._commands.setdefault(commands.deploy, 2)
+        self._commands |= RELEASE_COMMANDS if releases else {}
         self._sent: list[tuple[Transaction, Typed]] = []
         self._waits = False
         self.accepted: set[Command] = set()  # those that were not refused at least once

@@ -120,6 +120,12 @@ def draw_stack(rng: Random) -> dict[str, ServiceSpec]:
     return {f"{STACK}_{role}": _service(rng, role, roles) for role in roles}
 
 
+def draw_app(rng: Random) -> dict[str, ServiceSpec]:
+    """Draw an application with a migration, and without canaries."""
+    roles = ("api", "web", "migrate")
+    return {f"{STACK}_{role}": replace(_service(rng, role, roles), canary=None) for role in roles}
+
+
 def draw_pair(rng: Random, *, fixed: bool) -> dict[str, ServiceSpec]:
     """Draw a sidecar and its owner. Either may have data, and the owner a `fixed` address."""
     roles = rng.choice((("vpn", "db"), ("vpn", "db"), ("db", "tap"), ("vpn", "tap")))

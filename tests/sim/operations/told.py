@@ -118,6 +118,8 @@ def _with_replicas(before: Told, now: Told, typed: Typed) -> Told:
     scales_itself = any(spec.autoscale for spec in (now.asked, now.stable) if spec is not None)
     if typed.verb == "scale" and typed.name == now.name:
         number = later = typed.number
+    elif typed.verb == "stack rollback" and now.revision != before.revision and not before.is_on_trial:
+        number = later = now.asked.mode.replicas  # it also takes back the number that the deploy set
     elif typed.verb == "deploy" and sent.autoscale and before.asked.autoscale and before.replicas == 0:
         pass  # no deploy ends a suspension of autoscaling
     elif sent is not None:

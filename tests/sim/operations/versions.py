@@ -1,16 +1,19 @@
 """Promises about which version of a service runs, and by which ports and names it is reached."""
 
 from collections.abc import Iterator
+from random import Random
 
-from covey.model.objects import FileContent, Service
+from covey.model.objects import FileContent, Revision, Service
 from covey.model.routes import route_text
 from covey.model.specs import ServiceSpec
 from covey.model.tables import NetworkTable
+from manager.control.stacks.rollback import roll_back_stack
+from manager.store.draft import Draft
 from manager.store.transaction import Commit
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
 from tests.sim.operations.promise import Promise
-from tests.sim.operations.stack import SECRET, image_of
+from tests.sim.operations.stack import SECRET, STACK, image_of
 from tests.sim.operations.told import AUTOMATIC, Told, Typed, inspect, secret_named
 
 
@@ -37,6 +40,54 @@ class OnlyPromotionsPromote(Promise):
         task = self.world.current(container.task)
         if told and task and task.desired_state.wants_up and not task.canary and image not in told.accepted:
             raise InvariantViolation(f"{told.name}.{task.slot} starts with {image}, which nobody promoted")
+
+
+class RollbacksReturnToWhatServed(Promise):
+    """Only `rollback --to` restores a revision that was replaced while it was held, or after its update had failed."""
+
+    def __init__(self, world) -> None:
+        super().__init__(world)
+        self._skipped: dict[tuple[str, int], str] = {}  # the reason, by service and revision number
+
+    def on_commit(self, commit: Commit) -> None:
+        revisions = self.world.history.revisions
+        for old, new in ((each.before, each.after) for each in commit.changes if each.kind is Service):
+            if old is None or new is None or old.revision_id == new.revision_id or old.trial:
+                continue
+            key = old.id, revisions[old.revision_id].number
+            if old.hold:
+                self._skipped[key] = "was replaced while held"
+            elif old.update_status.state.paused or revisions[new.revision_id].author == "covey":
+                self._skipped[key] = "has failed"
+
+    def on_change(self, before: Told, now: Told, typed: Typed) -> None:
+        if now.revision == before.revision or (typed.verb == "rollback" and typed.number):
+            return
+        restores = inspect(self.world.tables, self.world.service(now)).restores
+        if before.is_on_trial and all((now.id, number) in self._skipped for number in range(1, restores)):
+            return  # there is no other way to end the trial
+        if why := self._skipped.get((now.id, restores)):
+            how = "an automatic rollback" if typed is AUTOMATIC else typed.verb
+            raise InvariantViolation(f"{how} of {now.name} restores revision {restores}, which {why}")
+
+    def on_restore(self) -> None:
+        self._skipped.clear()
+
+
+class StackRollbackIsSafe(Promise):
+    """`stack rollback` removes nothing, runs no migration, and changes nothing when it is repeated."""
+
+    def on_command(self, typed: Typed, commit: Commit) -> None:
+        if typed.verb != "stack rollback":
+            return
+        for new in (each.after for each in commit.changes):
+            if new is None or (isinstance(new, Service) and new.pending_delete):
+                raise InvariantViolation("stack rollback removes something")
+            if isinstance(new, Revision) and new.spec.mode.kind.job and not new.spec.schedule:
+                raise InvariantViolation(f"stack rollback runs {new.spec.name}")
+        roll_back_stack(again := Draft(self.world.tables), STACK, Random(0), 0)
+        if again.transaction():
+            raise InvariantViolation("a second stack rollback changes something")
 
 
 class StableIsReached(Promise):

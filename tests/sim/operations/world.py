@@ -58,6 +58,8 @@ from tests.sim.world import World
 
 PROMISES: tuple[type[Promise], ...] = (
     versions.OnlyPromotionsPromote,
+    versions.RollbacksReturnToWhatServed,
+    versions.StackRollbackIsSafe,
     versions.StableIsReached,
     versions.SameDeployChangesNothing,
     versions.RevokedDataGoes,

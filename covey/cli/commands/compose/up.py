@@ -45,6 +45,7 @@ from ..stack.grants import GrantChanges, grant_options
 from ..stack.logs import StackLogs
 from ..stack.makers import take_over_option
 from ..stack.prerequisites import make_relative_binds
+from ..stack.rollback import print_mixed_releases, report_mixed_releases
 from ..stack.wait import stack_outcome, wait_for_stack
 from .data import marked, note_tied_services, with_data_kept
 from .earlier_services import for_level, specs_to_send
@@ -145,6 +146,7 @@ def up(
     steps = bring_up(project, read, specs, resolve, removes=remove_orphans, asks=not yes, **anew)
     if detach:
         if not wait_for_stack(project.host, read.name, steps, quiet=False):
+            report_mixed_releases(project.host, read.name)
             raise SomeFailedError
         print_urls(project.host, [step.name for step in steps])
     print_routes(project.host, read.specs.services)
@@ -333,6 +335,8 @@ async def report_outcome(project: ComposeProject, cluster: ClusterClient, steps:
     """Wait for the services without showing progress, and say what runs. Returns whether all do."""
     services, missing = await stack_outcome(cluster, steps, quiet=True)
     echo(summary_text(project.name, services, missing), err=True)
+    if missing:
+        await print_mixed_releases(cluster, project.name)
     print_urls(project.host, [step.name for step in steps])
     return not missing
 

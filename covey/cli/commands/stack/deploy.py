@@ -39,6 +39,7 @@ from .prerequisites import (
 )
 from .remove import wait_for_networks
 from .restore import restore_stack
+from .rollback import report_mixed_releases
 from .wait import wait_for_stack
 
 _name = click.argument("name", metavar="[STACK]", required=False)
@@ -165,9 +166,12 @@ def deploy_stack(
     if not detach and not wait_for_stack(host, name, own, quiet=quiet):
         if restores:
             restore_stack(host, done.steps)
+        else:
+            report_mixed_releases(host, name)
         raise SomeFailedError
     if prunes_later and others:
-        pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True)
+        has_changed = any(step.action is not StackAction.KEEP for step in done.steps)
+        pruned = send_stack(host, name, specs, ResolveImages.NEVER, prune=True, continues=has_changed)
         if not quiet:
             echo("\n".join(done_lines(name, pruned)))
     if not quiet:
@@ -200,6 +204,7 @@ def send_stack(
     *,
     prune: bool,
     frees_ports: bool = False,
+    continues: bool = False,
 ) -> StackDeployment:
     """Have the managers deploy the specs. Returns what they did."""
 
@@ -211,7 +216,7 @@ def send_stack(
             await check_external(cluster, specs)
             leaving = _without_moved_ports(name, specs, await cluster.services()) if frees_ports else ()
             wanted = replace(specs, services=(*specs.services, *leaving))
-            return await cluster.deploy_stack(name, wanted, resolve, prune=prune)
+            return await cluster.deploy_stack(name, wanted, resolve, prune=prune, continues=continues)
 
     return run(work)
 

@@ -6,7 +6,7 @@ from functools import partial
 from click import echo
 
 from covey import limits
-from covey.cli.app import run
+from covey.cli.app import print_warnings, run
 from covey.cli.converge import converge
 from covey.cli.show.progress_display import ProgressDisplay
 from covey.cli.show.service_convergence import ConvergeGoal
@@ -16,6 +16,7 @@ from covey.client.retry import retry_on_conflict
 from covey.client.views import StackAction, StackStep
 from covey.errors import ResourceExhausted
 from covey.model.access import access_of
+from covey.model.history import last_served
 from covey.model.objects import Revision
 
 
@@ -79,19 +80,25 @@ async def _roll_back(cluster: ClusterClient, steps: Sequence[StackStep]) -> None
     for step in steps:
         detail = await cluster.get_service(step.id)
         number = numbers[step.name] = restored_number(step.revision_before, await cluster.revisions(step.id))
-        if number not in (detail.revision.number, detail.revision.restores):
+        if number not in (0, detail.revision.number, detail.revision.restores):
             wanted.append((step.id, detail.service.meta.version, number))
     if wanted:
-        await cluster.roll_back_together(wanted, automatic=True)
+        await cluster.roll_back_together(wanted, automatic=True, warn=print_warnings)
     for name, number in numbers.items():
-        echo(f"Rolled back service {name} to revision {number}")
+        echo(
+            f"Rolled back service {name} to revision {number}"
+            if number
+            else f"Service {name} stays as it is: no earlier revision of it was rolled out"
+        )
 
 
 def restored_number(before: int, revisions: Sequence[Revision]) -> int:
-    """Return the revision from before a deploy; if that was a candidate, the stable one that it was tried beside."""
-    if not any(each.number == before and each.unpromoted for each in revisions):
+    """Return the revision that last served before a deploy, which found revision `before`; 0 if none did."""
+    found = next((each for each in revisions if each.number == before), None)
+    if found is None:
         return before
-    return max((each.number for each in revisions if each.number < before and not each.unpromoted), default=0)
+    served = last_served(found, revisions)
+    return served.number if served else 0
 
 
 _REMOVALS: dict[str, Callable[[ClusterClient, str], Awaitable[None]]] = {

@@ -83,6 +83,8 @@ async def _error_of(
     It joins `stuck` if it waits for its data, so that those which depend on it are not waited for either.
     """
     goal = ConvergeGoal.UPDATE if step.replaces_tasks else ConvergeGoal.TASKS
+    if step.restores:
+        goal = ConvergeGoal.ROLLBACK
     try:
         line = ServiceLine(display, step.name)
         timeout_s = timeouts_s.get(step.id, limits.converge_timeout_s)

@@ -1,0 +1,69 @@
+"""Formats what rolling back a stack does, and when it is needed. Pure."""
+
+from collections.abc import Sequence
+
+from covey.client.views import ServiceDetail, StackAction, StackRollback
+from covey.model.dependencies import run_once
+from covey.model.stacks import stack_of
+
+from .stacks import detail_lines
+
+
+def rollback_lines(name: str, done: StackRollback) -> list[str]:
+    """Return a line for each service that is rolled back, and the notes."""
+    changed = (step for step in done.steps if step.action is StackAction.UPDATE)
+    return [
+        *(f"Rolling back service {step.name} to revision {step.restores}" for step in changed),
+        *_rest(name, done),
+    ]
+
+
+def rollback_plan_text(name: str, plan: StackRollback, services: Sequence[ServiceDetail]) -> str:
+    """Describe what a rollback would change, and on which nodes."""
+    specs = {each.service.id: each.revision.spec for each in services}
+    lines = [f"Warning: {text}" for step in plan.steps for text in step.tasks.harms]
+    for step in plan.steps:
+        if step.action is StackAction.UPDATE:
+            lines.append(f"roll back service {step.name} to revision {step.restores}")
+            lines += detail_lines(step, specs.get(step.id))
+    return "\n".join(
+        [*lines, *_rest(name, plan), f"This is only a plan for stack {name}. Nothing was changed."]
+    )
+
+
+def _rest(name: str, done: StackRollback) -> list[str]:
+    back = [
+        f"Service {step.name} was already rolled back"
+        for step in done.steps
+        if step.action is StackAction.KEEP
+    ]
+    nothing = f"No changes: the last deploy of stack {name} has nothing left to roll back."
+    return [*back, *done.notes, *([nothing] if len(back) == len(done.steps) else [])]
+
+
+def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
+    """Say which services the last deploy has updated and which not; empty if they are all on one release."""
+    members = [each for each in services if stack_of(each.revision.spec.labels) == name]
+    jobs = run_once([each.revision.spec for each in members])
+    groups = dict[str, list[str]]()
+    for each in sorted(members, key=lambda each: each.service.name):
+        record = each.service.last_deploy
+        if record and record.revision_before and not record.rolled_back and each.service.name not in jobs:
+            groups.setdefault(_progress(each), []).append(each.service.name)
+    if len(groups) < 2 and len(groups.get(_PARTLY, ())) < 2:
+        return ""
+    found = "; ".join(f"{state}: {', '.join(names)}" for state, names in sorted(groups.items(), reverse=True))
+    return (
+        f"The services of stack {name} are on different releases ({found}).\n"
+        f"Deploy a fix, or go back with `covey stack rollback {name}`."
+    )
+
+
+_PARTLY = "update unfinished"
+
+
+def _progress(detail: ServiceDetail) -> str:
+    service = detail.service
+    if service.hold or detail.revision.restores:
+        return "not updated"
+    return _PARTLY if service.trial or service.update_status.state.unfinished else "updated"

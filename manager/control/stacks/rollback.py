@@ -1,0 +1,220 @@
+"""Rolls back the services that the last deploy of a stack has changed, in one draft. Pure."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from random import Random
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from covey.backups.known_databases import is_database_server
+from covey.derived.stable_revision import current_revision
+from covey.errors import FailedPrecondition, NotFound, Refused
+from covey.model.access import access_of
+from covey.model.dependencies import run_once
+from covey.model.difference import changes
+from covey.model.history import deployed_revision, last_served, same_settings
+from covey.model.objects import LastDeploy, Network, Revision, Service, Task
+from covey.model.specs import ServiceSpec, files_of
+from covey.model.states import RestartCondition, TaskState
+from covey.v1.control_pb2 import STACK_ACTION_KEEP, STACK_ACTION_UPDATE
+from manager.control.services.change_warnings import rollback_warnings
+from manager.control.services.changes import claim_endpoint, get_service, roll_back_service
+from manager.orchestrator.revision_files import with_versions
+from manager.store.draft import Draft
+from manager.store.view import BY_SERVICE, View
+
+from .deploy import DeployedPart, reworded, services_of
+
+
+class RolledBackStack(Struct, frozen=True):
+    """What a rollback did; see `RollBackStackResponse` in the API."""
+
+    parts: tuple[DeployedPart, ...]
+    warnings: tuple[str, ...]
+    notes: tuple[str, ...]
+
+
+class _Rollback(Struct, frozen=True):
+    """The rollback of one service. `rotated` has the versions of the files that were updated after the deploy."""
+
+    service: Service
+    record: LastDeploy
+    current: Revision
+    target: Revision
+    with_replicas: bool
+    rotated: Mapping[str, int]
+
+
+def roll_back_stack(draft: Draft, stack: str, rng: Random, now_ns: int, author: str = "") -> RolledBackStack:
+    """Roll back the last deploy. If a service is refused, an error is raised, and the draft must not be committed."""
+    services = services_of(draft, stack)
+    last = _last_deploy(stack, services)
+    jobs = run_once([current_revision(draft, each).spec for each in services.values()])
+    wanted, parts, notes = list[_Rollback](), list[DeployedPart](), list[str]()
+    for name, service in sorted(services.items()):
+        if (record := service.last_deploy) is None or record.number != last.number or not record.changed:
+            continue
+        found = _find_rollback(draft, service, record, is_job=name in jobs)
+        if found is None:
+            parts.append(
+                DeployedPart(
+                    STACK_ACTION_KEEP,
+                    "service",
+                    service.id,
+                    name,
+                    restores=current_revision(draft, service).restores,
+                )
+            )
+        elif isinstance(found, str):
+            notes.append(f"Skipped {name}: {found}")
+        else:
+            wanted.append(found)
+    if last.pruned:
+        notes.append(
+            f"Skipped {', '.join(last.pruned)}: pruned by the deploy; to undo that, deploy the earlier files"
+        )
+    together = {each.service.name for each in wanted}
+    restored = [_write(draft, each, together, rng, now_ns, author) for each in wanted]
+    for each, revision in zip(wanted, restored, strict=True):
+        with _naming(each.service):
+            claim_endpoint(draft, revision.spec, each.current.spec)
+        parts.append(_part(draft, each.current, revision))
+        notes += (f"Service {each.service.name} {text}" for text in _remarks(each, revision.spec))
+    warnings = rollback_warnings(
+        draft, [each.spec for each in restored], [each.current.spec for each in wanted]
+    )
+    return RolledBackStack(tuple(parts), tuple(warnings), tuple(dict.fromkeys(notes)))
+
+
+def _last_deploy(stack: str, services: Mapping[str, Service]) -> LastDeploy:
+    if not services:
+        raise NotFound(f"there is no stack {stack!r}; `covey stack ls` lists them")
+    records = [each.last_deploy for each in services.values() if each.last_deploy]
+    if not records:
+        raise FailedPrecondition(
+            f"stack {stack} has no record of its last deploy, which was made by a Docker client or before Covey was "
+            "upgraded; roll back its services one by one with `covey service rollback SERVICE`"
+        )
+    return max(records, key=lambda each: each.number)
+
+
+def _find_rollback(
+    view: View, service: Service, record: LastDeploy, *, is_job: bool
+) -> _Rollback | str | None:
+    """Return how to roll back a service that the deploy has changed, or why it is skipped. None: it is back already."""
+    history = {each.number: each for each in view.find(Revision, BY_SERVICE, service.id)}
+    current, deployed = current_revision(view, service), deployed_revision(history.values())
+    if record.rolled_back:
+        return None
+    if not record.revision_before:
+        return f"the deploy created it; `covey service rm {service.name}` removes it"
+    before = history.get(record.revision_before)
+    target = before and last_served(before, history.values())
+    if is_job or (target and _ran_to_completion(view, target)):
+        return "it is a job, and a rollback would run its old version again; what it did to the data stays"
+    if deployed is None or before is None or target is None:
+        return f"no earlier revision of it was rolled out; see `covey service history {service.name}`"
+    by_hand = f"`covey service rollback --to {target.number} {service.name}`"
+    versions, had = _versions(current.spec), _versions(deployed.spec)
+    rotated = {file: version for file, version in versions.items() if version > had.get(file, version)}
+    if current.restores == target.number:
+        return None
+    if not same_settings(current.spec, with_versions(deployed.spec, rotated)):
+        if same_settings(current.spec, target.spec):
+            return None
+        return f"it was changed after the deploy; {by_hand} undoes both changes"
+    if _image_differs(current.spec, target.spec) and any(
+        map(is_database_server, (current.spec, target.spec))
+    ):
+        return (
+            f"it is a database, and its earlier image {target.spec.task.container.image} may not read the data any "
+            f"more; if it does, run {by_hand}"
+        )
+    scaled_by_deploy = before.spec.mode != deployed.spec.mode == current.spec.mode
+    return _Rollback(service, record, current, target, scaled_by_deploy and service.trial is None, rotated)
+
+
+def _ran_to_completion(view: View, revision: Revision) -> bool:
+    """Recognize a migration that a Compose file has as a service without restarts."""
+    if revision.spec.schedule or revision.spec.task.restart.condition is RestartCondition.ANY:
+        return False
+    tasks = view.find(Task, BY_SERVICE, revision.service_id)
+    return any(task.revision_id == revision.id and task.status.state is TaskState.COMPLETE for task in tasks)
+
+
+def _versions(spec: ServiceSpec) -> dict[str, int]:
+    return {each.file: each.version for each in files_of(spec)}
+
+
+def _image_differs(one: ServiceSpec, other: ServiceSpec) -> bool:
+    first, second = one.task.container, other.task.container
+    if first.image_digest and second.image_digest:
+        return first.image_digest != second.image_digest
+    return first.image != second.image
+
+
+@contextmanager
+def _naming(service: Service) -> Iterator[None]:
+    try:
+        yield
+    except Refused as error:
+        remedy = "Nothing was changed; `covey service rollback SERVICE` rolls back a single service"
+        raise reworded(error, f"service {service.name}: {error}\n{remedy}") from error
+
+
+def _write(
+    draft: Draft, wanted: _Rollback, together: set[str], rng: Random, now_ns: int, author: str
+) -> Revision:
+    with _naming(service := wanted.service):
+        roll_back_service(
+            draft,
+            service.id,
+            service.meta.version,
+            wanted.target.number,
+            rng,
+            now_ns=now_ns,
+            author=author,
+            together=together,
+            with_replicas=wanted.with_replicas,
+            automatic=True,
+            versions=wanted.rotated,
+        )
+    service = replace(get_service(draft, service.id), last_deploy=replace(wanted.record, rolled_back=True))
+    draft.put(service)
+    return current_revision(draft, service)
+
+
+def _part(view: View, before: Revision, after: Revision) -> DeployedPart:
+    networks = {network.id: network.spec.name for network in view.all(Network)}
+    return DeployedPart(
+        STACK_ACTION_UPDATE,
+        "service",
+        after.service_id,
+        after.spec.name,
+        tuple(changes(before.spec, after.spec, networks)),
+        replaces_tasks=after.restart_generation != before.restart_generation,
+        revision_before=before.number,
+        restores=after.restores,
+    )
+
+
+def _remarks(wanted: _Rollback, restored: ServiceSpec) -> Iterator[str]:
+    """Name the secrets and configs that go back, and what does not. Each text follows the name of the service."""
+    if wanted.target.number != wanted.record.revision_before:
+        yield f"skips revision {wanted.record.revision_before}, which was never rolled out"
+    has, had = _versions(wanted.current.spec), _versions(wanted.target.spec)
+    container = restored.task.container
+    for noun, references in (("secret", container.secrets), ("config", container.configs)):
+        for each in references:
+            if each.version != had[each.file]:
+                why = (
+                    "it was updated after the deploy"
+                    if each.file in wanted.rotated
+                    else "the earlier one was revoked"
+                )
+                yield f"uses version {each.version} of {noun} {each.name}, because {why}"
+            elif each.version != has.get(each.file):
+                yield f"goes back to version {each.version} of {noun} {each.name}"
+    if access_of(restored) != access_of(wanted.target.spec):
+        yield "keeps the newer limits of who may connect"
