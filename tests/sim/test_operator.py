@@ -51,9 +51,8 @@ def forget_rejected_canaries(patch: pytest.MonkeyPatch) -> None:
 
 
 def roll_back_to_held_revisions(patch: pytest.MonkeyPatch) -> None:
-    """A revision that was never rolled out is a target like any other, as in release 0.5.0."""
-    for module in ("covey.model.history", "manager.orchestrator.revisions"):
-        patch.setattr(f"{module}.is_skipped", lambda revision: revision.unpromoted)
+    """An automatic rollback skips only canaries that were never promoted, as in release 0.5.0."""
+    patch.setattr("manager.orchestrator.revisions.is_skipped", lambda revision: revision.unpromoted)
 
 
 def publish_the_ports_of_canaries(patch: pytest.MonkeyPatch) -> None:

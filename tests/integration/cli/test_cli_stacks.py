@@ -6,7 +6,11 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
+from covey.feature_level import FEATURE_LEVEL
+from covey.model.objects import Cluster
+from manager.store.draft import Draft
 from tests.support.commands.cli_command import covey, listed
 from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.runs.leftovers import prefix
@@ -157,3 +161,43 @@ def test_moved_ports_return_if_the_stack_does_not_run(fake_cluster: FakeCluster,
         "shop_b": 80,
         "shop_new": 82,
     }
+
+
+def _upgrade(draft: Draft) -> None:
+    (cluster,) = draft.all(Cluster)
+    draft.put(replace(cluster, feature_level=FEATURE_LEVEL))
+
+
+def test_a_stack_is_rolled_back(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+    file = tmp_path / "stack.yml"
+    assert "once all managers run this release" in covey(fake_cluster, "stack", "rollback", "shop", code=1)[1]
+    fake_cluster.change(_upgrade)
+    quick = STACK.replace("replicas: 2", "rollback_config: {monitor: 1ms}")
+    for text in (quick, quick.replace("web:1", "web:2")):
+        file.write_text(text)
+        covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file))
+    plan = covey(fake_cluster, "stack", "rollback", "--plan", "shop")[0]
+    assert "roll back service shop_web to revision 1" in plan
+    assert "shop_db" not in plan
+    done = covey(fake_cluster, "stack", "rollback", "shop")[0]
+    assert "Rolling back service shop_web to revision 1" in done
+    assert "web:2" not in covey(fake_cluster, "stack", "services", "shop")[0]
+    assert "No changes" in covey(fake_cluster, "stack", "rollback", "-d", "shop")[0]
+
+
+def test_each_rollback_says_that_a_sidecar_leaves_its_owner(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    file, leaves = tmp_path / "stack.yml", "s_dl leaves the network of s_vpn"
+
+    def deploy(keys: str) -> str:
+        file.write_text(f"services: {{vpn: {{image: vpn}}, dl: {{image: dl, {keys}}}}}")
+        return covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file), "s")[1]
+
+    fake_cluster.change(_upgrade)
+    deploy("")
+    for command in (("stack", "rollback", "s"), ("service", "rollback", "--to", "1", "s_dl")):
+        joined = deploy("network_mode: 'service:vpn', deploy: {update_config: {failure_action: rollback}}")
+        assert f"if this update fails, it is rolled back, and {leaves}" in joined
+        for flag in ("--plan", "-d"):
+            assert "".join(covey(fake_cluster, *command, flag)).count(leaves) == 1

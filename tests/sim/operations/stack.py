@@ -121,9 +121,11 @@ def draw_stack(rng: Random) -> dict[str, ServiceSpec]:
 
 
 def draw_app(rng: Random) -> dict[str, ServiceSpec]:
-    """Draw an application with a migration, and without canaries."""
+    """Draw an application with a migration. It has no canaries, and rolls back if an update fails."""
     roles = ("api", "web", "migrate")
-    return {f"{STACK}_{role}": replace(_service(rng, role, roles), canary=None) for role in roles}
+    api, web, migrate = (replace(_service(rng, role, roles), canary=None) for role in roles)
+    web = replace(web, update=replace(web.update, failure_action=FailureAction.ROLLBACK))
+    return {each.name: each for each in (api, web, migrate)}
 
 
 def draw_pair(rng: Random, *, fixed: bool) -> dict[str, ServiceSpec]:
