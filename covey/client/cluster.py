@@ -500,7 +500,8 @@ class ClusterClient:
     async def roll_back_stack(self, name: str, *, plan: bool = False) -> StackRollback:
         """Roll back the services that the last deploy of a stack has changed. `plan` changes nothing."""
         request = pb.RollBackStackRequest(name=name, plan=plan)
-        return from_message(await self._change(ControlService.roll_back_stack, request), StackRollback)
+        answer = await self._change(ControlService.roll_back_stack, request)
+        return from_message(answer, StackRollback)
 
     async def tasks(self, service_id: str = "", node_id: str = "") -> list[Task]:
         """Return all tasks, or those of one service or node."""

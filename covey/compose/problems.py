@@ -39,8 +39,14 @@ class Problem(Struct, frozen=True):
 
 
 def in_order(problems: Iterable[Problem]) -> tuple[Problem, ...]:
-    """Sort problems by their places."""
-    return tuple(sorted(problems, key=lambda each: (each.place.file, each.place.line, each.place.column)))
+    """Sort problems by their places. One in a YAML anchor is listed once, however many aliases lead to it."""
+    distinct = dict[tuple[Place, str, str], Problem]()
+    for each in problems:
+        key = each.key.rpartition(".")[2] if each.place.line else each.key
+        distinct.setdefault((each.place, key, each.message), each)
+    return tuple(
+        sorted(distinct.values(), key=lambda each: (each.place.file, each.place.line, each.place.column))
+    )
 
 
 class LimitExceeded(InvalidArgument):
@@ -68,7 +74,7 @@ class Problems:
     """Collects errors and warnings, and remembers where the value at each path stands."""
 
     def __init__(self) -> None:
-        self.errors = dict[Problem, None]()  # in order, and each once: aliases lead to the same place again
+        self.errors = dict[Problem, None]()  # in order, and each once
         self.warnings = dict[Problem, None]()
         self.places = dict[Path, Place]()
         self.variables = dict[Path, str]()

@@ -22,6 +22,7 @@ from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE
 from covey.model.backups import has_dump, time_text
 from covey.model.names import listed, node_name
 from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeLocation, location_id
+from covey.model.quantity import plural
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
@@ -84,6 +85,14 @@ class RestorePlan(NamedTuple):
     """For such a restore: the volumes and host paths that it may write to."""
     owner: str = ""
     """For a sidecar: its owner, through which clients reach it even while it is unloaded."""
+
+
+class NodeHasData(FailedPrecondition):
+    """A restore is refused because of the data on a node. If that node has just died, the refusal will soon not apply."""
+
+    def __init__(self, node: Node, message: str) -> None:
+        super().__init__(message)
+        self.node = node
 
 
 def plan_restore(
@@ -335,9 +344,11 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
         if name in names and task.desired_state.wants_up
     )
     if running := sorted({each.name for each in users if each is not None}):
-        raise FailedPrecondition(
-            f"{listed(running)} runs on the data that would be replaced on {there}; stop it first "
-            f"(`covey service stop {running[0]}`), then restore with --force"
+        raise NodeHasData(
+            node,
+            f"{listed(running)} {plural(len(running), 'runs', 'run')} on the data that would be replaced on {there}; "
+            f"stop {plural(len(running), 'it', 'them')} first "
+            f"(`covey service stop {' '.join(running)}`), then restore with --force",
         )
     copies = filter(None, (view.get(VolumeLocation, location_id(node.id, name)) for name in names))
     if not force and (filled := [each.name for each in copies if has_data(each)]):
@@ -347,9 +358,10 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
         fate = f"sets the present files aside, unless the volume has options; {save}"
         if level < SET_ASIDE.level:
             fate = f"deletes the present files, as the node runs an older release; {save}"
-        raise FailedPrecondition(
+        raise NodeHasData(
+            node,
             f"volume {listed(filled)} has data on {there}; --force replaces that, and {fate}"
-            + ("" if plan.dump else ". Or choose another node with --node")
+            + ("" if plan.dump else ". Or choose another node with --node"),
         )
 
 

@@ -36,7 +36,7 @@ from manager.backups.destination import (
 )
 from manager.backups.known_series import with_losses, without_earlier_series
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
-from manager.backups.restore_plan import plan_restore
+from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.control.files.changes import check_unused, update_file
 from manager.control.paging import split_pages
 from manager.control.services.spec_checker import RequireFeature
@@ -48,6 +48,7 @@ from .attempts import Attempts, CallNode
 from .backup_loop import BackupLoop
 from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
+from .refusals import checked_refusal
 from .restorer import Restorer
 
 
@@ -215,7 +216,10 @@ class SeriesServer:
                     yield step
             return
         force, keep, into = request.force, not request.no_keep, request.into
-        plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)
+        try:
+            plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)
+        except NodeHasData as refusal:
+            raise await checked_refusal(self._call_node, refusal) from None
         # A restore into another service does not change the original's data, so its backups can go on.
         async with (self._access.reading if into else self._access.holding)(
             each.series.name for each in chosen

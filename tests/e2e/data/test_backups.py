@@ -238,3 +238,14 @@ def test_a_backup_gives_way_and_survives_a_file_that_shrinks(
     assert "cannot be read" in disturbed(lambda: os.truncate(large, 1))
     assert [len(each["backups"]) for each in dev.rows("backup", "ls")] == [1]
     assert dev.covey("backup", "run", "app").startswith(f"{name}:")
+
+
+@pytest.mark.campaign
+def test_a_restore_does_not_say_that_a_service_runs_on_a_dead_node(dev: DevCluster, root: Path) -> None:
+    dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, dev.tools)
+    (files(dev, "w1") / "rows").write_text("good")
+    dev.covey("backup", "run", "app")
+    assert "stop it first" in dev.refused("backup", "restore", "app")
+    dev.kill("w1")
+    print(said := dev.refused("backup", "restore", "app"))
+    assert "stop it first" not in said

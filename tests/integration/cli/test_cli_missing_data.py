@@ -80,3 +80,15 @@ def test_a_drain_and_later_commands_say_that_a_task_started_empty(fake_cluster: 
         told = covey(fake_cluster, *words)[1]
         assert "task shop_db.1 started with an empty volume data" in told
         assert "covey volume use data --node w1" in told
+
+
+def test_a_drain_names_its_remedies_once(fake_cluster: FakeCluster) -> None:
+    covey(fake_cluster, "cluster", "update", "--data-wait", "forever")
+    (file := fake_cluster.root / "two.yml").write_text(
+        STACK.replace("services:", "services:\n  app: {image: img, volumes: [data:/data]}")
+    )
+    covey(fake_cluster, "stack", "deploy", "-c", str(file), "shop")
+    for flags in (["--plan"], []):
+        said = "".join(covey(fake_cluster, "node", "update", "--availability", "drain", *flags, "w1"))
+        assert said.count("waits for its data") == 2
+        assert said.count("covey volume move") == said.count("covey service start --empty SERVICE") == 1

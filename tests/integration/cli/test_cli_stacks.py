@@ -201,3 +201,11 @@ def test_each_rollback_says_that_a_sidecar_leaves_its_owner(
         assert f"if this update fails, it is rolled back, and {leaves}" in joined
         for flag in ("--plan", "-d"):
             assert "".join(covey(fake_cluster, *command, flag)).count(leaves) == 1
+
+
+def test_a_mistake_in_an_anchor_is_reported_once(tmp_path: Path) -> None:
+    (file := tmp_path / "stack.yml").write_text(
+        "x-app: &app {image: a, restrat: always}\nservices: {a: *app, b: {<<: *app}, c: {image: a, restrat: always}}"
+    )
+    said = covey(None, "stack", "config", "-c", str(file), code=1)[1]
+    assert (said.count("stack.yml:1:"), said.count("stack.yml:2:")) == (1, 1)

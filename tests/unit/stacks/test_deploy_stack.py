@@ -15,6 +15,7 @@ from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,
     FileReference,
+    Mount,
     NetworkAttachmentSpec,
     NetworkSpec,
     PortConfig,
@@ -25,7 +26,7 @@ from covey.model.specs import (
     UpdateConfig,
 )
 from covey.model.stacks import NAMESPACE_LABEL, NewFile
-from covey.model.states import FileKind, MeshMode, ServiceModeKind
+from covey.model.states import FileKind, MeshMode, MountKind, ServiceModeKind, UpdateOrder
 from covey.v1.control_pb2 import StackAction
 from manager.control.services import create_service, roll_back_service, update_service
 from manager.control.stacks.deploy import Deployment, WantedStack, deploy_stack, services_of
@@ -266,3 +267,14 @@ def test_a_secret_gets_data_that_no_variable_can_have_only_if_it_becomes_a_file(
     with pytest.raises(InvalidArgument, match="service shop_web: secret shop_key cannot be the variable KEY"):
         world.deploy(stack(variable, files=(secret(b"\0"),)))
     assert world.actions(stack(file, files=(secret(b"\0"),)))["shop_web"] == "UPDATE"
+
+
+def test_start_first_with_a_volume_is_warned_of_only_when_it_applies(world: World) -> None:
+    def warns(image: str) -> bool:
+        container = ContainerSpec(image=image, mounts=(Mount(MountKind.VOLUME, "data", "/data"),))
+        spec = replace(
+            service("db"), task=TaskSpec(container), update=UpdateConfig(order=UpdateOrder.START_FIRST)
+        )
+        return any("start-first" in each for each in world.deploy(stack(spec)).warnings)
+
+    assert [warns(each) for each in ("db:1", "db:1", "db:2")] == [True, False, True]

@@ -96,8 +96,9 @@ def test_a_skipped_revision_can_be_named() -> None:
 def test_an_update_that_completes_after_all_is_a_target(bad: Callable[[], World]) -> None:
     world = bad()
     world.broken.clear()
+    world.run(10, step_ms=500)  # the restart delay
     update(world)
-    world.run(30, step_ms=500)
+    world.run(5)
     assert world.service("svc-app").update_status.message == "update completed"
     update(world, "image=app:3")
     assert roll_back(world) == "app:2"

@@ -15,6 +15,7 @@ from covey.model.missing_data import awaited_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Task
 from covey.model.states import Availability, NodeState
+from covey.wording.hints import split_shared_hints
 
 DRAIN_POLL_MS = 250
 
@@ -67,7 +68,11 @@ async def _is_drained(cluster: ClusterClient, node_id: str, services: Sequence[S
 async def _print_missing_data(cluster: ClusterClient, node: Node, services: Sequence[ServiceDetail]) -> None:
     ids = {each.service.id for each in services}
     now = [each for each in await cluster.services() if each.service.id in ids]
-    print_warnings(note for each in now for note in (*each.awaited_data, *each.left_data))
+    warnings, hints = split_shared_hints(
+        [note for each in now for note in (*each.awaited_data, *each.left_data)]
+    )
+    print_warnings(warnings)
+    print_notes(hints)
     awaited = (awaited_data(task) for task in await _tasks_of(cluster, now))
     if node.status.state is NodeState.READY and any(each and each.node_id == node.id for each in awaited):
         command = f"covey node update --availability drain --move-volumes {node_name(node)}"

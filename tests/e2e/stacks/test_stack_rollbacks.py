@@ -1,0 +1,63 @@
+"""Bad releases of an application with a migration, and the ways back, with real containers."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.commands import warm_covey
+
+pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
+
+STACK = """
+name: shop
+x-app: &app
+  image: ${IMAGE}
+  environment: [RELEASE]
+  secrets: [key]
+  stop_grace_period: 1s
+  depends_on: {migrate: {condition: service_completed_successfully}}
+  deploy: {update_config: {monitor: 3s, failure_action: rollback}, rollback_config: {monitor: 100ms}}
+services:
+  web: {<<: *app, entrypoint: [sh, -c, "test $$RELEASE != crashes && exec sleep 999"]}
+  worker: {<<: *app, entrypoint: [sh, -c, "exec sleep 999"]}
+  migrate:
+    image: ${IMAGE}
+    environment: [RELEASE]
+    entrypoint: [sh, -c, "test $$RELEASE != unmigrated"]
+    deploy: {restart_policy: {condition: none}}
+secrets:
+  key: {file: ./key}
+"""
+
+
+@pytest.mark.parametrize("deploy", ["stack deploy -c {}", "compose -f {} up -d"])
+def test_the_release_that_last_served_comes_back(dev: DevCluster, tmp_path: Path, deploy: str) -> None:
+    (file := tmp_path / "compose.yaml").write_text(STACK)
+
+    def covey(words: str, release: str = "", code: int = 0) -> str:
+        (tmp_path / "key").write_text(release)
+        values = {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}", "IMAGE": dev.tools, "RELEASE": release}
+        done = warm_covey.run(words.format(file).split(), os.environ | values, 180)
+        print(f"$ covey {words}\n{done.stdout}{done.stderr}")
+        assert done.returncode == code
+        return done.stdout + done.stderr
+
+    def releases() -> list[str]:
+        return [
+            dev.covey("exec", f"shop_{name}", "cat", "/run/secrets/key").strip() for name in ("web", "worker")
+        ]
+
+    covey(deploy, "good")
+    assert "different releases" not in covey(deploy, "unmigrated", code=1)
+    assert "`covey stack rollback shop`" in covey(deploy, "crashes", code=1)
+    assert "2 not rolled out" in covey("service history shop_web")
+    assert "roll back service shop_worker to revision 1" in covey("stack rollback --plan shop")
+    assert releases() == ["good", "crashes"]
+    said = covey("stack rollback shop")
+    assert "Skipped shop_migrate" in said
+    assert "goes back to version 1 of secret shop_key" in said
+    assert "No changes" in covey("stack rollback shop")
+    assert releases() == ["good", "good"]
+    covey("stack rm --take-over shop")
