@@ -10,6 +10,7 @@ import pytest
 
 from covey.client.backups import BackupClient
 from covey.model.objects import BackupSeries
+from devcluster import nodes
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data.backups import PASSWORD, plain_restic, restic_frozen
 from tests.support.monitoring.dashboard import run_dashboard
@@ -246,6 +247,5 @@ def test_a_restore_does_not_say_that_a_service_runs_on_a_dead_node(dev: DevClust
     (files(dev, "w1") / "rows").write_text("good")
     dev.covey("backup", "run", "app")
     assert "stop it first" in dev.refused("backup", "restore", "app")
-    dev.kill("w1")
-    print(said := dev.refused("backup", "restore", "app"))
-    assert "stop it first" not in said
+    nodes.power_loss(dev.paths, "w1")
+    assert "stop it first" not in dev.refused("backup", "restore", "app")
