@@ -12,8 +12,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import NodePlan, Plan, ServiceDetail
 from covey.model.specs import NodeSpec, ServiceSpec
-from covey.wording.hints import split_shared_hints
-from covey.wording.plan import node_plan_lines, node_plan_warnings, only_a_plan, plan_text
+from covey.wording.plan import describe_node_plan, only_a_plan, plan_text
 
 from .app import print_warnings, run
 from .nodes import find_node
@@ -59,9 +58,8 @@ def print_node_plan(host: Host, name: str, changed: Callable[[NodeSpec], NodeSpe
                 return await plan_node_update(cluster, found, changed(found.spec))
 
             plan = await retry_on_conflict(ask)
-        warnings = node_plan_warnings(plan)
-        lines, hints = split_shared_hints([*warnings, *node_plan_lines(plan)])
-        print_warnings(lines[: len(warnings)])
-        echo("\n".join([*lines[len(warnings) :], *(f"Note: {hint}" for hint in hints), only_a_plan(name)]))
+        warnings, lines = describe_node_plan(plan)
+        print_warnings(warnings)
+        echo("\n".join([*lines, only_a_plan(name)]))
 
     run(work)

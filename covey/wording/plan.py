@@ -8,6 +8,7 @@ from covey.model.difference import FieldChange
 from covey.model.quantity import counted, plural
 from covey.model.states import ServiceModeKind
 
+from .hints import split_shared_hints
 from .text import first_few, short
 
 _STEP_LINES = 60
@@ -39,6 +40,13 @@ def plan_lines(plan: Plan, name: str, kind: ServiceModeKind) -> Iterator[str]:
         yield "Changes:"
         yield from (f"  {change_text(change)}" for change in plan.changes)
     yield from task_lines(plan, name, kind)
+
+
+def describe_node_plan(plan: NodePlan) -> tuple[list[str], list[str]]:
+    """Return the warnings and the lines of a plan for a node. Remedies for several tasks are named once, at the end."""
+    warnings = node_plan_warnings(plan)
+    texts, hints = split_shared_hints([*warnings, *node_plan_lines(plan)])
+    return texts[: len(warnings)], [*texts[len(warnings) :], *(f"Note: {hint}" for hint in hints)]
 
 
 def node_plan_lines(plan: NodePlan) -> Iterator[str]:

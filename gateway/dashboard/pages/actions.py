@@ -26,7 +26,7 @@ from covey.model.objects import Node, Revision
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, ServiceModeKind
 from covey.wording.history import FORCE
-from covey.wording.plan import node_plan_harms, node_plan_lines, node_plan_warnings, task_lines
+from covey.wording.plan import describe_node_plan, node_plan_harms, task_lines
 from covey.wording.text import ago, enum_text
 
 from ..page import Html, SeeOther, Visit, url
@@ -161,6 +161,7 @@ async def plan_for_node(visit: Visit) -> Html:
     before, after = enum_text(node.spec.availability), enum_text(spec.availability)
     is_unique = sum(node_name(each) == name for each in visit.tables.node.values()) == 1
     verb = visit.match["action"].capitalize()
+    warnings, lines = describe_node_plan(plan)
     return Html(
         "service/action.html",
         title=f"{verb} {name}",
@@ -169,9 +170,9 @@ async def plan_for_node(visit: Visit) -> Html:
         fields={"version": node.meta.version},
         subject=("nodes", node.id, name),
         changes=[FieldChange("availability", before, after)] * (before != after),
-        lines=list(node_plan_lines(plan)),
-        warnings=node_plan_warnings(plan),
-        harms=node_plan_harms(plan),
+        lines=lines,
+        warnings=warnings,
+        harms=warnings[: len(set(node_plan_harms(plan)))],  # they come first
         refusal="",
     )
 
