@@ -11,6 +11,7 @@
 * `state`: what a running HAProxy has, read from its answers.
 * `plan`: the commands that lead from the one to the other.
 * `node_proxy`: repeats that whenever something changes, and starts and stops HAProxy (`io/`).
+* `program_updates`: notices that HAProxy or its libraries were updated, and checks the new program.
 * `request_reader`: follows those lines, for that log and for `covey route logs`.
 * `traffic`: requests, errors and times by route.
 * `route_health`: decides from those counters, and from probes of tasks, which routes fail.
@@ -18,8 +19,8 @@
 
 Rules:
 
-* HAProxy is never reloaded: that loses requests. Only other ports, or another configuration after an upgrade, need a
-  new process.
+* HAProxy is never reloaded: that loses requests. Only other ports, another configuration after an upgrade, or an
+  updated program need a new process.
 * HAProxy holds all state, so the next agent reads it there. Keys and logins are only in memory, its and the agent's.
 * What people typed becomes a key in a map, or a name in the list of certificates. It is never part of a command.
 """

@@ -6,6 +6,7 @@ import asyncio
 import errno
 import logging
 import os
+import random
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
@@ -14,7 +15,7 @@ from pathlib import Path
 from agent.audit_result import AuditResult
 from covey import limits
 from covey.errors import FailedPrecondition, Unavailable
-from covey.io.waiting import Poll, cancel_and_wait, within
+from covey.io.waiting import Poll, aligned_s, cancel_and_wait, within
 from covey.model import conditions
 from covey.model.assignments import ProxyCertificates
 from covey.model.audit import Finding
@@ -38,6 +39,7 @@ from .plan import (
     plan_routes,
     plan_unready,
 )
+from .program_updates import ProgramUpdates
 from .request_reader import RequestReader
 from .state import ProxyState, ServerPhase, route_entries
 from .traffic import route_traffic
@@ -79,6 +81,7 @@ class NodeProxy:
         self._refused: dict[str, tuple[str, str]] = {}  # by host: the digest of its certificate, and why
         self._pidfd: int | None = None
         self._running = ""  # the digest of the configuration of that process
+        self._updates: ProgramUpdates | None = None  # of that process
         self._started_s = -PROXY_START_PERIOD_S
         self._runs = asyncio.Event()
         self._changed = asyncio.Event()
@@ -147,6 +150,8 @@ class NodeProxy:
         if self._served is not None and len(self._served.routes) > limits.routes_max:
             cause = f"the cluster has more routes than the {limits.routes_max} that this node serves"
             found.append(NodeCondition(conditions.PROXY_FAILED, cause, "remove routes, or upgrade this node"))
+        if self._updates is not None and self._updates.condition is not None:
+            found.append(self._updates.condition)
         return (*([self._fault] if self._fault else []), *found)
 
     def read_traffic(self) -> Sequence[RouteTraffic]:
@@ -176,7 +181,8 @@ class NodeProxy:
 
     async def run(self, is_connected: Callable[[], bool]) -> None:
         """See `Proxy`."""
-        tasks = asyncio.create_task(self._keep()), asyncio.create_task(self._log.log_errors(self._runs))
+        work = self._keep(), self._log.log_errors(self._runs), self._follow_updates()
+        tasks = [asyncio.create_task(each) for each in work]
         try:
             await asyncio.gather(*tasks)
         finally:
@@ -193,6 +199,23 @@ class NodeProxy:
                     backoff_s.reset()
         finally:
             self._forget_process()
+
+    async def _follow_updates(self) -> None:
+        """Have the process replaced after an update of its files. No change of the routes waits for the check."""
+        while True:
+            await self._runs.wait()
+            await asyncio.sleep(aligned_s(limits.proxy_update_check_s))
+            if (updates := self._updates) is None or not await updates.is_outdated():
+                continue
+            # Hosts are often updated together, and should not all close their ports at once.
+            await asyncio.sleep(random.uniform(0, limits.proxy_update_delay_s_max))  # noqa: S311
+            if updates is not self._updates or (served := self._served) is None:
+                continue
+            if self._certificates is None and (served.https_hosts or served.logins):
+                log.info("the update of HAProxy waits until a manager has sent the keys")
+            else:
+                await updates.check(configuration(served.settings, ipv6=self._ipv6)[0])
+                self._changed.set()
 
     @property
     def _may_serve(self) -> bool:
@@ -261,14 +284,19 @@ class NodeProxy:
             self._forget_process()
         elif not self._running:
             await self._watch_process()
-        if self._running == digest:
+        updates = self._updates
+        if self._running == digest and not (updates and updates.is_checked):
             return
         if self._running and served.https_hosts and not has_keys and await self._can_enforce(served):
             if not self._awaits_keys:
                 log.info("HAProxy is kept with its old configuration until a manager has sent the keys")
             self._awaits_keys = True
             return
-        if self._running:
+        if updates and not await updates.can_replace(text) and await self._can_enforce(served):
+            return
+        if self._running == digest:
+            log.info("replacing HAProxy: its program or its libraries were updated")
+        elif self._running:
             log.info("replacing HAProxy: its ports or its configuration have changed")
         self._forget_process()
         await self._process.stop(at_once=False)
@@ -286,10 +314,12 @@ class NodeProxy:
 
     async def _watch_process(self) -> None:
         info = await asyncio.to_thread(self._api.read_info)
-        self._pidfd = self._process.open(int(info.get("Pid", "0")))
+        pid = int(info.get("Pid", "0"))
+        self._pidfd = self._process.open(pid)
         if self._pidfd is None:
             raise Unavailable("HAProxy has ended")
         self._running = info.get("description", "unknown")
+        self._updates = ProgramUpdates(self._process, pid)
         self._runs.set()
         asyncio.get_running_loop().add_reader(self._pidfd, self._process_ended)
 
@@ -302,7 +332,7 @@ class NodeProxy:
         if self._pidfd is not None:
             asyncio.get_running_loop().remove_reader(self._pidfd)
             os.close(self._pidfd)
-        self._pidfd, self._running = None, ""
+        self._pidfd, self._running, self._updates = None, "", None
         self._runs.clear()
 
     def _plan(

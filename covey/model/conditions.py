@@ -42,6 +42,7 @@ DNS_STALE = "dns-stale"
 PROXY_MISSING = "proxy-missing"
 PROXY_PORT_TAKEN = "proxy-port-taken"
 PROXY_FAILED = "proxy-failed"
+PROXY_OUTDATED = "proxy-outdated"
 CERTIFICATE_REFUSED = "certificate-refused"
 SIGNATURE_POLICY = "signature-policy"
 

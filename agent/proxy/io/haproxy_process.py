@@ -8,6 +8,7 @@ which names the node's run directory.
 import asyncio
 import os
 import pwd
+import re
 import signal
 from collections.abc import Iterator
 from contextlib import suppress
@@ -28,6 +29,8 @@ PROGRAM = "haproxy"
 PROXY_START_S = 30.0
 PROXY_KILL_S = 5.0
 PROXY_CLOSE_PORTS_S = 0.2  # for one that is stopping; without open requests it has ended by then
+# Code from a file, in /proc/PID/maps. Shared memory and generated code are listed as deleted files, too.
+_REPLACED = re.compile(r"(?m)^\S+ r-xp \S+ \S+ \d+ +(/(?!memfd:|dev/).*) \(deleted\)$")
 
 
 class ProxyFault(Unavailable):
@@ -44,7 +47,7 @@ class HaproxyProcess:
     def __init__(self, run: Path) -> None:
         self.socket = run / SOCKET
         self._directory = run / "proxy"
-        self._arguments = ("-D", "-C", str(self._directory), "-f", CONFIG_FILE)
+        self._arguments = _arguments("-D", self._directory)
 
     @property
     def was_started(self) -> bool:
@@ -67,25 +70,23 @@ class HaproxyProcess:
                     f"{owner.partition(' (pid')[0]} listens on port {port}, so this node serves no routes",
                     "stop it, choose other ports with `covey cluster update`, or set no-routes in coveyd.toml",
                 )
-        # Covey's variables mark the process as ours, also when everything else of the node is gone.
-        environment = {name: value for name, value in os.environ.items() if name.startswith("COVEY")}
         try:
-            self._write_files(configuration)
-            result = await process.run((program, *self._arguments), timeout_s=PROXY_START_S, env=environment)
+            result = await _run(program, "-D", self._directory, configuration)
         except (OSError, Unavailable) as error:
             raise failed(f"HAProxy cannot be started: {error}") from error
         if result.code != 0:
-            # Its lines have the process id, which would make each attempt a new condition.
-            alerts = [line.partition(" : ")[2] for line in result.reason.splitlines() if "[ALERT]" in line]
-            raise failed(f"HAProxy does not start: {alerts[0] if alerts else result.reason}")
+            raise failed(f"HAProxy does not start: {_first_alert(result)}")
 
-    def _write_files(self, configuration: str) -> None:
-        self._directory.mkdir(mode=0o700, exist_ok=True)
-        (self._directory / EMPTY_ROOT).mkdir(mode=0o555, exist_ok=True)
-        for name in EMPTY_FILES:
-            (self._directory / name).write_text("")
-        (self._directory / SCRIPT_FILE).write_text(SCRIPT)
-        (self._directory / CONFIG_FILE).write_text(configuration)
+    async def check(self, configuration: str) -> str:
+        """Return why the installed program cannot run a configuration; empty if it can. No port is opened."""
+        program = process.find_program(PROGRAM)
+        if program is None or not _has_user():
+            return "HAProxy is not installed"
+        try:
+            result = await _run(program, "-c", self._directory / "check", configuration)
+        except (OSError, Unavailable) as error:
+            return str(error)
+        return _first_alert(result) if result.code else ""
 
     def open(self, pid: int) -> int | None:
         """Return a pidfd, which the caller closes, if the process is an HAProxy of this node."""
@@ -126,6 +127,43 @@ class HaproxyProcess:
         self.socket.unlink(missing_ok=True)
         if ended and self.was_started:
             clean_up(self._directory)
+
+
+def replaced_files(pid: int) -> list[str]:
+    """Return the program and libraries of a process that were replaced or deleted since it loaded them. It blocks."""
+    try:
+        maps = Path(f"/proc/{pid}/maps").read_text(errors="replace")
+    except (FileNotFoundError, ProcessLookupError):
+        return []
+    return sorted(set(_REPLACED.findall(maps)))
+
+
+def _arguments(mode: str, directory: Path) -> tuple[str, ...]:
+    return mode, "-C", str(directory), "-f", CONFIG_FILE
+
+
+async def _run(program: str, mode: str, directory: Path, configuration: str) -> process.ProcessResult:
+    _write_files(directory, configuration)
+    # Covey's variables mark the process as ours, also when everything else of the node is gone.
+    environment = {name: value for name, value in os.environ.items() if name.startswith("COVEY")}
+    return await process.run(
+        (program, *_arguments(mode, directory)), timeout_s=PROXY_START_S, env=environment
+    )
+
+
+def _write_files(directory: Path, configuration: str) -> None:
+    directory.mkdir(mode=0o700, exist_ok=True)
+    (directory / EMPTY_ROOT).mkdir(mode=0o555, exist_ok=True)
+    for name in EMPTY_FILES:
+        (directory / name).write_text("")
+    (directory / SCRIPT_FILE).write_text(SCRIPT)
+    (directory / CONFIG_FILE).write_text(configuration)
+
+
+def _first_alert(result: process.ProcessResult) -> str:
+    """Return it without the process id, which would make each attempt a new condition."""
+    alerts = (line.partition(" : ")[2] for line in result.reason.splitlines() if "[ALERT]" in line)
+    return next(alerts, result.reason)
 
 
 def failed(cause: str) -> ProxyFault:
