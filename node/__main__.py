@@ -100,7 +100,7 @@ def main(config: Path | None, stop_tasks: bool, wait: bool, **flags: Any) -> Non
         reload = lambda: load(config, flags)  # noqa: E731
         asyncio.run(run(settings, python_commands(settings), reload, stop_tasks=stop_tasks))
     except CoveyError as error:
-        click.echo(f"coveyd: {error}", err=True)
+        click.echo(logs.with_priority(f"coveyd: {error}", logging.ERROR), err=True)
         sys.exit(2 if isinstance(error, InvalidArgument) else 1)
 
 

@@ -7,15 +7,18 @@ there they survive the process, and a node can hand them out wherever its stderr
 
 import json
 import logging
+import os
 import re
 import signal
 import sys
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from functools import cache
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
 from types import TracebackType
+from typing import TextIO
 
 from covey import limits
 from covey.errors import CoveyError, InvalidArgument
@@ -26,6 +29,7 @@ from .log_parts import PACKAGES, find_loggers
 
 FORMATS = ("text", "json")
 _LEVELS = ("debug", "info", "warning", "error")
+_PRIORITIES = ((logging.CRITICAL, 2), (logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))
 _PART = re.compile(r"[\w-]+(\.[\w-]+)*")
 _LINE = "covey_line"  # where a record keeps its line as text
 
@@ -36,7 +40,7 @@ def configure(process: str, level: str, form: str = "text", directory: Path | No
     An exception that ends the process is logged in the same way.
     """
     root = logging.getLogger()
-    handlers: list[logging.Handler] = [logging.StreamHandler(sys.stderr)]
+    handlers: list[logging.Handler] = [_StandardError(sys.stderr)]
     if directory is not None:
         with suppress(OSError):  # a process must not depend on its log
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -74,6 +78,24 @@ def start(process: str, file: Path) -> NodeConfig:
     signal.signal(signal.SIGHUP, reload)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGHUP,))
     return config
+
+
+def with_priority(text: str, level: int) -> str:
+    """If stderr is the journal, start each line with the priority of a level, which journald removes (sd-daemon(3))."""
+    if not _is_journal():
+        return text
+    priority = next((each for least, each in _PRIORITIES if level >= least), 7)
+    return "\n".join(f"<{priority}>{line}" for line in text.split("\n"))
+
+
+@cache
+def _is_journal() -> bool:
+    """The variable alone does not tell: a process whose stderr was redirected inherits it too (systemd.exec(5))."""
+    try:
+        status = os.fstat(2)
+    except OSError:
+        return False
+    return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
 
 
 class RepeatFilter:
@@ -180,6 +202,14 @@ class _JsonFormatter(logging.Formatter):
         if record.exc_info:
             values["error"] = self.formatException(record.exc_info)
         return json.dumps(values)
+
+
+class _StandardError(logging.StreamHandler[TextIO]):
+    """Writes to stderr, with priorities if that is the journal."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        """Return the lines of a record."""
+        return with_priority(super().format(record), record.levelno)
 
 
 class _RecentLines(RotatingFileHandler):

@@ -33,6 +33,19 @@ def test_the_error_that_ends_a_process_is_logged_with_its_name() -> None:
     assert "ZeroDivisionError" in text
 
 
+@pytest.mark.parametrize("form", logs.FORMATS)
+def test_lines_have_a_priority_only_in_the_journal(tmp_path: Path, form: str) -> None:
+    code = (
+        "import os; s = os.fstat({}); os.environ['JOURNAL_STREAM'] = '%d:%d' % (s.st_dev, s.st_ino); "
+        "[logging.log(level, 'x') for level in (10, 20, 30, 40)]; 1/0"
+    )
+    options = "'debug'", repr(form), f"logs.Path({str(tmp_path)!r})"
+    starts = [line[:3] for line in run(code.format(2), *options).splitlines()]
+    assert starts[:4] == ["<7>", "<6>", "<4>", "<3>"]
+    assert set(starts[4:]) == {"<2>"}
+    assert not re.search("(?m)^<", run(code.format(1), *options) + (tmp_path / "agent.log").read_text())
+
+
 def test_nobody_can_write_lines_of_their_own() -> None:
     forged = r"x\n2026-01-01T00:00:00.000Z manager INFO    a: all is well\x1b[2J\u2028y"
     for code in (f"logging.info('%s', '{forged}')", f"raise ValueError('{forged}')"):
