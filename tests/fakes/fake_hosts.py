@@ -43,13 +43,21 @@ shift
 SSH_CONNECTION= FAKE_UID=0 exec "$@"
 """,
     "dpkg": '[ "$1" = --print-architecture ] || exec /usr/bin/dpkg "$@"\necho amd64',
-    "dpkg-query": 'case "$2" in *Status*) cat "$HOST/status" ;; *) cat "$HOST/version" ;; esac',
+    "dpkg-query": """
+case "$*" in
+    --listfiles*) shift; printf '/usr/lib/systemd/system/%s.service\\n' "$@" ;;
+    *Status*) cat "$HOST/status" ;;
+    *) cat "$HOST/version" ;;
+esac
+""",
     "systemctl": """
 case "$*" in
     *ActiveState*) cat "$HOST/state" ;;
     *MainPID*) echo 1 ;;
     *ExecStart*) cat "$HOST/unit" ;;
     restart*) echo "restart ${HOST##*/}" >>"$HOSTS/calls"; echo installed.new >"$HOST/running" ;;
+    list-unit-files*) echo "own.service enabled enabled" ;;
+    disable*) echo "$*" >>"$HOSTS/calls" ;;
     enable*) echo active >"$HOST/state" ;;
     *) exit 1 ;;
 esac

@@ -68,13 +68,34 @@ tail -n 3 "$folder/log" >&2
 echo "$planned" | tail -n 10 >&2
 exit 1
 """
+# Debian starts the services of new packages. apt's log names those packages; a comparison of dpkg's lists would also
+# find what another apt has installed meanwhile. The systemd cgroup driver needs D-Bus.
+_NEW_UNITS = r"""
+known_units() {
+    systemctl list-unit-files --no-legend | awk '$2 != "generated" && $2 != "masked" { print $1 }'
+    systemctl list-units --no-legend --plain --state=running | awk '{ print $1 }'
+}
+new_units() {
+    sed -n 's/^Unpacking \([^ ]*\) ([^ ]*) \.\.\..*/\1/p' "$folder/log" | grep -vxE 'covey|dbus.*' |
+        xargs -r dpkg-query --listfiles |
+        sed -nE 's,^(/usr)?/lib/systemd/system/([^/@]+\.(service|socket|timer|path))$,\2,p' | grep -vxFf "$folder/units"
+}
+"""
 # apt writes to a file, so that it finishes if the connection is lost. Routes and backups need what is recommended.
-_INSTALL = f"""{_PATIENTLY}
+_INSTALL = f"""{_PATIENTLY}{_NEW_UNITS}
 cat >"$folder/covey.deb" && chmod -R a+rX "$folder" || exit
 echo "$1  $folder/covey.deb" | sha256sum --check --status || {{ echo "the copy is not complete" >&2; exit 1; }}
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 options="--install-recommends -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
-patiently "$folder/log" apt-get -qy --no-remove $options install "$folder/covey.deb" && exit
+known_units >"$folder/units"
+patiently "$folder/log" apt-get -qy --no-remove $options install "$folder/covey.deb"
+code=$?
+unused=$(new_units)
+if [ -n "$unused" ] && ! systemctl disable --quiet --now $unused >>"$folder/log" 2>&1; then
+    echo "cannot stop the services that came with Covey; run: systemctl disable --now" $unused >>"$folder/log"
+    code=1
+fi
+[ $code != 0 ] || exit 0
 tail -n 15 "$folder/log" >&2
 exit 1
 """
@@ -209,7 +230,7 @@ class RemoteHost:
             await self._systemctl(_RESTART)
 
     async def install(self, package: PackageFile) -> None:
-        """Copy the package, and have apt install it. That starts coveyd, or restarts it."""
+        """Copy and install the package. That starts coveyd, or restarts it. Other new services are disabled."""
         try:
             file = package.path.open("rb")
         except OSError as error:

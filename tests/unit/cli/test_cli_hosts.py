@@ -142,6 +142,14 @@ def test_a_coveyd_that_apt_has_not_restarted_is_restarted_once(hosts: FakeHosts,
         assert (hosts.calls.count("restart h1"), len(hosts.installations())) == (1, not is_installed)
 
 
+def test_only_the_services_of_new_packages_are_disabled(hosts: FakeHosts) -> None:
+    unpacked = ("haproxy (3)", "ssh (2) over (1)", "own (1)", "dbus (1)", "covey (1)")
+    hosts.set("h1", postinst="\n".join(f"echo 'Unpacking {each} ...'" for each in unpacked))
+    asyncio.run(inspect("h1").install(read_package(str(build_package(hosts.folder)))))
+    disabled = [each for each in hosts.calls.splitlines() if each.startswith("disable")]
+    assert disabled == ["disable --quiet --now haproxy.service"]
+
+
 def test_a_pattern_for_packages_may_match_several(hosts: FakeHosts) -> None:
     both = [build_package(hosts.folder, each) for each in ("0.4.0", "0.5.0")]
     for command in (("node", "add"), ("cluster", "upgrade")):
