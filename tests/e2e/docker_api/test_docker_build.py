@@ -99,6 +99,19 @@ def test_docker_builds_an_image_of_the_cluster(site: Site) -> None:
 
 
 @pytest.mark.campaign
+def test_deep_folders_stop_no_build_and_no_removal(site: Site) -> None:
+    deep = f"mkdir -p /deep{'/a' * 1100}"
+    site.write(f"RUN {deep}")
+    site.build("-q")
+    assert "buildah" in shown(site.api, "builder", "prune", "-f")
+    site.write("RUN true")
+    shown(site.api, "run", "--name=deep", "--entrypoint=sh", site.build("-q"), "-c", deep)
+    assert sum(each.startswith("A /deep") for each in shown(site.api, "diff", "deep")) == 1101
+    shown(site.api, "rm", "deep")
+    site.dev.until("its files to go", lambda: not os.listdir(site.dev.paths.state("m1") / "kept"))
+
+
+@pytest.mark.campaign
 def test_the_cache_and_unnamed_images_are_counted_and_pruned(site: Site) -> None:
     site.write("RUN echo 1 >/a")
     first = site.build("-q")
