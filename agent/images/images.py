@@ -122,6 +122,10 @@ class Images(Protocol):
         """As `ensure`, but ask the registry for what a tag stands for now, even if this host has such an image."""
         ...
 
+    def delay(self, reference: str) -> str:
+        """Say why the running pull of an image waits, if a rate limit is the cause. Otherwise it is empty."""
+        ...
+
     async def list(self) -> StoreContents:
         """List what is on this host."""
         ...

@@ -116,6 +116,13 @@ class ActionFinished(Struct, frozen=True):
     failure: ActionFailure | None = None
 
 
+class PullDelayed(Struct, frozen=True):
+    """The running pull of a task waits, and `text` says why. If that is empty, the pull continues."""
+
+    task_id: str
+    text: str
+
+
 class ContainerExited(Struct, frozen=True):
     """A task's container has ended."""
 
@@ -178,6 +185,7 @@ Event = (
     StateRestored
     | AssignmentsReceived
     | ActionFinished
+    | PullDelayed
     | ContainerExited
     | MonitorEnded
     | ContainerRemoved

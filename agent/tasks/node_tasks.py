@@ -42,6 +42,7 @@ from .events import (
     NetworkReady,
     NetworkUnassigned,
     PauseChanged,
+    PullDelayed,
     RemoveOrphans,
     ReportStatus,
     ResolvConfRead,
@@ -143,6 +144,8 @@ class NodeTasks:
                 self._apply_assignments(assignments)
             case ActionFinished():
                 self._action_finished(event)
+            case PullDelayed(task_id, text):
+                self._report_problem(self.records[task_id], text, text)
             case ContainerExited():
                 self._container_exited(event)
             case MonitorEnded(task_id):

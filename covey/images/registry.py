@@ -460,6 +460,16 @@ def skopeo_error(reference: Reference, done: ProcessResult) -> CoveyError:
     return Unavailable(f"image {reference}: skopeo failed with code {done.code}: {last}")
 
 
+def rate_limit_text(reference: Reference) -> str:
+    """Say that the registry of an image limits requests, with the remedy."""
+    return f"image {reference}: {_RATE_LIMIT.remedy}"
+
+
+def without_debug(stderr: bytes) -> bytes:
+    """Remove skopeo's debug messages, which may have signed URLs, and errors that it has overcome."""
+    return b"\n".join(line for line in stderr.splitlines() if b"level=debug" not in line)
+
+
 def timeout_error(reference: Reference, error: ProcessTimeout, limit_s: float) -> CoveyError:
     """Say why a registry has not sent in time what was asked for. skopeo waits out rate limits, for minutes."""
     limited = re.search(_RATE_LIMIT.pattern, error.stderr.decode(errors="replace").lower())

@@ -107,7 +107,7 @@ async def run(
     timeout_s: float,
     env: Mapping[str, str] | None = None,
     pass_fds: Sequence[int] = (),
-    advances: Callable[[int], bool] | None = None,
+    advances: Callable[[int, bytes], bool] | None = None,
     on_start: Callable[[int], None] = lambda _pid: None,
     stdin: bytes = b"",
 ) -> ProcessResult:
@@ -116,7 +116,7 @@ async def run(
     Raises `Unavailable` if it cannot be started, and `ProcessTimeout` if it takes longer than `timeout_s`. Then, and on
     cancellation, the process is killed. Only the last `limits.program_output_bytes_max` of each output are kept.
 
-    `advances(pid)` is called in a thread now and then. Each time that it returns True, `timeout_s` begins anew.
+    `advances(pid, stderr)` is called in a thread now and then. Whenever it returns True, `timeout_s` begins anew.
     """
     with io.FileIO(memfd_create("stdout")) as stdout, io.FileIO(memfd_create("stderr")) as stderr:
         out, err = stdout.fileno(), stderr.fileno()
@@ -124,7 +124,7 @@ async def run(
             child = _spawn(argv, source, out, err, env, pass_fds)
         try:
             on_start(child.pid)
-            code = await _wait_advancing(child, timeout_s, advances)
+            code = await _wait_advancing(child, err, timeout_s, advances)
         except TimeoutError:
             message = f"{argv[0]} did not end within {timeout_s:g} s and was killed"
             raise ProcessTimeout(message, _content(err)) from None
@@ -136,7 +136,10 @@ async def run(
 
 
 async def _wait_advancing(
-    child: "subprocess.Popen[bytes]", timeout_s: float, advances: Callable[[int], bool] | None
+    child: "subprocess.Popen[bytes]",
+    err: int,
+    timeout_s: float,
+    advances: Callable[[int, bytes], bool] | None,
 ) -> int:
     """Return a child's exit code. Raises `TimeoutError` if it neither ends nor advances for `timeout_s`."""
     looks = _LOOKS_PER_TIMEOUT if advances else 1
@@ -145,7 +148,7 @@ async def _wait_advancing(
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s / looks):
                 return await wait_ended(child)
-        advanced = advances is not None and await asyncio.to_thread(advances, child.pid)
+        advanced = advances is not None and await asyncio.to_thread(advances, child.pid, _content(err))
         idle = 0 if advanced else idle + 1
     raise TimeoutError
 
@@ -244,5 +247,5 @@ def _spawn(
 
 
 def _content(fd: int) -> bytes:
-    size = os.lseek(fd, 0, os.SEEK_END)
+    size = os.fstat(fd).st_size
     return os.pread(fd, limits.program_output_bytes_max, max(0, size - limits.program_output_bytes_max))

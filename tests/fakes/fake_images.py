@@ -65,6 +65,10 @@ class FakeImages:
             self.here.pop(reference, None)
         return await self.ensure(reference, auth)
 
+    def delay(self, reference: str) -> str:
+        """This registry has no rate limit."""
+        return ""
+
     async def list(self) -> StoreContents:
         """List what is here. Images have no size, but those in `registry` have layers."""
         names = dict[str, list[str]]()

@@ -55,6 +55,7 @@ class StoreCommands(Struct, frozen=True, gc=False):
         command line. It keeps layers in the directory `downloads` until they are unpacked.
         """
         argv = [skopeo, "--tmpdir", downloads, *checks]
+        argv += [] if isinstance(source, Path) else ["--debug"]  # only that shows a wait for a rate limit
         argv += ["copy", "--quiet", "--retry-times", "1", *options]
         place = f"containers-storage:[overlay@{self.root}+{self.run}:{_OPTION}]{reference.pull_name}"
         return [*argv, f"dir:{source}" if isinstance(source, Path) else f"docker://{source.pull_name}", place]

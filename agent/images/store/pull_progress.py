@@ -1,4 +1,4 @@
-"""Tells a pull that is slow from one that has stalled."""
+"""Tells a pull that is slow from one that has stalled or is rate limited."""
 
 # shell: looks at the files and locks of a running skopeo
 
@@ -8,22 +8,28 @@ from pathlib import Path
 from covey import limits
 from covey.io.trees import tree_size
 
+_WAITS_FOR_LIMIT = b"Too many requests to "  # a debug message; skopeo then sleeps, and tries again
+
 
 class PullProgress:
     """Follows a skopeo that downloads into `directory`."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._bytes = 0
+        self._bytes = self._refusals = 0
+        self.is_rate_limited = False
         self._changed_s = time.monotonic()
 
-    def advances(self, pid: int) -> bool:
+    def advances(self, pid: int, stderr: bytes = b"") -> bool:
         """Whether it has downloaded something since the last call, or is busy with the store. It blocks.
 
         skopeo holds the store's lock while it unpacks a layer, and waits for it while another pull does. Either may take
         minutes, through no fault of the registry.
         """
         size = tree_size(self._directory)
+        refusals = stderr.count(_WAITS_FOR_LIMIT)
+        self.is_rate_limited = refusals > self._refusals or (self.is_rate_limited and size == self._bytes)
+        self._refusals = refusals
         if size != self._bytes:
             self._bytes, self._changed_s = size, time.monotonic()
             return True

@@ -20,10 +20,12 @@ from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
 from covey.images.registry import (
     is_disk_full,
     policy_refusal,
+    rate_limit_text,
     skopeo,
     skopeo_error,
     skopeo_options,
     timeout_error,
+    without_debug,
 )
 from covey.io.architecture import architecture
 from covey.io.cleanup import clean_up
@@ -74,6 +76,8 @@ class SkopeoImages:
         self._known: dict[str, tuple[str, LocalImage]] = {}  # with the mark of the demand that it has met
         self._pulling: dict[str, asyncio.Task[LocalImage]] = {}  # each is named by that mark
         self._pull_slots = asyncio.Semaphore(limits.image_pulls_at_once)
+        self._queued = set[str]()  # pulls that wait for a slot
+        self._copying = dict[str, tuple[Reference, PullProgress]]()  # with the registry or mirror in use
         self._removal = asyncio.Lock()
         self._listed = b"", StoreContents()  # the last list, with the digest of the index that it is from
         self._policy = policy
@@ -123,6 +127,20 @@ class SkopeoImages:
         demand = await self._demand(reference)
         return await self._shared(demand, lambda: self._get_anew(demand, lambda: self._pull(demand, auth)))
 
+    def delay(self, reference: str) -> str:
+        """See `Images.delay`."""
+        name = parse(reference).pull_name
+        limited = {
+            each: source for each, (source, progress) in self._copying.items() if progress.is_rate_limited
+        }
+        if name in limited:
+            return rate_limit_text(limited[name])
+        return (
+            "its pull waits for other pulls, which a registry's rate limit delays"
+            if limited and name in self._queued
+            else ""
+        )
+
     async def _shared(
         self, demand: PolicyDemand, work: Callable[[], Coroutine[None, None, LocalImage]]
     ) -> LocalImage:
@@ -138,6 +156,7 @@ class SkopeoImages:
 
     def _pull_ended(self, name: str, pull: "asyncio.Task[LocalImage]") -> None:
         self._pulling.pop(name, None)
+        self._queued.discard(name)
         if not pull.cancelled() and pull.exception() is None:
             self._known[name] = (pull.get_name(), pull.result())
 
@@ -224,7 +243,9 @@ class SkopeoImages:
 
     async def _get_anew(self, demand: PolicyDemand, copy: Callable[[], Awaitable[None]]) -> LocalImage:
         await self._wait_for_removals()
+        self._queued.add(demand.reference.pull_name)
         async with self._pull_slots:
+            self._queued.discard(demand.reference.pull_name)
             await copy()
         found = await self._find(reference := demand.reference)
         if found is None:
@@ -319,18 +340,22 @@ class SkopeoImages:
             downloads = Path(mkdtemp(dir=self._downloads))
         except OSError as error:  # skopeo would have failed in the same way, on a full disk for example
             return ProcessResult(1, b"", str(error).encode())
+        progress = PullProgress(downloads)
+        self._copying[demand.reference.pull_name] = source, progress
         try:
             with skopeo_options(source.registry, self._registries, auth, "src-") as (options, fds):
                 try:
                     argv = self._command(source, demand, downloads, options)
                 except OSError as error:
                     return ProcessResult(1, b"", str(error).encode())
-                return await run(
-                    argv, timeout_s=stall_s, pass_fds=fds, advances=PullProgress(downloads).advances
-                )
+                done = await run(argv, timeout_s=stall_s, pass_fds=fds, advances=progress.advances)
+                return ProcessResult(done.code, done.stdout, without_debug(done.stderr))
         except ProcessTimeout as error:
+            if not progress.is_rate_limited:
+                error.stderr = without_debug(error.stderr)
             raise timeout_error(source, error, stall_s) from error
         finally:
+            del self._copying[demand.reference.pull_name]
             await asyncio.to_thread(clean_up, downloads)
 
     def _command(

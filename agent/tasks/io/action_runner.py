@@ -4,7 +4,8 @@ import asyncio
 import logging
 import os
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -32,6 +33,7 @@ from agent.tasks.events import (
     FetchFiles,
     LimitPorts,
     MonitorEnded,
+    PullDelayed,
     PullImage,
     RemoveContainer,
     SignalContainer,
@@ -62,6 +64,7 @@ from .start_holds import StartHolds
 
 log = logging.getLogger(__name__)
 
+_PULL_DELAY_CHECK_S = 2.0
 _ACTS: dict[type[Action], ActionKind] = {
     PullImage: ActionKind.PULL,
     AttachNetwork: ActionKind.ATTACH,
@@ -103,7 +106,9 @@ class ActionRunner:
     database: WriteBarrier
     fetch_files: FetchFromManagers
     fetch_login: FetchLogin
-    post: Callable[[ActionFinished | ContainerExited | MonitorEnded | ProbeFinished | UpdateApplied], None]
+    post: Callable[
+        [ActionFinished | PullDelayed | ContainerExited | MonitorEnded | ProbeFinished | UpdateApplied], None
+    ]
     pull_from_cluster: Callable[[str], Awaitable[LocalImage]]
     forwarder: LogForwarder
     _failures: RepeatFilter = field(default_factory=RepeatFilter)
@@ -155,7 +160,8 @@ class ActionRunner:
     async def _do(self, action: Action) -> ActionResult:
         match action:
             case PullImage():
-                return await self._pull(action)
+                with self._reporting_delays(action):
+                    return await self._pull(action)
             case AttachNetwork(_, None, shared):
                 return AttachedNetwork(shared)
             case AttachNetwork(task_id, Sandbox() as sandbox):
@@ -185,6 +191,25 @@ class ActionRunner:
                 self.forwarder.before_removal(task_id)
                 await self.runtime.remove(task_id)
         return None
+
+    @contextmanager
+    def _reporting_delays(self, action: PullImage) -> Iterator[None]:
+        """Keep the task's status current with why its pull waits."""
+        loop, reported = asyncio.get_running_loop(), ""
+
+        def check() -> None:
+            nonlocal reported, timer
+            if (text := self.images.delay(action.reference)) != reported:
+                self.post(PullDelayed(action.task_id, reported := text))
+            timer = loop.call_later(_PULL_DELAY_CHECK_S, check)
+
+        timer = loop.call_later(_PULL_DELAY_CHECK_S, check)
+        try:
+            yield
+        finally:
+            timer.cancel()
+            if reported:
+                self.post(PullDelayed(action.task_id, ""))
 
     async def _pull(self, action: PullImage) -> LocalImage:
         """Pull the image, with the cluster's login if the service has no credentials of its own."""

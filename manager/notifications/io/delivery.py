@@ -50,7 +50,7 @@ class _Progress:
     def __init__(self) -> None:
         self._ticks = ["0", "0"]
 
-    def advances(self, pid: int) -> bool:
+    def advances(self, pid: int, _stderr: bytes) -> bool:
         before = self._ticks
         with suppress(OSError):  # it has just ended
             self._ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]

@@ -56,12 +56,19 @@ def files_of_an_image(compression: str) -> dict[str, bytes]:
 
 
 @contextmanager
-def serving(*, stalls: bool = False, compression: str = "gzip") -> Iterator[str]:
+def serving(
+    *, stalls: bool = False, compression: str = "gzip", limited: Event | None = None
+) -> Iterator[str]:
     """Run a registry with one image, `web:1`; yield its address. If it `stalls`, it sends half of the layer."""
     files, over = files_of_an_image(compression), Event()
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
+            if limited and limited.is_set() and "/manifests/" in self.path:
+                self.send_response(429)
+                self.send_header("Retry-After", "1")
+                self.end_headers()
+                return
             data = files[self.path.rpartition("/")[2]]
             self.send_response(200)
             self.send_header("Content-Type", f"{DOCKER}.distribution.manifest.v2+json")
@@ -135,6 +142,28 @@ def test_a_pull_advances_while_it_downloads_or_has_the_stores_lock(
         assert progress.advances(os.getpid())
         monkeypatch.setattr(limits, "image_unpack_timeout_s", 0)
         assert not progress.advances(os.getpid())
+
+
+def test_a_pull_names_a_rate_limit_while_it_waits_and_then_continues(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("covey.io.process._LOOKS_PER_TIMEOUT", 3000)
+    monkeypatch.setattr(limits, "image_pulls_at_once", 1)
+    store, limited = SkopeoImages(tmp_path / "images", tmp_path / "run"), Event()
+    limited.set()
+
+    async def main(*images: str) -> None:
+        pulls = asyncio.gather(*map(store.pull, images))
+        await wait_until_async(
+            "the reason", lambda: all("rate limit" in store.delay(each) for each in images)
+        )
+        assert sum("other pulls" in store.delay(each) for each in images) == 1
+        limited.clear()
+        assert all(each.layers for each in await pulls)
+        assert not any(map(store.delay, images))
+
+    with serving(limited=limited) as address:
+        asyncio.run(main(f"{address}/web:1", f"{address}/other:1"))
 
 
 def test_zstd_in_dockers_format_is_not_tried_again(tmp_path: Path) -> None:

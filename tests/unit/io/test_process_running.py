@@ -112,7 +112,7 @@ def test_a_program_that_was_missing_is_found_once_it_is_installed(
 def test_a_program_is_given_its_time_anew_while_it_advances() -> None:
     answers = [True] * 60
 
-    def advances(pid: int) -> bool:
+    def advances(pid: int, _stderr: bytes) -> bool:
         return bool(answers) and answers.pop()
 
     with pytest.raises(Unavailable, match="was killed"):
