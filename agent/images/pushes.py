@@ -92,7 +92,7 @@ class _ReadBytes:
         """Take note of the process."""
         self._pid = pid
 
-    def advances(self, _pid: int) -> bool:
+    def advances(self, _pid: int, _stderr: bytes) -> bool:
         """Whether it has read anything since the last call. It blocks."""
         before, self._before = self._before, self.total()
         return self._before != before

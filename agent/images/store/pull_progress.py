@@ -36,7 +36,7 @@ class PullProgress:
         return is_busy_with_store(self._changed_s, pid)
 
 
-def is_busy_with_store(since_s: float, pid: int) -> bool:
+def is_busy_with_store(since_s: float, pid: int, _stderr: bytes = b"") -> bool:
     """Whether a process holds or awaits the store's lock, for no longer than unpacking a layer may take. It blocks."""
     return time.monotonic() - since_s < limits.image_unpack_timeout_s and _is_at_a_lock(pid)
 

@@ -196,6 +196,7 @@ class ActionRunner:
     def _reporting_delays(self, action: PullImage) -> Iterator[None]:
         """Keep the task's status current with why its pull waits."""
         loop, reported = asyncio.get_running_loop(), ""
+        timer: asyncio.TimerHandle
 
         def check() -> None:
             nonlocal reported, timer
