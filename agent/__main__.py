@@ -3,6 +3,8 @@
 Only the probe of the network is imported here. It mostly waits for the kernel, and the rest is imported meanwhile.
 """
 
+# shell: the process's entry point, which waits for its disks
+
 import argparse
 import asyncio
 import fcntl
@@ -10,6 +12,7 @@ import gc
 import logging
 import resource
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -25,7 +28,9 @@ from agent.tunnels.io.wireguard_probe import find_wireguard
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io import host_key, logs
 from covey.io.free_memory import keep_trimming
+from covey.io.host_mounts import MOUNT_POLL_S
 from covey.io.own_process import in_own_process
+from covey.io.state_disks import OF_AGENT, missing_disk
 from covey.io.syscalls import forbid_core_dumps
 from covey.model.node_config import NodeConfig
 from covey.model.objects import NodeNetworking
@@ -45,6 +50,10 @@ def main() -> int:
         forbid_core_dumps()
         host_key.inherit()
         _raise_file_limit()
+        if not arguments.stop_tasks:
+            _wait_for_disks(config)
+        elif missing := missing_disk(config.state, OF_AGENT):
+            raise FailedPrecondition(missing)
         with _node_lock(config):
             (_stop if arguments.stop_tasks else _serve)(config)
     except* CoveyError as group:
@@ -52,6 +61,15 @@ def main() -> int:
             log.error("%s", error)
         failed = True
     return int(failed)
+
+
+def _wait_for_disks(config: NodeConfig) -> None:
+    """Wait until the agent's directories are mounted, however long: no task can run without them."""
+    told = ""
+    while missing := missing_disk(config.state, OF_AGENT):
+        if missing != told:
+            log.warning("the agent waits for a disk: %s", told := missing)
+        time.sleep(MOUNT_POLL_S)
 
 
 def _serve(config: NodeConfig) -> None:

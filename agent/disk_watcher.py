@@ -17,6 +17,7 @@ from pathlib import Path
 from covey import limits
 from covey.io.clock import now_ms
 from covey.io.files import free_bytes, try_writing
+from covey.io.host_mounts import HostMounts
 from covey.io.waiting import aligned_s
 from covey.model import conditions
 from covey.model.conditions import EFFECT_EXCLUDE, EFFECT_RANK_LAST
@@ -81,6 +82,7 @@ class DiskWatcher:
         }
         self._images, self._log = state / "images", state / "manager" / "log.db"
         self._syncs = {directory: SlowSyncs() for directory in (*self._effects, self._log.parent)}
+        self._volumes = state / "volumes"
         self._database_error = database_error
         self._misfit: tuple[float, int] | None = None  # when an image did not fit, and what was free then
         self._failing: frozenset[Path] = frozenset()
@@ -103,13 +105,15 @@ class DiskWatcher:
 
     def check(self, *, sync: bool = True) -> None:
         """Try each directory once. It blocks."""
-        errors = dict(self._try_all(sync))
+        missing = HostMounts().find_missing(self._volumes)  # the agent has waited for the other directories
+        directories = [each for each in self._effects if not missing or each != self._volumes]
+        errors = dict(self._try_all(directories, sync))
         self._failing = frozenset(errors)
         found: dict[int, NodeCondition] = {}  # the worst of each file system
         for directory, effect in self._effects.items():
             if directory in errors:
                 found.setdefault(_device(directory), _failed(directory, errors[directory], effect))
-        for directory in self._effects:
+        for directory in directories:
             if (low := self._low(directory)) is not None:
                 found.setdefault(_device(directory), low)
         listed = list(found.values())
@@ -117,13 +121,18 @@ class DiskWatcher:
             listed.append(NodeCondition(conditions.DISK_UNWRITABLE, cause, _REPAIR, effect=EFFECT_EXCLUDE))
         if (error := errors.get(self._log.parent)) is not None:
             listed.append(_log_failed(self._log, error))
+        if missing:
+            cause = "tasks with volumes wait for a disk"
+            listed.append(
+                NodeCondition(conditions.DISK_UNMOUNTED, cause, missing[1], effect=EFFECT_RANK_LAST)
+            )
         self._conditions = tuple(listed)
 
-    def _try_all(self, sync: bool) -> Iterator[tuple[Path, OSError]]:
+    def _try_all(self, directories: list[Path], sync: bool) -> Iterator[tuple[Path, OSError]]:
         synced = set[int]()
         if not (has_log := os.path.exists(self._log)):
             self._syncs[self._log.parent] = SlowSyncs()
-        for directory in [*self._effects, *([self._log.parent] if has_log else [])]:
+        for directory in [*directories, *([self._log.parent] if has_log else [])]:
             failed, device = directory in self._failing, _device(directory)
             size = limits.disk_free_again_bytes if failed else limits.disk_free_bytes_min
             if failed or (sync and device not in synced):

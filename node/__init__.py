@@ -13,6 +13,7 @@ its configuration is `RUN/host.json`.
 * `supervisor`: the state machine that decides when processes are started, stopped and restarted. `processes` runs
   it.
 * `readiness`: `coveyd --wait`, with which the package waits for the processes after a restart.
+* `late_disks`: waits at the start until the disks with coveyd's files are mounted.
 * `orphans`: finds and stops processes that a killed coveyd left behind, before new ones start.
 * `daemon`: init, join, leave and certificate renewal, one at a time. `daemon_server` serves them on the local
   socket.

@@ -10,7 +10,7 @@ import signal
 import socket
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,13 +22,14 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import host_key, logs, process
 from covey.io.linux import require_linux
+from covey.io.state_disks import OF_COVEYD, missing_disk
 from covey.io.syscalls import forbid_core_dumps
 from covey.io.waiting import cancel_and_wait
 from covey.metrics.page_server import serving_metrics
 from covey.version import VERSION
 from covey.wire.server import serve_unix
 
-from . import lock, lock_operations, moves, orphans, readiness
+from . import late_disks, lock, lock_operations, moves, orphans, readiness
 from .daemon import Daemon
 from .daemon_server import DaemonServer
 from .membership import host_config
@@ -90,14 +91,15 @@ def main(config: Path | None, stop_tasks: bool, wait: bool, **flags: Any) -> Non
             raise FailedPrecondition(
                 "coveyd must run as root, because it creates namespaces, mounts and cgroups"
             )
-        settings = load(config, flags)
+        reload = partial(load, config, flags)
+        tell_systemd = partial(_tell_systemd, os.environ.get("NOTIFY_SOCKET", ""))
+        settings = reload() if wait or stop_tasks else late_disks.wait_for_settings(reload, tell_systemd)
         if wait:
             if problem := asyncio.run(readiness.wait_started(Path(settings.run_dir))):
                 click.echo(f"coveyd: {problem}", err=True)
             return
         _configure_logs(settings)
         forbid_core_dumps()
-        reload = lambda: load(config, flags)  # noqa: E731
         asyncio.run(run(settings, python_commands(settings), reload, stop_tasks=stop_tasks))
     except CoveyError as error:
         click.echo(logs.with_priority(f"coveyd: {error}", logging.ERROR), err=True)
@@ -112,13 +114,15 @@ async def run(
     stop_tasks: bool = False,
 ) -> None:
     """Run coveyd until SIGTERM or SIGINT, or only stop this node's tasks."""
-    lock_fd = lock.acquire(Path(settings.run_dir), "run-dir")
-    also_held = lock.acquire(Path(settings.state_dir), "state-dir")
-    try:
-        await _run(settings, commands, reload, orphans.node_mark(lock_fd), stop_tasks)
-    finally:
-        os.close(also_held)
-        os.close(lock_fd)
+    with ExitStack() as locks:
+        locks.callback(os.close, lock_fd := lock.acquire(Path(settings.run_dir), "run-dir"))
+
+        def lock_state() -> None:
+            if missing := missing_disk(Path(settings.state_dir), OF_COVEYD):
+                raise FailedPrecondition(missing)
+            locks.callback(os.close, lock.acquire(Path(settings.state_dir), "state-dir"))
+
+        await _run(settings, commands, reload, orphans.node_mark(lock_fd), stop_tasks, lock_state)
 
 
 async def _run(
@@ -127,6 +131,7 @@ async def _run(
     reload: Callable[[], DaemonSettings],
     own: str,
     stop_tasks: bool,
+    lock_state: Callable[[], None],
 ) -> None:
     notify = os.environ.pop("NOTIFY_SOCKET", "")  # only for coveyd, not for its processes
     environment = {**os.environ, orphans.VARIABLE: own, "PYTHONUNBUFFERED": "1"}
@@ -141,6 +146,7 @@ async def _run(
     processes = Processes(commands, environment, host_key.create())
     daemon = Daemon(settings, processes, stop_command, environment, random.SystemRandom())
     if stop_tasks:
+        lock_state()
         await daemon.stop_tasks()
         return
     stopping = asyncio.Event()
@@ -148,15 +154,29 @@ async def _run(
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopping.set)
     loop.add_signal_handler(signal.SIGHUP, _reload, daemon, reload)
+    await late_disks.wait_for_state(daemon, stopping, partial(_tell_systemd, notify))
+    if not stopping.is_set():
+        lock_state()
+        await _serve(daemon, reload, partial(orphans.end_orphans, own, [commands["dns"]]), stopping, notify)
+
+
+async def _serve(
+    daemon: Daemon,
+    reload: Callable[[], DaemonSettings],
+    end_names: Callable[[], object],
+    stopping: asyncio.Event,
+    notify: str,
+) -> None:
+    settings, processes = daemon.settings, daemon.processes
     server = await serve_unix(Path(settings.run_dir) / "covey.sock", DaemonServer(daemon).bindings())
     background = [
         asyncio.create_task(processes.run()),
         asyncio.create_task(daemon.keep_renewing()),
         asyncio.create_task(moves.follow_host(daemon, lambda: reload().node_name)),
         asyncio.create_task(lock_operations.watch_stored_keys(daemon)),
-        asyncio.create_task(_recover(daemon, partial(orphans.end_orphans, own, [commands["dns"]]))),
+        asyncio.create_task(_recover(daemon, end_names)),
     ]
-    _tell_systemd(notify, "READY=1")
+    _tell_systemd(notify, "READY=1\nSTATUS=")
     metrics = host_config(settings).metrics_socket("coveyd")
     try:
         async with serving_metrics(metrics, partial(read_metrics, daemon)):

@@ -17,6 +17,7 @@ from covey.errors import Corrupt, CoveyError, FailedPrecondition, Unavailable
 from covey.identity import NodeIdentity, make_token, node_identity, parse_token
 from covey.io import call_errors, files, host_key, process
 from covey.io.interfaces import address_to_dial, source_towards
+from covey.io.state_disks import OF_AGENT, missing_disk
 from covey.model import bootstrap, store_access
 from covey.model.address import tell_manager_command
 from covey.model.address_conditions import address_conditions
@@ -66,6 +67,7 @@ class Daemon:
         self._rng = rng
         self._under_way = ""
         self.problem = ""  # why this host is not the node that it should be
+        self.awaits_disk = False  # the state directory must not be touched; `problem` says why
 
     @property
     def state(self) -> Path:
@@ -227,6 +229,8 @@ class Daemon:
 
     async def exclusively(self, what: str, operation: Callable[[], Awaitable[T]]) -> T:
         """Run an operation unless another one is running, and complete it even if the caller disconnects."""
+        if self.awaits_disk:
+            raise FailedPrecondition(self.problem)
         if self._under_way:
             raise FailedPrecondition(f"{self._under_way} is in progress on this host; wait until it is done")
         self.read_certificate()
@@ -464,6 +468,11 @@ class Daemon:
             if old != new:
                 log.warning("this host no longer has the address %s: the node moves to %s", old, new)
         return record
+
+    def disk_problem(self) -> str:
+        """Say which mount the agent waits for; empty if none."""
+        missing = missing_disk(self.state, OF_AGENT) if self.known else ""
+        return missing and f"the agent waits for a disk: {missing}"
 
     def address_problem(self) -> str:
         """Say which addresses of this node the host does not have, with the remedy; empty if it has all."""

@@ -122,7 +122,8 @@ class DaemonServer:
             under_way=self._daemon.under_way,
             problem=self._daemon.problem
             or self._daemon.certificate_problem()
-            or clone_problem(self._daemon.run),
+            or clone_problem(self._daemon.run)
+            or self._daemon.disk_problem(),
             address_problem=self._daemon.address_problem(),
             data_address=known.data_address if known else "",
             local_data_address=known.local_data_address if known else "",

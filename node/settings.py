@@ -16,6 +16,7 @@ from msgspec.structs import FieldInfo, replace
 from covey import limits
 from covey.errors import InvalidArgument
 from covey.io import logs, text_files
+from covey.io.host_mounts import HostMounts
 from covey.model import generic, node_access
 from covey.model.address import is_server_name, parse_listen_address
 from covey.model.log_drivers import check_log
@@ -232,6 +233,7 @@ def setting_flags() -> list[click.Option]:
 def load(file: Path | None, flags: Mapping[str, Any]) -> DaemonSettings:
     """Read the configuration file, apply the given flags, and check the result. The default file may be missing."""
     source = str(file or DEFAULT_FILE)
+    HostMounts().require(source)
     values = _read(file) if file is not None else _read_default()
     values.update({name.replace("_", "-"): value for name, value in flags.items() if value not in (None, ())})
     values.setdefault("node-name", socket.gethostname())
@@ -285,6 +287,13 @@ def _read(file: Path) -> dict[str, Any]:
         return tomllib.loads(text_files.read_text(file))
     except tomllib.TOMLDecodeError as error:
         raise InvalidArgument(f"{file} is not valid TOML: {error}") from error
+
+
+def _is_file(path: str) -> bool:
+    """Raises `NotMounted` if the file may yet come with its disk. That is no invalid setting."""
+    if not Path(path).is_file():
+        HostMounts().require(path)
+    return Path(path).is_file()
 
 
 def _check(settings: DaemonSettings) -> None:
@@ -347,9 +356,9 @@ def _check_images(settings: DaemonSettings) -> None:
             )
     parse_mirrors(settings.registry_mirror)
     for registry, file in parse_ca_files(settings.registry_ca):
-        if not Path(file).is_file():
+        if not _is_file(file):
             raise InvalidArgument(f"--registry-ca {registry}={file}: there is no such file")
-    if settings.signature_policy and not Path(settings.signature_policy).is_file():
+    if settings.signature_policy and not _is_file(settings.signature_policy):
         raise InvalidArgument(f"--signature-policy {settings.signature_policy}: there is no such file")
     low, high = settings.image_gc_low_threshold, settings.image_gc_high_threshold
     if not 0 <= low < high <= 100:

@@ -111,7 +111,7 @@ class BackupOperations:
                     f"volume {name} is in use by {users[0].task_name}; stop its service first (`covey service stop`)"
                 )
             report = await self._volumes.report()
-            filled = (each.name for each in report.volumes if each.used or each.shared)
+            filled = (each.name for each in report.volumes if (each.used or each.shared) and not each.lost)
             if not request.overwrite and name in (*filled, *report.unreadable):
                 raise FailedPrecondition(f"volume {name} has data; --force replaces that")
             if request.only_empty:

@@ -13,6 +13,7 @@ from agent.tasks.task_record import TaskRecord
 from covey.errors import CoveyError
 from covey.model.names import task_name
 from covey.model.objects import Node
+from covey.model.reasons import TaskReason
 from covey.v1.volumes_pb2 import VolumeUser
 
 from .node_parts import NodeParts
@@ -34,8 +35,12 @@ async def volume_users(node: NodeParts) -> Users:
     for record in node.tasks.records.values():
         if record.task.id in with_container or record.status.state.terminal:
             continue
+        # One that waits for a lost volume must not keep a restore away.
+        waits = record.status.reason == TaskReason.VOLUME_LOST
         for name in _future_volumes(node.tasks, record):
-            user = VolumeUser(task_id=record.task.id, task_name=_name(node.tasks, record.task.id))
+            user = VolumeUser(
+                task_id=record.task.id, task_name=_name(node.tasks, record.task.id), ended=waits
+            )
             found.setdefault(name, []).append(user)
     runs = runs_by_owner(node.tasks.records.values())
     for owner_id, kept in node.runtime.kept.containers.items():

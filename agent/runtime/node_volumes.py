@@ -8,7 +8,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from covey import limits
-from covey.errors import AlreadyExists, NotFound
+from covey.errors import AlreadyExists, NotFound, Unavailable
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
@@ -18,12 +18,23 @@ IMPORT = "import"
 """The cause of a restore whose files come from a swarm."""
 
 
+class VolumeLost(Unavailable):
+    """A volume has had data, its directory is gone, and nobody has removed it through Covey."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(
+            f"the files of volume {name} have vanished from the node; mount their disk, restore a backup, or give them "
+            f"up (covey volume rm --force --node NODE {name})"
+        )
+
+
 class VolumeRecord(Struct, frozen=True):
     """What a node knows of a volume. `options` are those of Docker's driver `local`; without any, it is a directory.
 
     `used`: a container could write to it, or a backup was restored to it; None if an earlier release made it.
     `restored_ns` is of the last restore that was completed. While it is `restoring`, its files are being exchanged.
-    `emptied_ns` is when its directory was last found to have vanished. It was no longer `used` then.
+    `emptied_ns` is when it last began anew because its directory had vanished. It was no longer `used` then.
+    `is_mount`: its directory was a mount point. Only the copy that outlives the volume's disk says so.
     """
 
     name: str
@@ -34,6 +45,7 @@ class VolumeRecord(Struct, frozen=True):
     restored_ns: int = 0
     restoring: bool = False
     emptied_ns: int = 0
+    is_mount: bool = False
 
     @property
     def anonymous(self) -> bool:

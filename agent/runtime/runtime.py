@@ -76,6 +76,7 @@ class Container(Struct, frozen=True, kw_only=True):
     - `log_origin`: set if its log is sent to a collector; saved for the next agent (`ContainerFacts.log_origin`).
     - `owner`: set if its files and log outlive it (`KeptFiles`).
     - `made_sources`: sources of bind mounts that are created as directories if they are missing.
+    - `starts_empty`: volumes whose files have vanished are created anew. Otherwise they raise `VolumeLost`.
     """
 
     id: str
@@ -106,6 +107,7 @@ class Container(Struct, frozen=True, kw_only=True):
     entrypoint: tuple[str, ...] = ()
     owner: Owner | None = None
     made_sources: tuple[str, ...] = ()
+    starts_empty: bool = False
 
 
 class Exit(Struct, frozen=True, gc=False):

@@ -20,6 +20,7 @@ from covey.model import generic, node_access, predefined
 from covey.model.log_drivers import with_node_default
 from covey.model.log_limits import log_limits
 from covey.model.log_origin import LogOrigin, described
+from covey.model.missing_data import gave_up_lost_data
 from covey.model.names import container_id, container_name, task_name
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import anonymous_volume_name
@@ -97,6 +98,7 @@ def build_container(
         image_id=image.id,
         exposed_ports=image.config.exposed_ports,
         entrypoint=_entrypoint(spec, image.config),
+        starts_empty=gave_up_lost_data(task),
     )
     container = replace(container, log_origin=_log_origin(container, log, task, revision, node))
     return _with_owner(_joining(container, joined, node) if joined else container, revision)

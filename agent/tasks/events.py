@@ -72,6 +72,7 @@ class FailureKind(Enum):
     FATAL = auto()
     TRANSIENT = auto()
     NOT_ATTEMPTED = auto()  # the action was not begun, so trying again is always safe
+    BLOCKED = auto()  # likewise, and the task waits for something that its text and reason name
 
 
 class ActionFailure(Struct, frozen=True):

@@ -558,9 +558,13 @@ class NodeTasks:
     def _retry(self, record: TaskRecord, failure: ActionFailure) -> None:
         record.retry_at_ms = self.now_ms + limits.task_retry_delay_ms
         self._wake_at(record, record.retry_at_ms)
-        text = printable(f"{failure.text}; trying again")
+        waits = failure.kind is FailureKind.BLOCKED
+        text, reason = (
+            printable(failure.text + "; trying again" * (not waits)),
+            failure.reason if waits else "",
+        )
         if not record.status.state.terminal and record.status.err != text:
-            record.status = replace(record.status, err=text, reason="", at_ns=self.now_ns)
+            record.status = replace(record.status, err=text, reason=reason, at_ns=self.now_ns)
             self._report(record)
 
     # --- timers and queues -----------------------------------------------------------------------------

@@ -231,7 +231,7 @@ class TaskRecord:
             return False
         if kind not in _START_ACTIONS or (failure.denied and awaits_credentials):
             return True
-        begun = failure.kind is not FailureKind.NOT_ATTEMPTED
+        begun = failure.kind not in (FailureKind.NOT_ATTEMPTED, FailureKind.BLOCKED)
         self.attempts += begun
         fatal = failure.kind is FailureKind.FATAL or (kind is ActionKind.START and begun)
         if fatal or self.attempts >= limits.task_attempts_max:

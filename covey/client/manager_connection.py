@@ -67,7 +67,7 @@ async def _daemon_info(host: Host, refusal: FailedPrecondition) -> DaemonInfo:
             info = await daemon.info()
     except (TimeoutError, Unavailable):
         raise refusal from None
-    if info.locked:
+    if info.locked or (info.problem and not info.node_id):
         raise FailedPrecondition(info.problem)
     return info
 

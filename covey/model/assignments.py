@@ -67,6 +67,7 @@ class ReportedVolume(Part, frozen=True):
     shared: bool = False
     restored_ns: int = 0
     emptied_ns: int = 0
+    lost: bool = False
 
 
 class VolumeReport(Part, frozen=True):

@@ -27,6 +27,7 @@ from covey.model.states import NodeState
 DISK_FULL = "disk-full"
 DISK_LOW = "disk-low"
 DISK_SLOW = "disk-slow"
+DISK_UNMOUNTED = "disk-unmounted"
 DISK_UNWRITABLE = "disk-unwritable"
 LOG_DISK_FULL = "log-disk-full"
 LOG_COLLECTOR_DOWN = "log-collector-down"

@@ -14,7 +14,7 @@ from .volumes import is_folder
 
 
 def awaited_data(task: Task) -> MissingData | None:
-    """Return what a task waits for: it has no node yet, or its node is silent and nothing replaces it."""
+    """Return what a task waits for: it has no node yet, or its node is silent or has lost the volume."""
     missing = task.missing_data
     if missing is None or missing.state is not DataState.AWAITED:
         return None
@@ -35,6 +35,16 @@ def left_data(task: Task) -> MissingData | None:
     """Return the data that stayed behind when a task got its node."""
     missing = task.missing_data
     return missing if missing is not None and missing.state >= DataState.EMPTY else None
+
+
+def awaits_lost_data(task: Task) -> bool:
+    """Tell whether a task waits on its node for a volume whose files have vanished there. It has no container."""
+    return (missing := awaited_data(task)) is not None and missing.is_lost
+
+
+def gave_up_lost_data(task: Task) -> bool:
+    """Tell whether a task may start although the files of its volumes have vanished from its node."""
+    return (missing := left_data(task)) is not None and missing.is_lost
 
 
 def waits_out_condition(node: Node | None) -> bool:
@@ -64,9 +74,7 @@ def waiting_text(
 ) -> str:
     """Say why a task waits, and the ways out. `obstacle` is what is wrong with the node, and `remedy` mends that."""
     volume, node = missing.volume, missing.node_name
-    begin = "waits for its data:"
-    if wait_ns != FOREVER_NS:
-        begin = f"waits for its data, and starts without it after {duration_text(wait_ns)}:"
+    begin = _waits(wait_ns)
     if is_folder(volume):
         start = f"copy the folder to another node and start there (covey service start --empty {service})"
         hint = f"{remedy}, or {start}" if remedy else start
@@ -81,6 +89,21 @@ def waiting_text(
     later = "" if node_is_up else f"; only once {node} is back can you {move}"
     hint = ", or ".join(filter(None, ways))
     return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}{later}"
+
+
+def lost_text(service: str, missing: MissingData, wait_ns: int) -> str:
+    """Say that a task waits for a volume whose files have vanished from its node, and the ways out."""
+    volume, node = missing.volume, missing.node_name
+    return (
+        f"{_waits(wait_ns)} the files of volume {volume} have vanished from node {node}; hint: mount their disk, or "
+        f"restore a backup (covey volume restore --node {node} {volume} FILE), or start empty (covey service start "
+        f"--empty {service})"
+    )
+
+
+def _waits(wait_ns: int) -> str:
+    limit = "" if wait_ns == FOREVER_NS else f", and starts without it after {duration_text(wait_ns)}"
+    return f"waits for its data{limit}:"
 
 
 def doubt_text(doubt: str, wait_ns: int) -> str:
@@ -118,6 +141,8 @@ def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "st
     has = "an empty volume" if missing.state is DataState.EMPTY else "another copy of volume"
     if is_folder(volume):
         has = "this node's folder"
+    if missing.is_lost:
+        return f"{verb} with {has} {volume}: its files had vanished from node {node}"
     if not node_exists:
         return f"{verb} with {has} {volume}: its data was on node {node}, which was removed"
     return f"{verb} with {has} {volume}: {earlier_data_text(volume, node)}"

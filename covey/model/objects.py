@@ -595,6 +595,8 @@ class MissingData(Part, frozen=True):
     state: DataState = DataState.AWAITED
     is_restored: Annotated[bool, Option(since=5)] = False
     """The task has a backup of it, which somebody has restored for it."""
+    is_lost: Annotated[bool, Option(since=6)] = False
+    """The node is the task's own, and the files have vanished from it."""
 
 
 class TaskMove(Part, frozen=True):
@@ -785,6 +787,8 @@ class VolumeLocation(Part, frozen=True):
     """A restore has written it for a dump that is not loaded yet, and nothing has replaced its files since."""
     emptied_ns: Annotated[int, Option(since=5)] = 0
     """When its files were last found to have vanished."""
+    lost: Annotated[bool, Option(since=6)] = False
+    """Its files have vanished from the node, and nobody has given them up yet. Its tasks wait."""
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -33,6 +33,16 @@ def is_shared(file_system: str) -> bool:
     return file_system.partition(".")[0] in _SHARED_TYPES
 
 
+def is_in_memory(file_system: str) -> bool:
+    """Tell whether a type of file system loses its files at each reboot."""
+    return file_system in ("tmpfs", "ramfs")
+
+
+def bound_directory(options: Mapping[str, str]) -> str:
+    """Return the directory of the host that the options of a volume bind; empty if they bind none."""
+    return options.get("device", "") if mounted_type(options) == "none" else ""
+
+
 def mounted_type(options: Mapping[str, str]) -> str:
     """Return the type of file system that the options of a volume mount. That of a bind is `none`, whatever they say."""
     return "none" if _BIND.intersection(options.get("o", "").split(",")) else options.get("type", "")

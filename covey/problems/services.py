@@ -109,7 +109,7 @@ class ServiceCheck:
         for task in self._tasks:
             missing = task.missing_data and left_data(task)
             is_news = task.desired_state.wants_up and self._is_recent(task.status.at_ns)
-            if missing and is_news and not missing.is_restored:
+            if missing and is_news and not (missing.is_restored or missing.is_lost):  # see `emptied_volumes`
                 node_exists = self._facts.view.get(Node, missing.node_id) is not None
                 return ClusterProblem(
                     f"data-left:{self._name}",

@@ -33,22 +33,24 @@ def images_without_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 
 
 def emptied_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Say for a while that the files of a volume have vanished from its node, unless a backup was restored since."""
+    """Say that the files of a volume have vanished: until they are back, or for a while after they were given up."""
     since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
     for copy in facts.view.all(VolumeLocation):
-        if copy.emptied_ns > max(since_ns, copy.restored_ns) and copy_state(copy) not in OLD:
+        if (copy.lost or copy.emptied_ns > max(since_ns, copy.restored_ns)) and copy_state(copy) not in OLD:
             node = node_name(facts.view.get(Node, copy.node_id) or Node(id=copy.node_id))
             service = copy.claims[0].service if copy.claims else ""
+            effect = "new tasks wait for them" if copy.lost else "its tasks start empty"
             yield ClusterProblem(
                 f"data-left:{copy.id}",
                 ProblemKind.DATA_LEFT,
                 ProblemSeverity.WARNING,
                 f"{service}: started without its data"
-                if service
+                if service and not copy.lost
                 else f"Volume {copy.name} has lost its data",
-                f"the files of volume {copy.name} have vanished from node {node}, so its tasks start empty",
-                "check that the node's disk is mounted, or restore a backup: `covey backup ls` lists them",
-                began_at_ns=copy.emptied_ns,
+                f"the files of volume {copy.name} have vanished from node {node}, so {effect}",
+                "check that the node's disk is mounted, or restore a backup: `covey backup ls` lists them"
+                + f"; to give them up: `covey volume rm --force --node {node} {copy.name}`" * copy.lost,
+                began_at_ns=copy.meta.updated_at_ns if copy.lost else copy.emptied_ns,
                 service=service,
                 node_id=copy.node_id,
             )

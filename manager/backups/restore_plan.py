@@ -20,6 +20,7 @@ from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE
 from covey.model.backups import has_dump, time_text
+from covey.model.missing_data import awaits_lost_data
 from covey.model.names import listed, node_name
 from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeLocation, location_id
 from covey.model.quantity import plural
@@ -130,7 +131,7 @@ def plan_restore(
         node,
         target.service.id if target.service else "",
         place,
-        volumes,
+        _lost_last(view, node, volumes),
         dump,
         target.awaited,
         load_limit_ns=max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0),
@@ -144,6 +145,13 @@ def plan_restore(
         check_no_shared_storage(plan, {})
     _check_node(view, plan, force=force)
     return plan._replace(warnings=_warnings(plan, spec, absent))
+
+
+def _lost_last(view: View, node: Node, volumes: Sequence[RestoredVolume]) -> list[RestoredVolume]:
+    """Order volumes for writing. A task that waits for lost ones starts as soon as those are back."""
+    copies = (view.get(VolumeLocation, location_id(node.id, each.name)) for each in volumes)
+    lost = {each.name for each in copies if each is not None and each.lost}
+    return sorted(volumes, key=lambda each: each.name in lost)
 
 
 def _lineage(chosen: ChosenBackup, is_spare: bool) -> str:
@@ -341,7 +349,7 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
     users = (
         view.get(Service, task.service_id)
         for name, task in mounted_volumes(view, node)
-        if name in names and task.desired_state.wants_up
+        if name in names and task.desired_state.wants_up and not awaits_lost_data(task)
     )
     if running := sorted({each.name for each in users if each is not None}):
         raise NodeHasData(

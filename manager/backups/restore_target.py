@@ -10,7 +10,7 @@ from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS
 from covey.model.backups import slot_name
-from covey.model.missing_data import awaited_data
+from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.names import node_name
 from covey.model.objects import AwaitedBackup, BackupSource, Node, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
@@ -147,6 +147,8 @@ def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> 
     """
     ready = {node.id: node for node in view.all(Node) if node.status.state is NodeState.READY}
     slot = target.slot
+    if slot.task is not None and awaits_lost_data(slot.task) and slot.task.node_id in ready:
+        return ready[slot.task.node_id]
     had = (*(each.now_on for each in target.awaited), *(copy.node_id for copy in slot.copies))
     for id in (*had, slot.task.node_id if slot.task else "", slot.place):
         # A slot whose task waits for its data needs a new node. But if it has waited since the cluster was restored,

@@ -125,7 +125,7 @@ def slots_of(view: View, service: Service, spec: ServiceSpec) -> list[SlotCopies
 
 def has_data(copy: VolumeLocation) -> bool:
     """Tell whether a copy has been written to, and is still there."""
-    return copy.used and not is_gone(copy)
+    return copy.used and not (is_gone(copy) or copy.lost)
 
 
 def items_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[BackupItem]:

@@ -18,6 +18,7 @@ from covey.model.assignments import Assignments, AssignmentSet
 from covey.model.canaries import settings_revision_id
 from covey.model.changes import changes
 from covey.model.lingering import desired_on_node
+from covey.model.missing_data import gave_up_lost_data
 from covey.model.objects import (
     ClusterVersion,
     Endpoint,
@@ -95,7 +96,7 @@ def _for_agent(task: Task) -> Task:
         lingers=False,
         status=TaskStatus(state=task.status.state),
         timeline=_NO_TIMELINE,
-        missing_data=None,
+        missing_data=task.missing_data if gave_up_lost_data(task) else None,
         silence=SilenceState.NONE,
     )
 

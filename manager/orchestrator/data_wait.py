@@ -8,6 +8,9 @@ In both cases the task says so in `missing_data`. Once the slot has waited for a
 user asks for it, the task is *released*: it, or its replacement, may go to another node if the node with its data still
 cannot take it.
 
+If the files have vanished from a node that is up, its agent creates no container, and the task waits there. This also
+applies to global services. Once it is released, the agent gives it an empty volume.
+
 The timer pauses in a mass silence. It restarts under a new leader, and after a condition of the node has ended.
 In a restored cluster, a slot that has backups waits without a timer (`manager.volumes.awaited_backups`).
 
@@ -18,17 +21,27 @@ from msgspec.structs import replace
 
 from covey.model.missing_data import (
     awaited_data,
+    awaits_lost_data,
+    data_wait_ns,
     doubt_text,
+    gave_up_lost_data,
     left_data,
+    lost_text,
     waiting_reason,
     waiting_text,
     waits_out_condition,
 )
-from covey.model.objects import AwaitedBackup, MissingData, Node, Task
-from covey.model.reasons import with_error
+from covey.model.names import node_name
+from covey.model.objects import AwaitedBackup, MissingData, Node, Service, Task
+from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import FOREVER_NS
 from covey.model.states import Availability, DataState, NodeState, TaskState
+from manager.scheduler.feasibility import fits_once_stopped
+from manager.scheduler.task_group import read_group
+from manager.store.lookup import get_cluster
+from manager.store.view import BY_NAME
 from manager.volumes.awaited_backups import awaited_by, describe_wait
+from manager.volumes.inventory import lost_volumes
 
 from .service_context import ServiceContext
 from .slots import Slot
@@ -38,13 +51,24 @@ PAUSED_CHECK_MS = 1_000  # the shortest interval at which a paused wait is check
 
 def update_waits(ctx: ServiceContext) -> None:
     """Begin and end the waits of a service's slots."""
+    if not (
+        ctx.volumes or (ctx.is_global and any(each.spec.task.container.mounts for each in ctx.revisions))
+    ):
+        return
     for slot in ctx.slots.values():
         if ctx.plan.exhausted:
             return
         for task in slot.live:
-            if task.node_id and not _stop_for_move(ctx, slot, task):
+            if not task.node_id or _stop_for_move(ctx, slot, task) or _wait_for_lost(ctx, slot, task):
+                continue
+            if ctx.volumes or awaits_lost_data(task):
                 _keep_on_silent_node(ctx, slot, task)
         _release_when_due(ctx, slot)
+
+
+def concerns(task: Task) -> bool:
+    """Tell whether a change of this task may begin or end a wait."""
+    return task.missing_data is not None or task.status.reason == TaskReason.VOLUME_LOST
 
 
 def data_nodes(ctx: ServiceContext, task: Task) -> frozenset[str] | None:
@@ -71,6 +95,43 @@ def _stop_for_move(ctx: ServiceContext, slot: Slot, task: Task) -> bool:
     return moving is not None
 
 
+def _wait_for_lost(ctx: ServiceContext, slot: Slot, task: Task) -> bool:
+    """Mark a task as waiting if its node has lost one of its volumes. Returns whether that is so."""
+    if not TaskState.ASSIGNED <= task.status.state <= TaskState.READY or gave_up_lost_data(task):
+        return False
+    if task.status.reason == TaskReason.AWAITS_MOUNT:
+        return False  # the files may come with that disk
+    node = ctx.plan.node(task.node_id)
+    if node is None or ctx.plan.is_down(node.id) or not (lost := lost_volumes(ctx.plan.draft, task)):
+        return False
+    missing = MissingData(lost[0].name, node.id, node_name(node), is_lost=True)
+    if _is_restored_elsewhere(ctx, task):
+        why = f"stopped: volume {missing.volume} was restored on another node"
+        slot.put(ctx.plan.set_desired(task, TaskState.SHUTDOWN, why))
+        return True
+    wait_ns = _wait_ns(ctx, task, missing)
+    text = lost_text(ctx.service.name, missing, wait_ns)
+    if (task.missing_data, task.status.err) != (missing, text):
+        slot.put(ctx.plan.put(with_error(replace(task, missing_data=missing), text, waiting_reason(wait_ns))))
+    return True
+
+
+def _is_restored_elsewhere(ctx: ServiceContext, task: Task) -> bool:
+    """Tell whether backups of all volumes of a task were restored on another node that can take it.
+
+    If none can now, this is checked again: no change of another node wakes the service.
+    """
+    draft, volumes = ctx.plan.draft, ctx.volumes.get(task.revision_id)
+    if volumes is None or not (ids := volumes.find(task).restored_nodes):
+        return False
+    ctx.plan.wake_at(ctx.plan.now_ms + PAUSED_CHECK_MS)
+    group, nodes = (
+        read_group(draft, (ctx.service.id, task.revision_id)),
+        (draft.get(Node, id) for id in sorted(ids)),
+    )
+    return group is not None and any(fits_once_stopped(group, task, each) for each in nodes if each)
+
+
 def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
     """Mark a task as waiting for its data while its node is silent, and remove the mark afterwards."""
     before = task.missing_data
@@ -88,6 +149,8 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
         reason: str = waiting_reason(wait_ns)
     elif before is not None and left_data(task) is None:
         text = reason = ""  # the wait is over. A record that the task started without its data would stay
+        if task.status.reason == TaskReason.AWAITS_MOUNT:  # its agent does not say that again
+            text, reason = task.status.err, task.status.reason
     else:
         return
     if (before, task.status.err) != (missing, text):
@@ -134,17 +197,30 @@ def _release_when_due(ctx: ServiceContext, slot: Slot) -> None:
 
 
 def released(task: Task) -> Task:
-    """Return a waiting task marked as released: it waits for its data no longer, and may go to another node."""
+    """Return a waiting task marked as released: it waits for its data no longer, and may go elsewhere or start empty."""
     assert task.missing_data is not None, "it waits for something"
-    missing = replace(task.missing_data, state=DataState.RELEASED)
+    missing = replace(
+        task.missing_data, state=DataState.EMPTY if task.missing_data.is_lost else DataState.RELEASED
+    )
     return with_error(replace(task, missing_data=missing), "")
 
 
 def _wait_ns(ctx: ServiceContext, task: Task, missing: MissingData) -> int:
+    if missing.is_lost and _awaited_backup(ctx, task) is None:
+        return _lost_wait_ns(ctx, task)
     volumes = ctx.volumes.get(task.revision_id)
     if volumes is None or _awaited_backup(ctx, task) is not None:
         return FOREVER_NS
     return volumes.wait_ns(missing.node_id, volumes.find(task))
+
+
+def _lost_wait_ns(ctx: ServiceContext, task: Task) -> int:
+    """Return the longest wait of the services that claim a task's lost volumes: if one starts empty, all do."""
+    draft = ctx.plan.draft
+    names = sorted({claim.service for copy in lost_volumes(draft, task) for claim in copy.claims})
+    services = (ctx.service, *(each for name in names for each in draft.find(Service, BY_NAME, name)))
+    cluster, node = get_cluster(draft).spec, ctx.plan.node(task.node_id)
+    return max(data_wait_ns(cluster, ctx.plan.revision(each.revision_id).spec, node) for each in services)
 
 
 def _awaited_backup(ctx: ServiceContext, task: Task) -> AwaitedBackup | None:

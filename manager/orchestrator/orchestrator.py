@@ -171,7 +171,7 @@ class Orchestrator:
                 self._dirty[before.service_id] = None
             return
         had_node = False
-        if after.missing_data is not None or (after.move is not None and not after.move.ended):
+        if data_wait.concerns(after) or (after.move is not None and not after.move.ended):
             self._dirty[after.service_id] = None
         if isinstance(before, Task):
             had_node = bool(before.node_id)
@@ -414,7 +414,7 @@ class Orchestrator:
         holds.update_hold(ctx)
         if ctx.volumes:
             slot_claims.update_claims(ctx)
-            data_wait.update_waits(ctx)
+        data_wait.update_waits(ctx)
         silent = silent_nodes.mark_tasks(ctx)
         eviction.stop_lost_tasks(ctx)
         eviction.stop_unfit_tasks(ctx)
@@ -569,6 +569,6 @@ def _slot_stays(ctx: ServiceContext, slot: Slot) -> bool:
 
 
 def _task_stays(ctx: ServiceContext, task: Task) -> bool:
-    if task.desired_state is not TaskState.RUNNING or task.silence or task.missing_data is not None:
+    if task.desired_state is not TaskState.RUNNING or task.silence or data_wait.concerns(task):
         return False
     return not (ctx.is_stale(task) or task.id in ctx.plan.evictions or eviction.why_unfit(ctx, task))

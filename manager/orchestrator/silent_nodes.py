@@ -17,7 +17,7 @@ from functools import cache
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data
+from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.objects import Task
 from covey.model.one_offs import starts_once
 from covey.model.states import Availability, SilenceState, TaskState
@@ -67,7 +67,7 @@ def _drop_replacement(ctx: ServiceContext, slot: Slot, task: Task) -> None:
 
 
 def _state_of(ctx: ServiceContext, task: Task, is_served: Callable[[], bool]) -> SilenceState:
-    if awaited_data(task) or keeps_address(task):
+    if (awaited_data(task) and not awaits_lost_data(task)) or keeps_address(task):
         return SilenceState.KEPT
     node = ctx.plan.node(task.node_id)
     if node is None or not ctx.plan.is_down(node.id) or node.spec.availability is Availability.DRAIN:

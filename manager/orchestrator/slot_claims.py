@@ -65,7 +65,7 @@ def _outdate_backups(ctx: ServiceContext, task: Task) -> None:
     if volumes is None or node is None or node.status.state is not NodeState.READY:
         return
     for location in volumes.locations(task, node):
-        if location.restored_on:
+        if location.restored_on and not location.lost:
             ctx.plan.draft.put(replace(location, restored_on=""))
             ctx.plan.objects_left -= 1
             volumes.forget()

@@ -7,6 +7,8 @@ A task whose volumes exist somewhere (`manager.volumes`) is tried on these nodes
 3. Only if it waits no longer (`manager.orchestrator.data_wait`): those with a part of its data, then those with another
    copy, then those on which it starts empty, then any.
 
+A node from which the files have vanished comes after 2. The task waits there (`manager.orchestrator.data_wait`).
+
 After a restore of the cluster, a task first waits while some node may have newer data
 (`manager.volumes.cluster_restore`).
 
@@ -90,6 +92,10 @@ class DataPlacer:
         """Place a task that has data, by the order in the module's docstring, or record what it waits for."""
         if self._waits_for_move(task, data.moving) or self._waits_in_doubt(task, data):
             return
+        if data.lost and not self._volumes.moving(task):
+            intact = (data.nodes | data.restored_nodes) - {copy.node_id for copy in data.lost}
+            if self._try(task, data, intact, "its data, or a restored backup of it, is there"):
+                return
         if self._try(task, data, data.nodes, "its data is there") or self._return_to_paused_node(task, data):
             return
         infos = [self._nodes.nodes[id] for id in sorted(data.nodes) if id in self._nodes.nodes]

@@ -44,7 +44,7 @@ def assign(
         missing = replace(missing, state=DataState.OTHER_COPY if here and here.used else DataState.EMPTY)
         missing = replace(missing, is_restored=bool(left) and all(e.restored_on == node.id for e in left))
     else:
-        missing = None
+        missing = _given_up(volumes, task, node, data)
     is_one_off, found_elsewhere = volumes.spec.one_off is not None, set[str]()
     for copy in left:
         present = draft.get(VolumeLocation, copy.id)
@@ -66,6 +66,15 @@ def assign(
         missing = _end_doubts(draft, volumes, task, node, data) or missing
     volumes.forget()
     return missing
+
+
+def _given_up(volumes: ServiceVolumes, task: Task, node: Node, data: SlotData) -> MissingData | None:
+    """Return the volume that `node` has lost, if the task was released from waiting for that node."""
+    before = task.missing_data
+    if before is None or before.state is not DataState.RELEASED or before.node_id != node.id:
+        return None
+    lost = (volumes.missing(copy, DataState.EMPTY) for copy in data.lost if copy.node_id == node.id)
+    return next((replace(each, is_lost=True) for each in lost), None)
 
 
 def _has_data_or_other_claims(location: VolumeLocation, volumes: ServiceVolumes) -> bool:

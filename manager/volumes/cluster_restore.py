@@ -79,7 +79,7 @@ def compare_report(
     """
     unheard = get_cluster(draft).unheard_nodes
     for name, volume in reported.items():
-        if not volume.used or volume.shared:
+        if not volume.used or volume.shared or volume.lost:
             continue
         known = draft.get(VolumeLocation, location_id(node.id, name))
         if known is not None and (node.id not in unheard or known.claims or known.unconfirmed):

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from covey.feature_level import EMPTIED_VOLUMES, VOLUME_LOCATIONS, cluster_level
+from covey.feature_level import EMPTIED_VOLUMES, LOST_VOLUMES, VOLUME_LOCATIONS, cluster_level
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
@@ -46,6 +46,8 @@ def write_inventory(
     if cluster_level(draft.all(Cluster)) < EMPTIED_VOLUMES.level:
         # `emptied_ns` cannot be stored yet, so every report that has it would look like a change.
         volumes = (replace(each, emptied_ns=0) for each in volumes)
+    if cluster_level(draft.all(Cluster)) < LOST_VOLUMES.level:
+        volumes = (replace(each, lost=False) for each in volumes)
     written = 0
     for count in _write_changes(
         draft, node, {v.name: v for v in volumes}, set(unreadable), truncated, now_ns
@@ -67,7 +69,9 @@ def _write_changes(
     """Write one volume after the other, and yield how many locations each has changed."""
     if get_cluster(draft).epoch > 1:
         yield from compare_report(draft, node, reported, {name for name, _ in mounted_volumes(draft, node)})
-        filled = unreadable.union(name for name, each in reported.items() if each.used or each.shared)
+        filled = unreadable.union(
+            name for name, each in reported.items() if (each.used or each.shared) and not each.lost
+        )
         note_returned(draft, node.id, filled)
         if not truncated:
             yield from mark_gone(draft, node, filled)
@@ -87,7 +91,9 @@ def _write_changes(
             yield 1 + _note_restore(draft, location.name, was_on=node.id, now_on="")
         elif location.reported:
             emptied_ns = now_ns if location.used and not location.move else location.emptied_ns
-            draft.put(replace(location, reported=False, used=False, lineage="", emptied_ns=emptied_ns))
+            draft.put(
+                replace(location, reported=False, used=False, lost=False, lineage="", emptied_ns=emptied_ns)
+            )
             yield 1
     for name, volume in reported.items():
         if name not in known:
@@ -101,7 +107,7 @@ def _write_changes(
 
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
     """Tell whether the report of a volume changes nothing in its stored location."""
-    same = (known.shared, known.restored_ns) == (volume.shared, volume.restored_ns)
+    same = (known.shared, known.restored_ns, known.lost) == (volume.shared, volume.restored_ns, volume.lost)
     return known.reported and same and known.used >= volume.used and not _was_emptied(known, volume)
 
 
@@ -123,6 +129,7 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         reported=True,
         used=volume.used or (known.used and not _was_emptied(known, volume)),
         shared=volume.shared,
+        lost=volume.lost,
         restored_ns=volume.restored_ns,
         superseded=known.superseded and not restored,
         left_by=() if restored else known.left_by,
@@ -185,11 +192,21 @@ def note_start(draft: Draft, task: Task) -> None:
 def _is_in_use(view: View, location: VolumeLocation) -> bool:
     """Tell whether a task that is meant to run mounts a copy, on a node that is not down."""
     node = view.get(Node, location.node_id)
-    if node is None or node.status.state is NodeState.DOWN:
+    if node is None or node.status.state is NodeState.DOWN or location.lost:
         return False
     return any(
         name == location.name and task.desired_state.wants_up for name, task in mounted_volumes(view, node)
     )
+
+
+def lost_volumes(view: View, task: Task) -> list[VolumeLocation]:
+    """List the volumes of a task whose files have vanished from its node."""
+    revision, node = view.get(Revision, task.revision_id), view.get(Node, task.node_id)
+    if revision is None or node is None:
+        return []
+    names = (volume_name(mount, revision.spec, task, node) for mount in local_mounts(revision.spec))
+    copies = (view.get(VolumeLocation, location_id(node.id, name)) for name in names)
+    return [each for each in copies if each is not None and each.lost]
 
 
 def mounted_volumes(view: View, node: Node) -> Iterator[tuple[str, Task]]:

@@ -56,6 +56,11 @@ class SlotData(NamedTuple):
         return _intersection(each) - self.nodes - {""}
 
     @property
+    def lost(self) -> list[VolumeLocation]:
+        """The copies whose files have vanished from their nodes."""
+        return [copy for copies in self.copies for copy in copies if copy.lost]
+
+    @property
     def moving(self) -> VolumeLocation | None:
         """A copy that is being moved, if there is one."""
         return next((copy for copies in self.copies for copy in copies if copy.move), None)

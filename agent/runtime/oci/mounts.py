@@ -13,15 +13,13 @@ import ctypes
 import errno
 import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from covey.io.cleanup import clean_up
-from covey.model.volumes import is_shared
 
 _CLONE_FS = 0x200
 _MNT_DETACH = 2
-_LINKS_MAX = 40  # in one path, as in the kernel
 _ESCAPED = re.compile(r"\\([0-7]{3})")
 BIND_RECURSIVE = 0x5000
 """The flags MS_BIND and MS_REC of mount(2)."""
@@ -116,33 +114,6 @@ def mount_table() -> Iterator[tuple[str, str]]:
     for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
         fields = line.split(" ")
         yield unescape(fields[4]), fields[-1]
-
-
-def mounted_types() -> Mapping[str, str]:
-    """Return the type of the file system at each mount point."""
-    found = dict[str, str]()
-    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
-        fields = line.split(" ")
-        found[unescape(fields[4])] = fields[-3]
-    return found
-
-
-def file_system_of(path: str, types: Mapping[str, str]) -> str:
-    """Return the type of the file system that a path is on, by `mounted_types`.
-
-    Links are followed, but not those on file servers: to read one may take for ever.
-    """
-    place, rest, links = Path("/"), list(Path(path).parts), 0
-
-    def kind() -> str:
-        return next((types[str(each)] for each in (place, *place.parents) if str(each) in types), "")
-
-    while rest:
-        place = Path(os.path.normpath(place / rest.pop(0)))
-        answers = kind() == "tmpfs" or not (is_shared(kind()) or kind() == "autofs")
-        if answers and links < _LINKS_MAX and place.is_symlink():
-            place, rest, links = place.parent, [*place.readlink().parts, *rest], links + 1
-    return kind()
 
 
 def mount_of(path: str) -> tuple[str, frozenset[str]]:

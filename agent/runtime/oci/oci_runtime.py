@@ -42,7 +42,7 @@ from .docker_socket import GatewaySockets
 from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_garbage
 from .host_info import HostInfo, probe_host
 from .io.attach_socket import attached
-from .io.bind_sources import BindSources
+from .io.bind_sources import BindSources, require_mounted
 from .io.conmon import conmon_argv, explain, launch, not_created, record_created, reopen_log, start_by_fifo
 from .io.container_exit import container_exit, open_process, outlives_conmon
 from .io.container_facts import read_facts, read_notes
@@ -53,6 +53,7 @@ from .io.layer_changes import layer_changes
 from .io.live_changes import freeze, set_limits, thaw
 from .io.log_rotation import rotate_logs
 from .io.programs import OciPrograms
+from .io.shutdown_order import ShutdownOrder
 from .io.trace_remover import TraceRemover
 from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
@@ -103,6 +104,7 @@ class OciRuntime:
         self._cgroup_parent = cgroup_parent
         self._volume_mounts = VolumeMounts(run_dir / "volumes")
         self._bind_sources = BindSources()
+        self._shutdown_order = ShutdownOrder(run_dir)
         self._memory_files = MemoryFiles(run_dir / "files")
         volumes = Volumes(self._volumes_dir)
         self.volumes = StoredVolumes(volumes, VolumeRecords(volumes, self._volumes_dir), self._volume_mounts)
@@ -136,7 +138,7 @@ class OciRuntime:
 
     async def open(self) -> None:
         """Make the directories, and take over the previous agent's containers."""
-        for folder in (self._containers_dir, self._runtime_root, self._volumes_dir):
+        for folder in (self._containers_dir, self._runtime_root):
             folder.mkdir(parents=True, exist_ok=True, mode=0o711)
         # A new conmon inherits our cgroup. It is moved only if ours is outside the node's.
         inside = any(cgroups.is_below(path, self._cgroup_parent) for path in cgroups.own_cgroups())
@@ -152,6 +154,7 @@ class OciRuntime:
         with logged_cleanup("the mounts of removed containers"):
             await asyncio.to_thread(self._volume_mounts.release_others, self._handles)
         await self.volumes.open()
+        await self._shutdown_order.update()
         self._log_keeper = asyncio.create_task(rotate_logs(self._running, reopen_log))
 
     async def _log_host(self) -> None:
@@ -195,10 +198,12 @@ class OciRuntime:
             return await self._create_with(container, bundle, kept)
 
     async def _create_with(self, container: Container, bundle: Bundle, kept: Bundle | None) -> int:
-        if not bundle.directory.exists():  # else it is refused below
+        if container.mounts and not bundle.directory.exists():  # one that exists is refused below
+            await asyncio.to_thread(require_mounted, container.mounts)
             await self._bind_sources.wait_answering(container.mounts)
             if volume_names(container.mounts):
                 container = await self.volumes.use(container)
+            await self._shutdown_order.update()
             await self._volume_mounts.mount(container)
         async with self._slots:
             record = await asyncio.to_thread(self._prepare, container, bundle, kept)

@@ -30,17 +30,26 @@ from uuid import uuid4
 
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import IMPORT, SetAside, SpacePolicy, VolumeRecord, check_receives
+from agent.runtime.node_volumes import (
+    IMPORT,
+    SetAside,
+    SpacePolicy,
+    VolumeLost,
+    VolumeRecord,
+    check_receives,
+    volume_names,
+)
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
+from covey.io.host_mounts import HostMounts, NotMounted
 from covey.io.process import ProcessTimeout, require_program, run
 from covey.io.waiting import cancel_and_wait, outlast
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
-from covey.model.volumes import mounted_type
+from covey.model.volumes import bound_directory, mounted_type
 
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
@@ -65,29 +74,54 @@ class StoredVolumes:
         self._busy = dict[str, str]()  # what is being done to a volume, by its name: "restored"
         self._deleting = set[asyncio.Task[None]]()
         self._making_room = asyncio.Lock()
+        self._unresumed: set[str] | None = None  # see `_resume`; None until the volumes could be listed
+        self._resuming = asyncio.Lock()
         self.changed = asyncio.Event()
         self.space_policy = SpacePolicy()
 
     async def open(self) -> None:
         """Complete what the previous agent had begun: restores now, and removals in the background."""
-        for name in await asyncio.to_thread(self._records.names):
-            try:
-                await self._resume_restore(name)
-            except (CoveyError, OSError) as error:
-                _log.warning(
-                    "volume %s: a restore that may have been interrupted is not completed: %s", name, error
-                )
-        for left in await asyncio.to_thread(self._records.leftovers):
-            self._delete(left)
-        await self._remove_expired()
+        try:
+            await self._resume()
+        except NotMounted as error:
+            _log.warning("the volumes wait for their disk: %s", error)
+        else:
+            await self._remove_expired()
 
-    async def _resume_restore(self, name: str) -> None:
+    async def _resume(self, *names: str) -> None:
+        """Do the work of `open` for these volumes, or for all that are mounted, unless it is done. Raises `NotMounted`.
+
+        A disk may come after the agent has started, so this precedes each use of a volume.
+        """
+        if self._unresumed is not None and self._unresumed.isdisjoint(names or self._unresumed):
+            return
+        async with self._resuming:
+            if self._unresumed is None:
+                await asyncio.to_thread(self._records.open)
+                for left in await asyncio.to_thread(self._records.leftovers):
+                    self._delete(left)
+                self._unresumed = set(await asyncio.to_thread(self._records.names))
+            host = HostMounts()
+            for name in sorted(self._unresumed.intersection(names or self._unresumed)):
+                try:
+                    await self._resume_restore(name, host)
+                except NotMounted:
+                    if names:
+                        raise
+                    continue
+                except (CoveyError, OSError) as error:
+                    _log.warning("volume %s: an interrupted restore may not be completed: %s", name, error)
+                self._unresumed.remove(name)
+
+    async def _resume_restore(self, name: str, host: HostMounts) -> None:
         """Complete the restore of a volume, if the previous agent was interrupted in one, and remove its stage."""
-        volume, directory = self._records.read(name), self._volumes.named(name)
+        volume, directory = await asyncio.to_thread(self._records.read, name, host), self._volumes.named(name)
         if volume is not None and volume.options and volume.restoring:
             try:
                 async with self._mounted(volume) as mounted:
                     await self._tidy(name, mounted, mounted / STAGE)
+            except NotMounted:
+                raise
             except CoveyError:
                 # Give the restore up. A later attempt would replace files that tasks have written meanwhile.
                 await self._change(partial(self._records.end_restore, name, completed=False))
@@ -102,12 +136,14 @@ class StoredVolumes:
     async def report(self) -> VolumeReport:
         """See `NodeVolumes.report`."""
         try:
+            await self._resume()
             return await asyncio.to_thread(self._records.report)
         except OSError as error:
             raise Unavailable(f"the volumes cannot be listed: {error}; check the disk of the node") from error
 
     async def use(self, container: Container) -> Container:
         """See `VolumeRecords.use`."""
+        await self._resume(*volume_names(container.mounts))
         return await self._change(partial(self._records.use, container))
 
     async def _change(self, work: Callable[[], T]) -> T:
@@ -148,6 +184,7 @@ class StoredVolumes:
     async def create(self, volume: VolumeRecord) -> VolumeRecord:
         """See `NodeVolumes.create`."""
         with _disk_errors(volume.name, "created"):
+            await self._resume(volume.name)
             return await self._change(partial(self._records.create, volume))
 
     def uses(self, name: str) -> int:
@@ -184,16 +221,17 @@ class StoredVolumes:
         self, name: str, what: str, read: Callable[[Path], AsyncGenerator[T, None]]
     ) -> AsyncGenerator[T, None]:
         """Yield what `read` makes of the volume's directory. `what` names the operation in errors: "backed up"."""
+        await self._resume(name)
         with self._as_busy(name, what):
+            with _disk_errors(name, what):
+                await self._change(partial(self._records.require_data, name))
             volume = await asyncio.to_thread(self._records.read, name)
             if volume is None:
                 raise NotFound(f"there is no volume {name} on this node")
             if not volume.options and await self._make_directory(name):
                 # The directory had vanished. The managers do not know that yet, and would take an empty archive for a
                 # backup of the data.
-                raise Unavailable(
-                    f"the files of volume {name} have vanished from the node's disk; restore a backup of it"
-                )
+                raise VolumeLost(name)
             try:
                 async with self._mounted(volume) as directory, aclosing(read(directory)) as pieces:
                     async for piece in pieces:
@@ -239,7 +277,7 @@ class StoredVolumes:
             fill = partial(self._unpack, volume, archive)
             warnings = await self._replace_files(volume, fill, uses, "move", is_backup=False)
             with _disk_errors(name, "labelled"):
-                await self._change(partial(self._records.set_labels, name, labels))
+                await self._change(partial(self._records.end_move, name, labels))
             return warnings
 
     async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
@@ -287,6 +325,7 @@ class StoredVolumes:
         the volume notes a restore; the target of a move gets no such note.
         """
         name = volume.name
+        await self._resume(name)
         async with self._mounted(volume) as directory:
             # The stage is on the volume's file system, so that the files can be renamed.
             stage = directory / STAGE if volume.options else self._aside.stage(name)
@@ -470,6 +509,8 @@ class StoredVolumes:
             await self._make_directory(volume.name)
             yield self._volumes.named(volume.name)
             return
+        if bound := bound_directory(volume.options):
+            await asyncio.to_thread(HostMounts().require, bound, wait_s=limits.volume_mount_timeout_s)
         mount = _mount_of(volume)
         # Volumes are mounted on behalf of containers, so make one up.
         user = Container(id=f"volume-{uuid4().hex}", layers=(), args=(), mounts=(mount,))

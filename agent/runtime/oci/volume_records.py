@@ -3,6 +3,12 @@
 Volumes of earlier releases have no such file, and thus no labels and no options. A volume is created and removed
 atomically, by renaming its directory. A directory whose name begins with a dot is a volume that is being created or
 deleted.
+
+A volume is *lost* if it has had data (`used_volumes.py`), and `NAME/data` is gone or is a bare mount point. No container
+gets it until the files are back, a restore is complete, or the data is given up. A directory that is merely empty is no
+loss: applications may delete their files.
+
+While a disk of fstab is missing, its volumes are not lost, and all access raises `NotMounted`.
 """
 
 # shell: notes when volumes were made, and gives directories that are renamed later random names
@@ -21,62 +27,86 @@ from uuid import uuid4
 import msgspec
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import VolumeRecord, is_named
+from agent.runtime.node_volumes import VolumeLost, VolumeRecord, is_named
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.files import sync_directory, write_atomic
+from covey.io.host_mounts import HostMounts, NotMounted, file_system_of, mounted_types
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.specs import Mount
 from covey.model.stacks import stack_of
-from covey.model.volumes import is_shared, is_volume_name, mounted_type
+from covey.model.volumes import bound_directory, is_in_memory, is_shared, is_volume_name, mounted_type
 
 from .bundle import Bundle
+from .io.bind_sources import require_mounted
 from .io.volume_files import STAGE
-from .mounts import file_system_of, mount_table, mounted_types
+from .mounts import mount_table
+from .used_volumes import UsedVolumes
 from .volumes import UNFILLED, Volumes
 
 _FILE = "volume.json"
+_LOST = "lost"  # beside a `data` that was only made for a restore
 _MARGIN_BYTES = 256 * 1024 * 1024  # the space that `has_room` keeps free
 _MARGIN_SHARE = 16  # on a small disk, it keeps only 1/16 of the disk free
 _log = logging.getLogger(__name__)
 
 
 class VolumeRecords:
-    """The records of one node. Safe to use from several threads. `changes` rises with each write or removal."""
+    """The records of one node. Safe to use from several threads. `changes` rises whenever a report would differ."""
 
     def __init__(self, volumes: Volumes, directory: Path) -> None:
         self._volumes = volumes
         self._directory = directory
+        self._used = UsedVolumes(directory.with_name("agent") / "volumes")
+        self._lost = set[str]()  # as last reported
         self._lock = threading.Lock()
         self._uses = Counter[str]()
         self._closed = set[str]()
         self._warned = set[str]()
         self.changes = 0
 
+    def open(self) -> None:
+        """Create the directory of the volumes."""
+        HostMounts().require(self._directory)
+        with suppress(FileExistsError):  # also a link to a disk that is gone
+            self._directory.mkdir(parents=True, mode=0o711)
+
     def names(self) -> Sequence[str]:
-        """The names of all volumes, sorted. Other directories, such as `lost+found`, are skipped."""
-        with os.scandir(self._directory) as entries:
-            return sorted(each.name for each in entries if is_volume_name(each.name) and each.is_dir())
+        """The names of all volumes, also lost ones, sorted. Other directories, such as `lost+found`, are skipped."""
+        HostMounts().require(self._directory)
+        names = self._used.names()
+        with suppress(FileNotFoundError), os.scandir(self._directory) as entries:
+            names.update(each.name for each in entries if is_volume_name(each.name) and each.is_dir())
+        return sorted(names)
 
     def list(self) -> Sequence[VolumeRecord]:
         """All volumes, ordered by name."""
-        return [found for name in self.names() if (found := self.read(name)) is not None]
+        host = HostMounts()
+
+        def read(name: str) -> VolumeRecord | None:
+            try:
+                return self.read(name, host)
+            except NotMounted:  # it has a disk of its own
+                return self._used.read(name) or VolumeRecord(name)
+
+        return [found for name in self.names() if (found := read(name)) is not None]
 
     def report(self) -> VolumeReport:
         """All volumes, as the managers are told of them. Raises `OSError` if they cannot be listed."""
-        types, most = mounted_types(), limits.volumes_reported_max
+        names = self.names()
+        host, types, most = HostMounts(), mounted_types(), limits.volumes_reported_max
         found, unreadable = list[tuple[bool, ReportedVolume]](), dict[str, str]()
-        for name in self.names():
+        for name in names:
             try:
                 with self._lock:  # so that no restore begins between reading the record and the files
-                    if (volume := self.read(name)) is not None:
-                        volume = self._note_vanished(name, volume)
-                        found.append((volume.anonymous, self._reported(name, volume, types)))
+                    if (volume := self.read(name, host)) is not None:
+                        found.append((volume.anonymous, self._examine(name, volume, host, types)))
             except (Unavailable, OSError) as error:
                 unreadable[name] = f"the managers keep what they knew of volume {name}: {error}"
-        problems = set(unreadable.values())
+        self._lost = {each.name for _, each in found if each.lost}
+        problems = {*unreadable.values(), *(str(VolumeLost(name)) for name in self._lost)}
         if truncated := len(found) + len(unreadable) > most:
             problems.add(
                 f"the managers know only {most} of this node's volumes; remove some: covey volume prune"
@@ -88,6 +118,62 @@ class VolumeRecords:
         self._warned = problems
         volumes = [each for _, each in found[: max(0, most - len(unreadable))]]
         return VolumeReport(tuple(sorted(volumes, key=lambda v: v.name)), tuple(unreadable)[:most], truncated)
+
+    def _examine(
+        self, name: str, volume: VolumeRecord, host: HostMounts, types: Mapping[str, str]
+    ) -> ReportedVolume:
+        """Describe a volume for the managers, and remember it if it has data."""
+        if self._is_lost(name, volume):
+            return ReportedVolume(name, True, False, volume.restored_ns, volume.emptied_ns, lost=True)
+        if (directory := bound_directory(volume.options)) and (missing := host.find_missing(directory)):
+            raise NotMounted(missing[1])
+        volume = self._note_vanished(name, volume)
+        reported = self._reported(name, volume, types)
+        if reported.used:
+            self._remember(name, volume, types)
+        return reported
+
+    def _remember(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> None:
+        if self._is_in_memory(name, volume, types):
+            self._used.forget(name)
+        else:
+            self._used.remember(name, replace(volume, is_mount=self._is_mount(name, types)))
+
+    def _is_mount(self, name: str, types: Mapping[str, str]) -> bool:
+        return os.path.realpath(self._volumes.named(name)) in types
+
+    def _is_in_memory(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> bool:
+        return is_in_memory(
+            mounted_type(volume.options) or file_system_of(str(self._volumes.named(name)), types)
+        )
+
+    def _is_lost(self, name: str, volume: VolumeRecord) -> bool:
+        """See the module's docstring. A volume with options has its files elsewhere."""
+        data = self._volumes.named(name)
+        if volume.options:
+            return False
+        if not data.parent.exists() or self._volumes.has_vanished(name):
+            is_known = self._used.read(name) is not None
+            return is_known or (bool(volume.used) and not self._is_in_memory(name, volume, mounted_types()))
+        if data.with_name(_LOST).exists():
+            if volume.restoring or not (data.exists() and any(data.iterdir())):
+                return True
+            data.with_name(_LOST).unlink()  # somebody has copied the files back
+        last = self._used.read(name)
+        is_unmounted = last is not None and last.is_mount and not self._is_mount(name, mounted_types())
+        return is_unmounted and not (data.exists() and any(data.iterdir()))
+
+    def require_data(self, name: str) -> None:
+        """Raise `VolumeLost` if a volume is lost."""
+        with self._lock:
+            if (volume := self.read(name)) is not None:
+                self._refuse_lost(name, volume)
+
+    def _refuse_lost(self, name: str, volume: VolumeRecord) -> None:
+        is_lost = self._is_lost(name, volume)
+        self.changes += is_lost != (name in self._lost)  # so that the managers are told at once
+        if is_lost:
+            raise VolumeLost(name)
 
     def _reported(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> ReportedVolume:
         """Describe a volume for the managers. `types` has the type of file system at each mount point."""
@@ -110,23 +196,31 @@ class VolumeRecords:
     def _note_vanished(self, name: str, volume: VolumeRecord) -> VolumeRecord:
         """If the data directory of a volume has vanished, record that it is empty now. Returns the current record.
 
-        Each loss is recorded once. Call this before anything that creates the directory again, or the loss goes
-        unnoticed. Volumes that are not `used` are checked too: a volume that was moved here has data, but is not marked
-        as used.
+        This gives up the data of a lost volume. Call this before anything that creates the directory again.
         """
-        if volume.options or not self._volumes.has_vanished(name):
+        if volume.options or not (self._volumes.has_vanished(name) or self._is_lost(name, volume)):
             return volume
         emptied = replace(volume, used=False, emptied_ns=max(time.time_ns(), volume.emptied_ns + 1))
         self._write(self._directory_of(name), emptied)
         (self._directory_of(name) / UNFILLED).touch()
+        (self._directory_of(name) / _LOST).unlink(missing_ok=True)
+        self._used.forget(name)
         _log.warning("volume %s is empty now: %s has vanished", name, self._volumes.named(name))
         return emptied
 
     def make_directory(self, name: str) -> bool:
-        """Create the data directory of a volume without options, if it is missing. Returns whether it had vanished."""
+        """Create the data directory of a volume without options, if it is missing. Returns whether it had vanished.
+
+        A lost volume stays lost, because the restore that needs the directory may fail.
+        """
         with self._lock:
             volume, data = self.read(name), self._volumes.named(name)
-            vanished = volume is not None and self._note_vanished(name, volume) != volume
+            if volume is not None and self._is_lost(name, volume):
+                self._write(data.parent, volume)
+                write_atomic(data.with_name(_LOST), b"")
+                vanished = True
+            else:
+                vanished = volume is not None and self._note_vanished(name, volume) != volume
             data.mkdir(exist_ok=True)
             data.with_name(UNFILLED).unlink(missing_ok=True)
             return vanished
@@ -151,17 +245,22 @@ class VolumeRecords:
                     volume = replace(
                         volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
                     )
+                    (self._directory_of(name) / _LOST).unlink(missing_ok=True)
+                    self._remember(name, volume, mounted_types())
                 self._write(self._directory_of(name), replace(volume, restoring=False))
 
-    def set_labels(self, name: str, labels: Mapping[str, str]) -> None:
-        """Replace the labels of a volume."""
+    def end_move(self, name: str, labels: Mapping[str, str]) -> None:
+        """Note that a volume has received the files of another node, and give it their labels."""
         with self._lock:
-            if (volume := self.read(name)) is not None and volume.labels != labels:
-                self._write(self._directory_of(name), replace(volume, labels=dict(labels)))
+            if (volume := self.read(name)) is not None:
+                moved = replace(volume, labels=dict(labels))
+                if moved != volume:
+                    self._write(self._directory_of(name), moved)
+                self._remember(name, moved, mounted_types())
 
     def free_bytes(self) -> int:
         """The space that is left for volumes without options."""
-        return shutil.disk_usage(self._directory).free
+        return shutil.disk_usage(self._directory if self._directory.exists() else self._directory.parent).free
 
     def used_percent(self) -> int:
         """How full the disk of the volumes is, computed as for the disk of the images."""
@@ -173,14 +272,17 @@ class VolumeRecords:
         disk = shutil.disk_usage(self._directory)
         return not disk.total or disk.free - size >= min(_MARGIN_BYTES, disk.total // _MARGIN_SHARE)
 
-    def read(self, name: str) -> VolumeRecord | None:
-        """The record of a volume; None if there is no such volume."""
+    def read(self, name: str, host: HostMounts | None = None) -> VolumeRecord | None:
+        """The record of a volume; None if there is no such volume. Pass `host` to read many."""
+        (host or HostMounts()).require(self._volumes.named(name), below=True)
         directory = self._directory_of(name)
         try:
             return msgspec.json.decode((directory / _FILE).read_bytes(), type=VolumeRecord)
         except msgspec.DecodeError as error:
             raise Unavailable(f"{directory / _FILE} is damaged ({error}); correct or delete it") from error
         except FileNotFoundError:
+            if not (directory / "data").exists() and (last := self._used.read(name)) is not None:
+                return last
             with suppress(FileNotFoundError):
                 return VolumeRecord(name, created_ns=directory.stat().st_mtime_ns)
         return None
@@ -200,14 +302,23 @@ class VolumeRecords:
     def use(self, container: Container) -> Container:
         """Create the volumes that a container needs; returns it with their options.
 
-        Options of the container's own replace those that the volume had. Raises `Unavailable` for an error of the disk.
+        Options of the container's own replace those that the volume had. Raises `Unavailable` for an error of the disk,
+        and `NotMounted` or `VolumeLost` before any volume is changed.
         """
         try:
             with self._lock:
+                for each in filter(is_named, container.mounts):
+                    self._check_mount(each, starts_empty=container.starts_empty)
                 mounts = tuple(self._use_mount(each) if is_named(each) else each for each in container.mounts)
         except OSError as error:
             raise Unavailable(f"a volume cannot be created: {error}; check the disk of the node") from error
         return replace(container, mounts=mounts)
+
+    def _check_mount(self, mount: Mount, *, starts_empty: bool) -> None:
+        if (found := self.read(mount.source)) is not None and not mount.volume_options:
+            require_mounted([replace(mount, volume_options=found.options)])
+            if not starts_empty:
+                self._refuse_lost(mount.source, found)
 
     def _use_mount(self, mount: Mount) -> Mount:
         """Record that a container gets a volume, and create the volume if needed. Returns the mount with its options."""
@@ -218,7 +329,11 @@ class VolumeRecords:
         found = self.read(name)
         if found is None:
             # `Volumes.fill` creates `data` later, so that the files from the image appear there atomically.
-            self._make(VolumeRecord(name, mount.labels, options, used=not mount.read_only), with_data=False)
+            made = self._make(
+                VolumeRecord(name, mount.labels, options, used=not mount.read_only), with_data=False
+            )
+            if made.used:
+                self._remember(name, made, mounted_types())
             return mount
         if stack_of(mount.labels) and (
             project := found.labels.get(OWNER_LABEL)
@@ -226,8 +341,10 @@ class VolumeRecords:
             raise InvalidArgument(owned_volume_text(name, project))
         found = self._note_vanished(name, found)
         now = replace(found, options=options or found.options, used=found.used if mount.read_only else True)
-        if now != found:
+        if now != found or not self._directory_of(name).exists():
             self._write(self._directory_of(name), now)
+            if now.used:
+                self._remember(name, now, mounted_types())
         return replace(mount, volume_options=now.options)
 
     def uses(self, name: str) -> int:
@@ -270,6 +387,8 @@ class VolumeRecords:
             raise FailedPrecondition(f"something is mounted at {below[0]}; unmount it first")
         hidden = self._directory / f".removed-{uuid4().hex}"
         with self._lock:  # or a report could take it for a volume whose directory has vanished
+            directory.mkdir(mode=0o711, parents=True, exist_ok=True)  # that of a lost volume may be gone
+            self._used.forget(name)
             directory.rename(hidden)
         self.changes += 1
         sync_directory(self._directory)
@@ -277,7 +396,7 @@ class VolumeRecords:
 
     def leftovers(self) -> Sequence[Path]:
         """The directories of volumes that were being made or deleted when the agent ended."""
-        return [each for each in self._directory.iterdir() if each.name.startswith(".")]
+        return [*self._directory.glob(".new-*"), *self._directory.glob(".removed-*")]
 
     def _directory_of(self, name: str) -> Path:
         return self._volumes.named(name).parent
@@ -285,7 +404,7 @@ class VolumeRecords:
     def _make(self, volume: VolumeRecord, *, with_data: bool) -> VolumeRecord:
         made = replace(volume, created_ns=time.time_ns())
         fresh = self._directory / f".new-{uuid4().hex}"
-        fresh.mkdir(mode=0o711)
+        fresh.mkdir(mode=0o711, parents=True)
         if with_data:
             (fresh / "data").mkdir()
             (fresh / "data").chmod(0o755)
@@ -297,6 +416,7 @@ class VolumeRecords:
         return made
 
     def _write(self, directory: Path, volume: VolumeRecord) -> None:
+        directory.mkdir(mode=0o711, parents=True, exist_ok=True)  # that of a lost volume may be gone
         # The file must keep the private mode that `write_atomic` gives it, because options may have passwords.
         write_atomic(directory / _FILE, msgspec.json.encode(volume))
         self.changes += 1

@@ -15,6 +15,7 @@ from agent.health.health_checks import Probe, ProbeFinished
 from agent.images.images import Images, LocalImage
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.network.networks import Networks, Sandbox
+from agent.runtime.node_volumes import VolumeLost
 from agent.runtime.runtime import CommandNotStarted, ExecResult, Exit, Runtime
 from agent.tasks.container_files import hosts_file, own_addresses
 from agent.tasks.events import (
@@ -53,6 +54,7 @@ from covey.errors import (
     Refused,
     Unavailable,
 )
+from covey.io.host_mounts import NotMounted
 from covey.io.logs import RepeatFilter
 from covey.model.one_offs import NO_COMMAND
 from covey.model.reasons import TaskReason
@@ -144,7 +146,7 @@ class ActionRunner:
         if failure is None:
             self.stats.succeeded[kind].add(time.monotonic() - begun_s)
         else:
-            self.stats.failed[kind] += 1
+            self.stats.failed[kind] += failure.kind is not FailureKind.BLOCKED
             line = f"task {action.task_id}: could not {kind}: {failure.text}"
             if self._failures.is_new(line):
                 log.info("%s", line)
@@ -398,6 +400,12 @@ def _to_failure(error: Exception, kind: ActionKind) -> ActionFailure:
         return ActionFailure(FailureKind.NOT_ATTEMPTED, text)  # however long it takes until a manager answers
     if kind is ActionKind.FETCH and isinstance(error, PermissionDenied):
         return ActionFailure(FailureKind.TRANSIENT, text)  # usually because the task is to stop
+    if isinstance(error, NotMounted):
+        return ActionFailure(FailureKind.BLOCKED, f"waits for a disk: {text}", reason=TaskReason.AWAITS_MOUNT)
+    if isinstance(error, VolumeLost):
+        return ActionFailure(
+            FailureKind.BLOCKED, f"waits for its data: {text}", reason=TaskReason.VOLUME_LOST
+        )
     if isinstance(error, CommandNotStarted):
         reason = (
             TaskReason.COMMAND_NOT_FOUND if error.code == NO_COMMAND else TaskReason.COMMAND_NOT_EXECUTABLE

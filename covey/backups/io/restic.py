@@ -27,6 +27,7 @@ from msgspec import Struct
 from covey import limits
 from covey.backups.destination import Repository, sftp_server
 from covey.errors import Conflict, Corrupt, CoveyError, NotFound, Unauthenticated, Unavailable
+from covey.io.host_mounts import HostMounts
 from covey.io.linux import is_linux
 from covey.io.piped_process import PipedProcess
 from covey.io.process import find_program, require_program
@@ -235,6 +236,9 @@ class Restic:
     @asynccontextmanager
     async def _started(self, argv: Sequence[str], new_password: str = "") -> AsyncIterator[PipedProcess]:
         repository = self._repository
+        if is_linux() and (path := repository.address.removeprefix("local:")).startswith("/"):
+            # On a bare mount point, a new repository would be begun, and the mount would hide it later.
+            await asyncio.to_thread(HostMounts().require, path, wait_s=limits.volume_mount_timeout_s)
         with ExitStack() as files:
             options = ["--no-cache", *_storage_options(repository, files, is_init=argv[0] == "init")]
             if new_password:

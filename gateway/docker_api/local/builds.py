@@ -20,6 +20,7 @@ from covey import limits
 from covey.client.cluster_images import ClusterImages
 from covey.errors import FailedPrecondition
 from covey.io import call_errors
+from covey.io.host_mounts import HostMounts
 from covey.io.process import find_program
 from covey.io.syscalls import memfd_create
 from covey.wire import audit_lines
@@ -98,6 +99,7 @@ async def _read_job(request: LocalRequest) -> BuildJob:
 @asynccontextmanager
 async def _received(request: LocalRequest, folders: BuildFolders) -> AsyncIterator[IO[bytes]]:
     """Give the whole context, in a file without a name. Clients stop sending when the answer begins."""
+    await asyncio.to_thread(HostMounts().require, folders.root, below=True)
     folders.root.mkdir(mode=0o700, exist_ok=True)
     folders.check_room()
     with tempfile.TemporaryFile(dir=folders.root) as file:

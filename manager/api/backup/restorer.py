@@ -15,7 +15,7 @@ from covey.derived.serving import is_healthy
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
-from covey.model.missing_data import awaited_data
+from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Service, Task, VolumeLocation, location_id
 from covey.model.quantity import duration_text
@@ -193,7 +193,11 @@ class Restorer:
         names, warnings = {each.name for each in plan.volumes}, list(plan.warnings)
         # If tasks still use a volume after the wait, the node refuses to write it, and names them.
         while (
-            any(name in names for name, _ in mounted_volumes(self._store, plan.node)) and await poll.again()
+            any(
+                name in names and not awaits_lost_data(task)
+                for name, task in mounted_volumes(self._store, plan.node)
+            )
+            and await poll.again()
         ):
             pass
         if self._failed_loads:

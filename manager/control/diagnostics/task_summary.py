@@ -7,7 +7,7 @@ from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.quantity import counted
-from covey.model.reasons import pending_check
+from covey.model.reasons import TaskReason, pending_check
 from covey.model.states import Availability, HealthState, NodeState, RestartCondition, SilenceState, TaskState
 from manager.store.view import View
 
@@ -58,6 +58,8 @@ def _current_state(view: View, service: Service, task: Task) -> str:
         return _stopping(view, task, where)
     if awaited_data(task) and status.err:
         return status.err
+    if status.reason in (TaskReason.AWAITS_MOUNT, TaskReason.VOLUME_LOST):
+        return f"is on {where}, and {status.err}"
     if task.silence is SilenceState.REPLACEABLE:
         return f"gets no traffic, as its node {where} is down; it goes on if that is back before the task is replaced"
     if status.state < S.ASSIGNED:

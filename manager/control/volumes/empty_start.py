@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.model.missing_data import awaited_data
+from covey.model.missing_data import awaited_data, gave_up_lost_data
 from covey.model.objects import Node, Service, Task
 from covey.model.states import DataState, TaskState
 from covey.model.volume_doubts import is_gone
@@ -48,7 +48,8 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
         raise FailedPrecondition(_nothing_waits(service, slot, has_tasks=bool(tasks)))
     for task in changed:
         draft.put(task)
-    start_service(draft, service.id)
+    if service.stopped or not any(map(gave_up_lost_data, changed)):  # that much is allowed for one-off tasks
+        start_service(draft, service.id)
     return sorted(changed, key=lambda task: task.slot)
 
 
@@ -77,7 +78,8 @@ def _refuse_doubt(view: View, service: Service, task: Task) -> None:
 def _release_stopped(view: View, service: Service, tasks: Sequence[Task]) -> list[Task]:
     """Return, marked as released, the last task of each slot of a stopped service that would wait for its data.
 
-    A slot would wait if no node with its data can take its task. The slot's next task inherits the mark.
+    A slot would wait if no node with its data can take its task, or if the files have vanished. The slot's next task
+    inherits the mark.
     """
     group = read_group(view, (service.id, service.revision_id))
     if group is None or group.volumes is None:
@@ -94,6 +96,9 @@ def _release_stopped(view: View, service: Service, tasks: Sequence[Task]) -> lis
         ):
             missing = group.volumes.missing(data.copies[0][0], DataState.RELEASED)
             marked.append(replace(task, missing_data=missing))
+        elif data.lost and not (data.moving or data.restored_nodes):
+            missing = group.volumes.missing(data.lost[0], DataState.RELEASED)
+            marked.append(replace(task, missing_data=replace(missing, is_lost=True)))
     return marked
 
 

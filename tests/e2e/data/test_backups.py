@@ -107,10 +107,29 @@ def test_the_last_backup_before_a_restore_stays_and_vanished_files_push_out_none
     assert listed() == [last, *after]
     assert "last before a restore" in dev.covey("backup", "ls", "app")
     shutil.rmtree(files(dev, "w1"))
-    dev.covey("service", "start", "app")
-    dev.until("the problem", lambda: "have vanished from node w1" in dev.covey("cluster", "status"))
+    assert "have vanished from node w1" in dev.refused("service", "start", "app")
+    dev.covey("service", "start", "--empty", "app")
+    dev.until("the problem", lambda: "so its tasks start empty" in dev.covey("cluster", "status"))
     assert set(listed()) == {last, *after}
     assert save("").partition(":")[0] != last.partition(":")[0]
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("is_dump", [False, True])
+def test_a_restore_ends_the_wait_for_files_that_have_vanished(
+    dev: DevCluster, root: Path, is_dump: bool
+) -> None:
+    dump, load = ("--backup-command", "cat /data/rows"), ("--command", "cat > /data/rows")
+    dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, *dump * is_dump, dev.tools)
+    (files(dev, "w1") / "rows").write_text("1 2 3")
+    name = dev.covey("backup", "run", "app").partition(":")[0]
+    dev.covey("service", "stop", "app")
+    shutil.rmtree(files(dev, "w1").parent)
+    assert "have vanished from node w1" in dev.refused("service", "start", "app")
+    dev.covey("backup", "restore", "app", *load * is_dump)
+    dev.until("the task", lambda: dev.running("app"))
+    assert dev.covey("exec", "app", "cat", "/data/rows") == "1 2 3"
+    assert dev.covey("backup", "run", "app").startswith(f"{name}:"), "its series goes on"
 
 
 @pytest.mark.campaign

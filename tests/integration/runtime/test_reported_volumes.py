@@ -3,18 +3,18 @@
 import asyncio
 import json
 import os
-import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
 from agent.runtime.node_volumes import NodeVolumes, VolumeRecord
-from agent.runtime.oci import mounts, stored_volumes, volume_records
+from agent.runtime.oci import stored_volumes, volume_records
 from agent.runtime.oci.io.volume_program import work_on_files
 from agent.runtime.runtime import Runtime
 from covey import limits
 from covey.errors import CoveyError, Unavailable
+from covey.io.host_mounts import mounted_types
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
@@ -23,7 +23,7 @@ from devcluster.images.oci_layout import LayerEntry
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.agents.container_bed import ContainerBed
 
-from .test_stored_volumes import DATA, END, TMPFS, backed_up, member, pieces
+from .test_stored_volumes import DATA, END, TMPFS, member, pieces
 
 pytestmark = pytest.mark.root
 ARCHIVE = member("restored", b"x") + END
@@ -115,7 +115,7 @@ def test_a_bound_directory_is_shared_if_its_file_system_is(
     (top / "disk/file").touch()
     (top / "link").symlink_to("server/x")
     (top / "server/x").symlink_to(top / "disk")  # only the server could tell
-    assert mounts.mounted_types()["/proc"] == "proc"
+    assert mounted_types()["/proc"] == "proc"
     types = {"/": "ext4", f"{top}/server": "nfs4", f"{top}/on demand": "autofs"}
     monkeypatch.setattr(volume_records, "mounted_types", lambda: types)
 
@@ -147,6 +147,7 @@ def test_what_cannot_be_told_is_not_reported_as_gone(
         monkeypatch.setattr(limits, "volumes_reported_max", 2)
         assert await bed.runtime.volumes.report() == VolumeReport((ReportedVolume("named"),), ("data",), True)
         place.parents[1].rename(bed.directory / "away")
+        place.parents[1].touch()
         with pytest.raises(Unavailable, match="cannot be listed"):
             await bed.runtime.volumes.report()
         await bed.runtime.close()
@@ -188,41 +189,6 @@ def test_a_restore_counts_after_a_crash_if_its_files_were_exchanged(
         await bed.runtime.close()
 
     crashed = False
-    asyncio.run(main())
-
-
-@pytest.mark.parametrize("first", ["report", "boot", "container", "backup", "restore"])
-def test_a_directory_that_has_vanished_is_told_once_whatever_comes_first(
-    bed: ContainerBed, first: str
-) -> None:
-    async def run_container() -> None:
-        await bed.runtime.create(bed.container("c", "true", mounts=DATA))
-        await bed.runtime.remove("c")
-
-    async def main() -> None:
-        await bed.runtime.open()
-        emptied_ns = 0
-        for _ in range(2):
-            await run_container()
-            shutil.rmtree(bed.runtime.volumes.mountpoint(VolumeRecord("data")))
-            if first == "boot":
-                await bed.restart()
-            elif first == "container":
-                await run_container()
-            elif first == "backup":
-                with pytest.raises(Unavailable, match="have vanished"):
-                    await backed_up(bed.runtime.volumes, "data")
-            elif first == "restore":
-                await bed.runtime.volumes.restore("data", pieces(ARCHIVE), None)
-            found = await reported(bed.runtime.volumes)
-            assert found.emptied_ns > emptied_ns
-            assert found.used == (first in ("container", "restore"))
-            emptied_ns = found.emptied_ns
-            await bed.restart()
-            await run_container()
-            assert (await reported(bed.runtime.volumes)).emptied_ns == emptied_ns
-        await bed.runtime.close()
-
     asyncio.run(main())
 
 

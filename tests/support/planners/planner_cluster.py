@@ -16,6 +16,7 @@ from covey.feature_level import FEATURE_LEVEL, VOLUME_LOCATIONS
 from covey.ids import new_id
 from covey.model.assignments import ReportedVolume
 from covey.model.lingering import desired_on_node
+from covey.model.missing_data import gave_up_lost_data
 from covey.model.objects import (
     Cluster,
     Network,
@@ -42,7 +43,7 @@ from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
 from manager.store.view import BY_SERVICE
-from manager.volumes.inventory import note_start, write_inventory
+from manager.volumes.inventory import lost_volumes, note_start, write_inventory
 
 START_STATES = (
     TaskState.ASSIGNED,
@@ -316,6 +317,8 @@ class PlannerCluster:
                 return TaskState.SHUTDOWN
             if state is TaskState.PREPARING and owner.status.state < TaskState.RUNNING:
                 return None
+        if state is TaskState.PREPARING and lost_volumes(self.tables, task) and not gave_up_lost_data(task):
+            return None
         if (end := self.fails(task)) is not None:
             return end
         if state < TaskState.RUNNING and state < task.desired_state:

@@ -1,4 +1,4 @@
-"""Checks that the sources of bind mounts respond, before a container's start takes one of the node's limited slots.
+"""Checks that the sources of bind mounts are mounted and respond, before a start takes one of the node's limited slots.
 
 A directory of a file server that is gone blocks whoever looks at it, and a thread cannot be killed. So each source is
 looked at in a thread of its own, which is left behind. While that waits, no other one is started for the same source.
@@ -12,8 +12,24 @@ from threading import Thread
 
 from covey import limits
 from covey.errors import Unavailable
+from covey.io.host_mounts import HostMounts
 from covey.model.specs import Mount
 from covey.model.states import MountKind
+from covey.model.volumes import bound_directory
+
+
+def require_mounted(mounts: Iterable[Mount]) -> None:
+    """Raise `NotMounted` if a directory of the host that these mounts bind lacks a disk of fstab. It blocks.
+
+    Disks within the directory count if the bind would include them now, but not if they are mounted later.
+    """
+    host = HostMounts()
+    for mount in mounts:
+        if mount.kind is MountKind.BIND:
+            is_private = mount.propagation in ("", "private", "rprivate")
+            host.require(mount.source, below=is_private and not mount.not_recursive)
+        elif directory := bound_directory(mount.volume_options):
+            host.require(directory, below="rbind" in mount.volume_options.get("o", "").split(","))
 
 
 class BindSources:

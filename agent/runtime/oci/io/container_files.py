@@ -17,6 +17,7 @@ import msgspec
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.mounts import BIND_RECURSIVE, link_layers, mount, mount_layers, mount_overlay, unmount
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.host_mounts import HostMounts
 from covey.io.rooted_paths import open_below
 
 from .container_facts import StoredSpecification, read_specification
@@ -71,6 +72,7 @@ def files_of_ended(bundle: Bundle) -> Iterator[int]:
             f"container {bundle.id} has ended, and an older release of Covey made it, which did not note its layers; "
             "copy from a task that runs"
         ) from None
+    _require_disks(spec := read_specification(bundle))
     try:
         _leave_host_mounts()
         mount_layers([str(bundle.upper), *layers], bundle.layers, bundle.rootfs)
@@ -80,7 +82,7 @@ def files_of_ended(bundle: Bundle) -> Iterator[int]:
             f"the files of ended container {bundle.id} cannot be read: {error}; its image may have been removed"
         ) from error
     try:
-        _mount_sources(read_specification(bundle), root)
+        _mount_sources(spec, root)
         yield root
     finally:
         os.close(root)
@@ -91,6 +93,7 @@ def files_of_kept(
     files: Bundle, layers: Sequence[str], spec: StoredSpecification, *, writable: bool
 ) -> Iterator[int]:
     """Open the root directory of a one-off task that has no container now. The thread must end after the block."""
+    _require_disks(spec)
     # What only this thread needs is in a tmpfs, so several can read at once.
     own = Bundle(files.rootfs)
     try:
@@ -116,6 +119,14 @@ def files_of_kept(
     finally:
         os.close(root)
         unmount(own.rootfs)
+
+
+def _require_disks(spec: StoredSpecification) -> None:
+    """Raise `NotMounted` if files would be copied from or to a bare mount point."""
+    host = HostMounts()
+    for each in spec.mounts:
+        if each.type == "bind":
+            host.require(each.source)
 
 
 def _leave_host_mounts() -> None:

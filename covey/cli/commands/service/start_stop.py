@@ -52,7 +52,7 @@ def stop(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> No
     "--empty",
     is_flag=True,
     help="Start the tasks that wait for the node of their volume on another node, without their data. SERVICE.SLOT "
-    "chooses one task. The data stays on its node.",
+    "chooses one task. The data stays on its node. A task whose volume has vanished gets an empty one.",
 )
 @_quiet
 @detach
@@ -70,20 +70,21 @@ def start(host: Host, services: tuple[str, ...], empty: bool, quiet: bool, detac
     )
 
 
-async def _start_empty(cluster: ClusterClient, target: str, *, detach: bool) -> WaitTarget:
+async def _start_empty(cluster: ClusterClient, target: str, *, detach: bool) -> WaitTarget | None:
     name, dot, slot = target.partition(".")
     if dot and not (slot.isascii() and slot.isdecimal() and len(slot) < 19):
         raise InvalidArgument(f"{target!r} is neither a service nor SERVICE.SLOT, such as db or db.2")
-    service = (await cluster.get_service(name)).service
+    detail = await cluster.get_service(name)
+    service, is_one_off = detail.service, detail.revision.spec.one_off is not None
     released = await cluster.start_service_empty(service.id, int(slot) if dot else None)
-    if detach:  # else the wait says so, once the tasks have their nodes
+    if detach or is_one_off:  # else the wait says so, once the tasks have their nodes
         print_notes(
             f"{service.name}.{task.slot} no longer waits for volume {missing.volume}: "
-            + earlier_data_text(missing.volume, missing.node_name)
+            + ("it starts empty" if missing.is_lost else earlier_data_text(missing.volume, missing.node_name))
             for task in released
             if (missing := task.missing_data) is not None
         )
-    return WaitTarget(service.id, service.name)
+    return None if is_one_off else WaitTarget(service.id, service.name)
 
 
 @click.command(epilog=example("covey service restart web"))

@@ -1,0 +1,68 @@
+"""A volume that is gone from its node, although nobody has removed it through Covey."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from devcluster import nodes
+from tests.support.clusters.dev_cluster import DevCluster
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600), pytest.mark.usefixtures("quick_commands")]
+ON_W1 = ("--constraint", "node.hostname==w1")
+
+
+def until_waiting(dev: DevCluster, name: str) -> None:
+    dev.until(
+        f"{name} to wait", lambda: "have vanished from node w1" in dev.covey("service", "why", name), 120
+    )
+
+
+def test_its_task_waits_until_it_is_started_empty(dev: DevCluster) -> None:
+    dev.create("db", "--mount=source=gone,target=/data", *ON_W1, dev.tools)
+    shutil.rmtree(dev.paths.state("w1") / "volumes/gone")
+    dev.covey("service", "restart", "--detach", "db")
+    until_waiting(dev, "db")
+    assert not (dev.paths.state("w1") / "volumes/gone").exists()
+    dev.covey("service", "start", "--empty", "db")
+    assert (dev.paths.state("w1") / "volumes/gone/data").exists()
+
+
+@pytest.mark.campaign
+def test_each_way_ends_the_wait_after_a_boot_without_the_volumes(dev: DevCluster, tmp_path: Path) -> None:
+    flags = {
+        "back": (),
+        "restored": (),
+        "removed": (),
+        "each": ("--mode=global",),
+        "cache": ("--data-wait=3s",),
+    }
+    for name, own in flags.items():
+        dev.create(name, f"--mount=source={name},target=/data", *ON_W1, *own, dev.tools)
+    dev.covey(
+        "run",
+        "-d",
+        "--name=single",
+        "--restart=always",
+        "--mount=source=single,target=/data",
+        *ON_W1,
+        dev.tools,
+    )
+    top, archive = dev.paths.state("w1") / "volumes", str(tmp_path / "archive")
+    for name in (*flags, "single"):
+        (top / name / "data/rows").touch()
+    dev.covey("volume", "backup", "-o", archive, "restored")
+    nodes.power_loss(dev.paths, "w1")
+    away = top.rename(top.with_name("away"))
+    dev.power_on()
+    for name in ("back", "restored", "removed", "each", "single"):
+        until_waiting(dev, name)
+    assert "so new tasks wait for them" in dev.covey("cluster", "status")
+    assert "have vanished" in dev.refused("volume", "backup", "-o", f"{archive}2", "back")
+    (away / "back").rename(top / "back")
+    dev.covey("volume", "restore", "restored", archive)
+    dev.covey("volume", "rm", "--force", "--node", "w1", "removed")
+    dev.covey("service", "start", "--empty", "each", "single")
+    for name in (*flags, "single"):
+        dev.until(f"{name} to run", lambda name=name: "runs on w1" in dev.covey("service", "why", name))
+        assert dev.covey("exec", name, "ls", "/data").split() == ["rows"] * (name in ("back", "restored"))

@@ -1,0 +1,212 @@
+"""Containers and volumes whose disk is not mounted, or whose files have vanished. The fstab is the test's own."""
+
+import asyncio
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from agent.disk_watcher import DiskWatcher
+from agent.runtime.node_volumes import VolumeLost, VolumeRecord
+from agent.runtime.oci.mounts import BIND_RECURSIVE, mount, unmount
+from covey.errors import InvalidArgument
+from covey.io import host_mounts
+from covey.io.host_mounts import HostMounts, NotMounted
+from covey.io.state_disks import OF_AGENT, missing_disk
+from covey.model.assignments import ReportedVolume
+from covey.model.specs import Mount
+from covey.model.states import MountKind
+from devcluster.mounts import unmount_under
+from tests.support.agents.container_bed import ContainerBed
+
+from .test_reported_volumes import ARCHIVE, bound, reported
+from .test_stored_volumes import DATA, backed_up, pieces
+
+pytestmark = pytest.mark.root
+
+
+@pytest.fixture(autouse=True)
+def fstab(bed: ContainerBed, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    monkeypatch.setattr(host_mounts, "FSTAB", bed.directory / "fstab")
+    yield bed.directory / "fstab"
+    unmount_under(bed.directory / "mnt")
+    unmount_under(files(bed).parents[1])
+
+
+def list_in(fstab: Path, point: Path) -> None:
+    fstab.write_text(f"/dev/x {point} ext4 nofail")
+
+
+def files(bed: ContainerBed) -> Path:
+    return bed.runtime.volumes.mountpoint(VolumeRecord("data"))
+
+
+async def give(bed: ContainerBed, *mounts: Mount, **settings: Any) -> None:
+    await bed.runtime.create(bed.container("c", "true", mounts=mounts, **settings))
+    await bed.runtime.remove("c")
+
+
+def test_binds_wait_for_their_disk_and_write_nothing_to_its_mount_point(
+    bed: ContainerBed, fstab: Path
+) -> None:
+    (point := bed.directory / "mnt/disk").mkdir(parents=True)
+    list_in(fstab, point)
+    parent, made = Mount(MountKind.BIND, str(point.parent), "/a"), (f"{point}/new",)
+    waiting = (
+        parent,
+        Mount(MountKind.BIND, made[0], "/b"),
+        Mount(MountKind.VOLUME, "", "/c", volume_options=bound(point)),
+        *DATA,
+    )
+
+    async def main() -> None:
+        await bed.runtime.open()
+        volumes = bed.runtime.volumes
+        await volumes.create(VolumeRecord("data", options=bound(point)))
+        for each in waiting:
+            with pytest.raises(NotMounted, match="line 1"):
+                await give(bed, each, made_sources=made)
+        for operation in (backed_up(volumes, "data"), volumes.restore("data", pieces(ARCHIVE), None)):
+            with pytest.raises(NotMounted):
+                await operation
+        assert ((await volumes.report()).unreadable, list(point.iterdir())) == (("data",), [])
+        await give(bed, replace(parent, not_recursive=True))
+        mount("tmpfs", point, "tmpfs")
+        await give(bed, *waiting, made_sources=made)
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_a_bind_of_fstab_needs_the_disk_of_its_source(bed: ContainerBed, fstab: Path) -> None:
+    disk, point = bed.directory / "mnt/disk", bed.directory / "mnt/bound"
+    (disk / "sub").mkdir(parents=True)
+    point.mkdir()
+    fstab.write_text(f"/dev/x {disk} ext4 nofail\n{disk}/sub {point} none bind")
+    mount(f"{disk}/sub", point, "", flags=BIND_RECURSIVE)
+    with pytest.raises(NotMounted, match="line 1"):
+        HostMounts().require(point)
+    mount("tmpfs", disk, "tmpfs")
+    (disk / "sub").mkdir()
+    with pytest.raises(NotMounted, match=r"line 2\) was mounted before"):
+        HostMounts().require(point)
+    unmount(point)
+    mount(f"{disk}/sub", point, "", flags=BIND_RECURSIVE)
+    HostMounts().require(point)
+
+
+@pytest.mark.parametrize("part", ["", "data/data"])
+def test_volumes_on_a_late_disk_are_neither_lost_nor_made_anew(
+    bed: ContainerBed, fstab: Path, part: str
+) -> None:
+    point, disk = files(bed).parents[1] / part, bed.directory / "disk"
+
+    async def main() -> None:
+        await bed.runtime.open()
+        await give(bed, *DATA)
+        point.rename(disk)
+        point.mkdir()
+        list_in(fstab, point)
+        await bed.restart()
+        volumes = bed.runtime.volumes
+        for operation in (
+            give(bed, *DATA, starts_empty=True),
+            volumes.create(VolumeRecord("data")),
+            volumes.restore("data", pieces(ARCHIVE), None),
+            volumes.remove("data", 0),
+            backed_up(volumes, "data"),
+            *([] if part else [volumes.report()]),
+        ):
+            with pytest.raises(NotMounted):
+                await operation
+        (watcher := DiskWatcher(files(bed).parents[2], bed.directory, str)).check(sync=False)
+        assert [each.kind for each in watcher.conditions()] == ["disk-unmounted"] * (not part)
+        await give(bed, Mount(MountKind.VOLUME, "other" * bool(part), "/other"))
+        assert not any(point.iterdir())
+        mount(str(disk), point, "", flags=BIND_RECURSIVE)
+        await give(bed, *DATA)
+        assert await reported(volumes) == ReportedVolume("data", used=True)
+        unmount(point)
+        list_in(fstab, Path("/elsewhere"))
+        assert (await reported(volumes)).lost, "without its line, it has vanished"
+        await give(bed, *DATA, starts_empty=True)
+        assert not (await reported(volumes)).lost
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_an_obsolete_line_does_not_stop_a_node_with_containers(bed: ContainerBed, fstab: Path) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        await bed.runtime.create(bed.container("c", "true"))
+        list_in(fstab, state := files(bed).parents[2])
+        assert not missing_disk(state, OF_AGENT)
+        await bed.runtime.remove("c")
+        assert missing_disk(state, OF_AGENT)
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("part", ["", "data/data"])
+@pytest.mark.parametrize("end", ["return", "restore", "empty", "remove"])
+def test_no_container_gets_a_volume_that_has_vanished(bed: ContainerBed, part: str, end: str) -> None:
+    gone = files(bed).parents[1] / part
+
+    async def check_lost() -> None:
+        for operation in (give(bed, *DATA), backed_up(bed.runtime.volumes, "data")):
+            with pytest.raises(VolumeLost):
+                await operation
+        assert await reported(bed.runtime.volumes) == ReportedVolume("data", used=True, lost=True)
+
+    async def main() -> None:
+        await bed.runtime.open()
+        await give(bed, *DATA)
+        away = gone.rename(bed.directory / "away")
+        await bed.runtime.volumes.create(VolumeRecord("data"))
+        await check_lost()
+        if end == "restore":
+            with pytest.raises(InvalidArgument):
+                await bed.runtime.volumes.restore("data", pieces(b"no archive" * 200), None)
+        await bed.restart()
+        await check_lost()
+        volumes = bed.runtime.volumes
+        if end == "return":
+            away.rename(gone)
+        elif end == "restore":
+            await volumes.restore("data", pieces(ARCHIVE), 0)
+        elif end == "remove":
+            await volumes.remove("data", 0)
+        await give(bed, *DATA, starts_empty=end == "empty")
+        found = await reported(volumes)
+        assert (found.used, found.lost, bool(found.emptied_ns)) == (True, False, end == "empty")
+        shutil.rmtree(gone)
+        assert (await reported(volumes)).lost, "the new data is protected as well"
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_what_is_no_loss(bed: ContainerBed) -> None:
+    top = files(bed).parents[1]
+
+    async def main() -> None:
+        await bed.runtime.open()
+        volumes = bed.runtime.volumes
+        mount("tmpfs", top, "tmpfs")
+        await give(bed, *DATA)
+        unmount(top)
+        assert not (await volumes.report()).volumes, "it was in memory"
+        await volumes.create(VolumeRecord("data"))
+        shutil.rmtree(files(bed))
+        assert not (await reported(volumes)).lost, "it never had data"
+        await volumes.restore("data", pieces(ARCHIVE), None)
+        (files(bed) / "restored").unlink()
+        await give(bed, *DATA)  # its application has emptied it
+        await bed.runtime.close()
+
+    asyncio.run(main())
