@@ -57,8 +57,7 @@ def main() -> int:
         with _node_lock(config):
             (_stop if arguments.stop_tasks else _serve)(config)
     except* CoveyError as group:
-        for error in _flatten(group):
-            log.error("%s", error)
+        logs.log_errors(log, group)
         failed = True
     return int(failed)
 
@@ -109,14 +108,6 @@ def _probe_networking(config: NodeConfig) -> tuple[NodeNetworking, str]:
         serves_routes=not config.no_routes,
     )
     return networking, why_not
-
-
-def _flatten(group: BaseException) -> Iterator[BaseException]:
-    if isinstance(group, BaseExceptionGroup):
-        for each in group.exceptions:
-            yield from _flatten(each)
-    else:
-        yield group
 
 
 @contextmanager

@@ -38,8 +38,7 @@ def main() -> int:
         sys.setswitchinterval(THREAD_SWITCH_S)
         asyncio.run(_main(config))
     except* CoveyError as group:
-        for error in group.exceptions:
-            logging.getLogger("manager").error("%s", error)
+        logs.log_errors(logging.getLogger("manager"), group)
         failed = True
     return int(failed)
 

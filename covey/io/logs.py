@@ -98,6 +98,20 @@ def _is_journal() -> bool:
     return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
 
 
+def log_errors(log: logging.Logger, group: BaseException) -> None:
+    """Log each distinct error in nested exception groups. The message of a group names none of them."""
+    for message in dict.fromkeys(_messages(group)):
+        log.error("%s", message)
+
+
+def _messages(error: BaseException) -> Iterator[str]:
+    if isinstance(error, BaseExceptionGroup):
+        for each in error.exceptions:
+            yield from _messages(each)
+    else:
+        yield str(error)
+
+
 class RepeatFilter:
     """Keeps what fails again and again in the same way from filling the log: each text is new once a minute."""
 

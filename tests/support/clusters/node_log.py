@@ -2,7 +2,7 @@
 
 import re
 import sys
-from collections import defaultdict
+from collections import defaultdict, deque
 from pathlib import Path
 
 # A line and its indented continuation. The last line of a traceback that Python itself prints is not indented.
@@ -14,6 +14,7 @@ _STOPPING = re.compile(rf"stopping {_DAEMON}")
 _ENDED = re.compile(rf"{_DAEMON} (?P<how>exited with code \d+|was killed by \w+)")
 _SIGNALLED = re.compile(r"covey dev: sending (SIGKILL|SIGTERM) to ([\d ]+)")
 _ERROR = re.compile(r"\S+ (\w+) +(?:ERROR|CRITICAL) ")
+_ERRORS_SHOWN = 4
 _ENDS_AFTER = {
     "SIGKILL": {"was killed by SIGKILL"},
     "SIGTERM": {
@@ -31,10 +32,10 @@ class NodeLog:
         self._offset = 0
         self._requested = defaultdict[str, set[str]](set)  # by process id: how it may end
         self._running = dict[str, str]()  # process ids by name
-        self._last_errors = dict[str, str]()
+        self._errors = defaultdict[str, deque[str]](lambda: deque(maxlen=_ERRORS_SHOWN))
 
     def new_crashes(self) -> list[str]:
-        """The records of the crashes since the last call. An exit comes with the last error of its process."""
+        """The records of the crashes since the last call. An exit comes with the last errors of its process."""
         with self._file.open("rb") as file:
             file.seek(self._offset)
             added = file.read()
@@ -47,17 +48,17 @@ class NodeLog:
 
     def _read(self, record: str) -> str:
         if error := _ERROR.match(record):
-            self._last_errors[error[1]] = record
+            self._errors[error[1]].append(record)
         if _FATAL.search(record):
             return record
         if started := _STARTED.search(record):
             crash = self._coveyd_ended() if started["name"] == "coveyd" else ""
             self._running[started["name"]] = started["pid"]
-            self._last_errors.pop(started["name"], None)
+            self._errors.pop(started["name"], None)
             return crash
         if ended := _ENDED.search(record):
             if ended["how"] not in self._requested.pop(ended["pid"], ()):
-                return self._last_errors.get(ended["name"], "") + record
+                return "".join(self._errors[ended["name"]]) + record
         elif stopping := _STOPPING.search(record):
             self._requested[stopping["pid"]] |= _ENDS_AFTER["SIGTERM"]
         elif signalled := _SIGNALLED.search(record):
@@ -66,7 +67,7 @@ class NodeLog:
         elif "this manager was removed" in record:  # a demoted manager may notice it before coveyd does
             self._requested[self._running.get("manager", "")].add("exited with code 1")
         elif record.startswith("coveyd: "):
-            self._last_errors["coveyd"] = record
+            self._errors["coveyd"].append(record)
         return ""
 
     def _coveyd_ended(self) -> str:
@@ -74,7 +75,7 @@ class NodeLog:
         pid = self._running.pop("coveyd", "")
         if not pid or self._requested.pop(pid, ()):
             return ""
-        return f"{self._last_errors.get('coveyd', '')}coveyd ({pid}) has exited"
+        return f"{''.join(self._errors['coveyd'])}coveyd ({pid}) has exited"
 
 
 if __name__ == "__main__":  # for shell scripts: fails with the crashes in the given logs

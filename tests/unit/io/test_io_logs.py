@@ -1,4 +1,5 @@
 import json
+import logging
 import os
 import re
 import signal
@@ -167,3 +168,9 @@ def test_what_repeats_is_logged_once_in_a_while(monkeypatch: pytest.MonkeyPatch)
     assert [repeats.is_new(text) for text in ("a", "b", "a", "b")] == [True, True, False, False]
     monkeypatch.setattr(limits, "log_repeat_s", 0.0)
     assert repeats.is_new("a")
+
+
+def test_errors_of_nested_task_groups_are_each_logged_once(caplog: pytest.LogCaptureFixture) -> None:
+    inner = ExceptionGroup("inner", [InvalidArgument("a"), InvalidArgument("b")])
+    logs.log_errors(logging.getLogger("manager"), ExceptionGroup("outer", [InvalidArgument("a"), inner]))
+    assert caplog.messages == ["a", "b"]
