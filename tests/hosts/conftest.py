@@ -1,6 +1,6 @@
 """Fixtures for tests on Debian 13 hosts with systemd: see docs/contributing/test-on-hosts.md."""
 
-from collections.abc import Generator, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -22,12 +22,9 @@ def hosts() -> Iterator[Hosts]:
         yield made
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add the end of each host's journal to a failure."""
-    report = yield
-    if report.failed:
-        for host in (host for each in systemd_hosts.running for host in each):
-            done = host.attempt("timeout 30 journalctl --no-pager -n 60 -u coveyd")
-            report.sections.append((f"journal of {host.name}", done.stdout + done.stderr))
-    return report
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> None:
+    """Fetch the logs before `tests.support.clusters.crashes` reads them."""
+    if call.when == "call" or call.excinfo:
+        for each in systemd_hosts.running:
+            each.save_logs()

@@ -1,6 +1,5 @@
 """A virtual Debian with systemd for all tests of a run: see `vm.sh`. It is emulated, so everything takes its time."""
 
-import os
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.releases import released
 from tests.support.waiting import wait_until
 
 SCRIPT = Path(__file__).with_name("vm.sh")
@@ -50,25 +48,21 @@ for name in ("demo/web:1", "demo/tools:1"):
 
 
 class Vm:
-    """A virtual host: the `first` or the `second`."""
-
-    def __init__(self, name: str = "first") -> None:
-        self._script = ["env", f"VM_HOST={name}", str(SCRIPT)]
+    """The virtual host."""
 
     @contextmanager
     def booted(self) -> Iterator[None]:
         """Boot it as it was made, and end it afterwards."""
-        release = {"VM_RELEASED": released.LATEST if released.is_in_clone(released.LATEST) else ""}
         try:
-            subprocess.run([*self._script, "up"], env=os.environ | release, timeout=BUILD_S, check=True)
+            subprocess.run([SCRIPT, "up"], timeout=BUILD_S, check=True)
             yield
         finally:
-            subprocess.run([*self._script, "down"], timeout=COMMAND_S, check=True)
+            subprocess.run([SCRIPT, "down"], timeout=COMMAND_S, check=True)
 
     def run(self, command: str, timeout_s: float = COMMAND_S) -> str:
         """Run a line of shell as root; returns what it prints. It must succeed."""
         done = subprocess.run(
-            [*self._script, "run", command], stdout=subprocess.PIPE, text=True, timeout=timeout_s, check=False
+            [SCRIPT, "run", command], stdout=subprocess.PIPE, text=True, timeout=timeout_s, check=False
         )
         assert done.returncode == 0, f"{command}\n{done.stdout}"
         return done.stdout.strip()
@@ -90,12 +84,12 @@ class Vm:
         wait_until("the host to boot", lambda: self._try(boot) not in ("", before), COMMAND_S)
 
     def _try(self, command: str) -> str:
-        argv = ["timeout", str(ANSWER_S), *self._script, "run", command]
+        argv = ["timeout", str(ANSWER_S), SCRIPT, "run", command]
         return subprocess.run(argv, capture_output=True, text=True, check=False).stdout.strip()
 
 
 @pytest.fixture(scope="session")
-def first_host() -> Iterator[Vm]:
+def blank_host() -> Iterator[Vm]:
     """The virtual host with its address and its registry, whether or not it has Covey."""
     subprocess.run([SCRIPT, "build"], timeout=BUILD_S, check=True)
     host = Vm()
@@ -106,12 +100,12 @@ def first_host() -> Iterator[Vm]:
 
 
 @pytest.fixture(scope="session")
-def installed(first_host: Vm) -> Vm:
+def installed(blank_host: Vm) -> Vm:
     """The virtual host, with Covey installed as `docs/how-to/deploy-on-hosts.md` says, in a cluster of its own."""
-    first_host.run(f"{APT} install /root/first/covey_*.deb")
+    blank_host.run(f"{APT} install /root/dist/covey_*.deb")
     # An emulated host is slow enough to count as down, and would lose its tasks.
-    first_host.run(f"covey info && covey init --advertise-addr {ADDRESS} --dispatcher-heartbeat 1m")
-    return first_host
+    blank_host.run(f"covey info && covey init --advertise-addr {ADDRESS} --dispatcher-heartbeat 1m")
+    return blank_host
 
 
 @pytest.fixture(scope="module")

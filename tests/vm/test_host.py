@@ -1,4 +1,4 @@
-"""What only a host with systemd and a full kernel can show. The tests share one cluster, in their order."""
+"""What needs Debian's kernel: limits, AppArmor, NFS, firewalls. The tests share one cluster, in their order."""
 
 import pytest
 
@@ -7,40 +7,31 @@ from tests.vm.conftest import ADDRESS, Vm
 pytestmark = [pytest.mark.root, pytest.mark.timeout(4 * 3600)]
 WEB, TOOLS = "localhost:5000/demo/web:1", "localhost:5000/demo/tools:1"
 ANSWERS = f"curl -sf -m 5 http://{ADDRESS}:8080/cgi-bin/index.cgi"
-PIDS = "pgrep -x httpd | xargs"
+PROFILE = "cat /proc/$(pgrep -xo httpd)/attr/current"
 CGROUP = "/sys/fs/cgroup/$(cut -d: -f3 /proc/$(pgrep -xo httpd)/cgroup)"
 
 
-def test_containers_outlive_coveyd(vm: Vm) -> None:
-    vm.run(f"covey service create --name web --replicas 2 --limit-memory 64m --publish 8080:80 {WEB}")
-    pids = vm.run(PIDS)
-    assert "version=1" in vm.until(ANSWERS)
-    vm.run("systemctl restart coveyd")
-    vm.run("systemctl kill -s KILL --kill-whom=main coveyd")
-    vm.until("systemctl is-active coveyd && covey node ls | grep -i ready")
-    assert vm.run(PIDS) == pids
-    assert "version=1" in vm.until(ANSWERS)
-
-
-def test_containers_have_limits_and_a_profile(vm: Vm) -> None:
-    assert vm.run(f"cat {CGROUP}/memory.max") == str(64 << 20)
-    assert vm.run("cat /proc/$(pgrep -xo httpd)/attr/current") == "covey-default (enforce)"
+@pytest.mark.parametrize("runtime", ["runc", "crun"])
+def test_containers_have_limits_and_a_profile(vm: Vm, runtime: str) -> None:
+    """The package brings runc. This host also has crun, which the agent prefers."""
+    hide = "--add" if runtime == "runc" else "--remove"
+    vm.run(f"dpkg-divert --local --rename {hide} /usr/bin/crun && systemctl restart coveyd")
+    vm.until("covey node ls | grep Ready")
+    vm.run(f"covey service create --name limited --limit-memory 64m --limit-cpu 0.5 --limit-pids 50 {WEB}")
+    assert f"bin/{runtime} " in vm.run("pgrep -ax conmon")
+    vm.until("pgrep -x httpd")
+    limits = vm.run(f"cd {CGROUP} && cat memory.max cpu.max pids.max")
+    assert limits.splitlines() == [str(64 << 20), "50000 100000", "50"]
+    assert vm.run(PROFILE) == "covey-default (enforce)"
     log = vm.run("journalctl -u coveyd --no-pager | grep -o 'runtime .* by [a-z]*' | tail -1")
-    assert "crun" in log
     assert log.endswith("v2 by cgroupfs")
+    vm.run("covey service rm limited")
+    vm.until('[ -z "$(ls /run/covey/runtime)" ]')  # while containers exist, the agent keeps their runtime
 
 
-def test_a_secret_is_a_variable_with_crun(vm: Vm) -> None:
-    """Unlike runc, crun keeps a copy of a container's specification."""
-    vm.run("printf %s marked-value | covey secret create marked -")
-    vm.run(f"covey service create --name variable --secret source=marked,env=A {TOOLS} idle")
-    assert (
-        vm.run("covey exec variable sh -c 'echo $A; cat /proc/1/environ' </dev/null | grep -ac marked-value")
-        == "2"
-    )
-    (place,) = vm.run("grep -rlFs -D skip marked-value /run/covey /var/lib/covey || true").split()
-    assert place.startswith("/run/covey/files/")
-    vm.run("covey service rm variable")
+def test_a_published_port_answers(vm: Vm) -> None:
+    vm.run(f"covey service create --name web --replicas 2 --publish 8080:80 {WEB}")
+    assert "version=1" in vm.until(ANSWERS)
 
 
 def test_a_task_mounts_an_nfs_export(vm: Vm) -> None:
@@ -111,26 +102,12 @@ def follow_advice(vm: Vm, of: str) -> None:
     vm.until(f"! {remarks} | grep {of}")
 
 
-def test_systemd_makes_the_cgroups_below_a_slice(vm: Vm) -> None:
-    vm.run("mkdir -p /etc/covey && echo 'cgroup-parent = \"covey.slice\"' >/etc/covey/coveyd.toml")
-    vm.run("systemctl restart coveyd")
-    vm.until("covey service restart web")
-    assert "/covey.slice/covey-" in vm.run(f"echo {CGROUP}")
-    on_term = "sh -c 'trap \"exit 0\" TERM; sleep 1d & wait'"
-    vm.run(f"covey service create --name ends-well --restart-condition on-failure {TOOLS} {on_term}")
-
-
 def test_services_are_back_after_a_reboot(vm: Vm) -> None:
-    """The containers are stopped in order, by coveyd and not by systemd, and the network comes later than coveyd."""
-    vm.until("covey node ls | grep Ready")
+    """Unlike in `tests/hosts`, the kernel loses its modules, settings and AppArmor profiles."""
     vm.reboot()
-    vm.until("journalctl -u coveyd --no-pager | grep 'this host is stopping: stopping its containers'")
     assert "version=1" in vm.until(ANSWERS)
-    assert "all containers of its node were stopped" in vm.run("covey service ps --no-trunc web")
-    vm.until("covey service ls | grep 'ends-well .* 1/1'")
+    assert vm.run(PROFILE) == "covey-default (enforce)"
 
 
-def test_a_wrong_setting_ends_coveyd(vm: Vm) -> None:
-    vm.run("cp /etc/covey/coveyd.toml /tmp && echo 'cpus = -1' >>/etc/covey/coveyd.toml")
-    assert vm.run("systemctl restart coveyd 2>/dev/null || systemctl is-failed coveyd") == "failed"
-    vm.run("cp /tmp/coveyd.toml /etc/covey && systemctl restart coveyd")
+def test_no_daemon_of_the_tests_starts_at_boot(vm: Vm) -> None:
+    assert vm.run("systemctl is-enabled pdns etcd prometheus postgresql | sort -u") == "disabled"

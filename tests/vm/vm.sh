@@ -4,19 +4,16 @@
 #
 #   vm.sh build      make the disk (as root), unless there is one with the same packages
 #   vm.sh up         boot it as it was made, and wait until it has booted (as root). It has this checkout in /opt/covey,
-#                    and two Debian packages of it in /root/first and /root/next; none is installed. /root/released has
-#                    the package of the commit VM_RELEASED, if that is set
+#                    and its Debian package in /root/dist, which is not installed
 #   vm.sh run CMD    run a line of shell in it, as root in /opt/covey; prints its output, returns its exit code
 #   vm.sh down       end it, and forget what it wrote; the disk stays until `make clean`
 #
-# With VM_HOST=second, `up`, `run` and `down` are for a second host, which needs the first. A cable joins their
-# interfaces eth0. VM_CPUS and VM_MEMORY (MiB) are its size. VM_BOOT_S is how long it may take to boot.
+# VM_CPUS and VM_MEMORY (MiB) are its size. VM_BOOT_S is how long it may take to boot.
 set -euo pipefail
 unset ARCH # build.sh would take it
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 checkout=$(realpath "$here/../..")
 folder=$checkout/build/vm
-host=${VM_HOST:-first}
 root=$folder/root # the files of the disk; they stay, so that packages are built here and not under emulation
 # With several processors, a kernel that patches its own code can panic under the QEMU of Debian 12 ("Oops: int3").
 memory_mib=${VM_MEMORY:-3072} cpus=${VM_CPUS:-1} boot_s=${VM_BOOT_S:-900}
@@ -24,11 +21,10 @@ release=trixie disk_size=8G
 inside=/opt/covey # where the docs put Covey on a host
 tools=(debootstrap qemu-system-x86 e2fsprogs)
 packages=(linux-image-amd64 systemd-sysv dbus udev kmod python3 python3-venv git ca-certificates
-    apparmor crun docker.io firewalld haproxy iptables nfs-kernel-server openssh-server rsyslog sudo ufw
-    bash-completion fish zsh)
+    apparmor crun docker.io firewalld haproxy iptables nfs-kernel-server rsyslog runc ufw)
 
 fail() { printf 'vm.sh: %s\n' "$*" >&2; exit 1; }
-running() { [[ $(ps -o stat=,comm= -p "$(cat "$folder/$host.pid" 2>/dev/null)" 2>/dev/null) == [^Z]*qemu-system* ]]; }
+running() { [[ $(ps -o stat=,comm= -p "$(cat "$folder/host.pid" 2>/dev/null)" 2>/dev/null) == [^Z]*qemu-system* ]]; }
 digest() { (cd "$checkout" && cat tests/vm/vm.sh deploy/*.sh requirements.lock pyproject.toml) | sha256sum; }
 files() { # An archive of the checkout as it is now, without what git ignores or what was deleted
     git -C "$checkout" ls-files -z --cached --others --exclude-standard |
@@ -47,8 +43,7 @@ lend_network() { # pip may need what this machine trusts
 build() {
     [[ ! -s $folder/disk || $(cat "$folder/digest" 2>/dev/null) != "$(digest)" ]] || return 0
     ((EUID == 0)) || fail "build needs root: it installs packages into a folder"
-    host=second down
-    host=first down
+    down
     export DEBIAN_FRONTEND=noninteractive
     dpkg -s "${tools[@]}" >/dev/null 2>&1 || apt-get install -qy --no-install-recommends "${tools[@]}"
     mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Identifier: Packages' 'Label: Debian' | sed 1q)
@@ -82,26 +77,12 @@ install_clone() { # With the programs that Covey and `covey dev` need, and the t
     in_root "$inside/.venv/bin/python" -m compileall -q "$inside" # the VM would take minutes
 }
 
-build_packages() { # The second one has a later version, for upgrades.
+build_package() {
     lend_network
     rm -rf "$root/srv/build" && mkdir -p "$root/srv/build/checkout"
     tar -C "$root/srv/build/checkout" --no-same-owner -xf "$folder/checkout.tar"
-    in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/first
-    sed -i 's/^RELEASE = .*/RELEASE = "99.0.0"/' "$root/srv/build/checkout/covey/version.py"
-    in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/next
-    mkdir "$root/srv/build/released"
-    if [[ ${VM_RELEASED:-} ]]; then
-        [[ -d $root/srv/$VM_RELEASED ]] || build_released
-        cp "$root/srv/$VM_RELEASED"/*.deb "$root/srv/build/released/"
-    fi
-    tar -C "$root/srv/build" -cf "$folder/packages.tar" first next released
-}
-
-build_released() { # With its own scripts, once for a disk.
-    mkdir "$root/srv/build/old"
-    git -C "$checkout" archive "$VM_RELEASED" | tar -C "$root/srv/build/old" --no-same-owner -x
-    in_root env -u PIP_FIND_LINKS /srv/build/old/deploy/deb/build.sh /srv/build/old/dist
-    mv "$root/srv/build/old/dist" "$root/srv/$VM_RELEASED"
+    in_root env -u PIP_FIND_LINKS /srv/build/checkout/deploy/deb/build.sh /srv/build/dist
+    tar -C "$root/srv/build" -cf "$folder/packages.tar" dist
 }
 
 agent() { # In the VM: takes lines "TOKEN BASE64"; answers "TOKEN begin", what the command prints, "TOKEN CODE".
@@ -132,35 +113,29 @@ up() {
     words="quiet systemd.show_status=no mitigations=off init_on_alloc=0" # each saves time
     words+=" norandmaps" # at the same addresses, QEMU need not translate a program again: it starts in half the time
     words+=" net.ifnames=0"
-    if [[ $host == first ]]; then
-        files >"$folder/checkout.tar"
-        build_packages
-        listens=on number=1
-    else
-        words+=" systemd.hostname=$host systemd.machine_id=$(tr -d - </proc/sys/kernel/random/uuid)"
-        listens=off number=2
-    fi
+    files >"$folder/checkout.tar"
+    build_package
     accelerators=(-accel tcg,thread=multi)
     if [[ -w /dev/kvm && $(uname -m) == x86_64 ]]; then
         accelerators=(-accel kvm "${accelerators[@]}") # QEMU takes the first that works, and says if KVM does not
-        printf 'vm.sh: %s uses KVM\n' "$host"
+        printf 'vm.sh: the host uses KVM\n'
     else
-        printf 'vm.sh: %s is emulated, as this machine has no KVM for amd64\n' "$host"
+        printf 'vm.sh: the host is emulated, as this machine has no KVM for amd64\n'
     fi
     cd "$folder" # a socket's path may have 107 bytes
     # On later processors the kernel copies memory with an instruction that QEMU emulates byte by byte.
     TMPDIR=$folder qemu-system-x86_64 -snapshot -machine q35 "${accelerators[@]}" -cpu Westmere -smp "$cpus" -m "$memory_mib" \
-        -netdev "stream,id=cable,server=$listens,addr.type=unix,addr.path=cable" \
-        -device "virtio-net-pci,netdev=cable,romfile=,mac=52:54:00:00:00:0$number" \
-        -display none -daemonize -pidfile "$host.pid" -serial "file:$host.log" -kernel kernel -initrd initrd \
+        -netdev "stream,id=cable,server=on,addr.type=unix,addr.path=cable" \
+        -device "virtio-net-pci,netdev=cable,romfile=,mac=52:54:00:00:00:01" \
+        -display none -daemonize -pidfile "host.pid" -serial "file:host.log" -kernel kernel -initrd initrd \
         -append "root=/dev/vda rw console=ttyS0 $words systemd.default_timeout_start_sec=$boot_s" \
         -drive file=disk,format=raw,if=virtio,cache=unsafe \
         -drive file=checkout.tar,format=raw,if=virtio,read-only=on \
         -drive file=packages.tar,format=raw,if=virtio,read-only=on \
         -device virtio-rng-pci -device virtio-serial \
-        -chardev "socket,id=vm,path=$host.socket,server=on,wait=off" -device virtserialport,chardev=vm,name=vm
+        -chardev "socket,id=vm,path=host.socket,server=on,wait=off" -device virtserialport,chardev=vm,name=vm
     timeout "$boot_s" "$here/vm.sh" run 'systemctl is-system-running --wait || true' ||
-        fail "it has not booted in $boot_s s; see $folder/$host.log"
+        fail "it has not booted in $boot_s s; see $folder/host.log"
     run 'tar -xf /dev/vdc -C /root && tar -xf /dev/vdb --no-same-owner && comm -23 \
         <(find . \( -name .venv -o -name __pycache__ \) -prune -o -type f -printf "%P\n" | sort) \
         <(tar -tf /dev/vdb | sort) | xargs -rd "\n" rm'
@@ -169,7 +144,7 @@ up() {
 run() {
     running || fail "it does not run; first: vm.sh up"
     cd "$folder"
-    flock "$host.lock" python3 -c '
+    flock "host.lock" python3 -c '
 import base64, os, socket, sys
 vm, token = socket.socket(socket.AF_UNIX), os.urandom(8).hex().encode()
 vm.connect(sys.argv[2])
@@ -183,17 +158,17 @@ for line in lines:
     sys.stdout.buffer.write(end + line[:-1])
     sys.stdout.buffer.flush()
     end = b"\n"
-sys.exit("vm.sh: the VM has ended")' "$*" "$host.socket"
+sys.exit("vm.sh: the VM has ended")' "$*" "host.socket"
 }
 
 down() {
     running || return 0
-    kill "$(<"$folder/$host.pid")"
+    kill "$(<"$folder/host.pid")"
     for ((second = 0; second < 60; second++)); do running || return 0; sleep 1; done
-    fail "it does not end: process $(<"$folder/$host.pid")"
+    fail "it does not end: process $(<"$folder/host.pid")"
 }
 
 case "${1:-}" in
     build | up | run | down) "$@" ;;
-    *) sed -n '2,13s/^# \{0,1\}//p' "$0"; exit 2 ;;
+    *) sed -n '2,11s/^# \{0,1\}//p' "$0"; exit 2 ;;
 esac

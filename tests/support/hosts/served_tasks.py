@@ -1,7 +1,10 @@
 """Asks test hosts from outside which tasks of the sample web server they reach."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from threading import Event
 
 from tests.support.hosts.systemd_hosts import UNTIL_S, Host, Hosts
 from tests.support.waiting import wait_until
@@ -36,3 +39,25 @@ def until_serves(hosts: Hosts, arguments: str, replicas: int) -> None:
         return done.returncode == 0 and len(set(re.findall(r"task=(\S+)", done.stdout))) == replicas
 
     wait_until(f"{replicas} tasks to answer {arguments}", serves, UNTIL_S, lambda: last)
+
+
+@contextmanager
+def no_request_lost(hosts: Hosts, *arguments: str) -> Iterator[None]:
+    """Send five requests a second with each of curl's `arguments`, for at most 20 minutes. None may fail."""
+    ended = Event()
+
+    def send(to: str) -> int:
+        for series in range(1, 301):
+            answers = hosts.outside.run(f"{CURL} -m 30 --fail-early --rate 5/s {to}'?[1-20]'")
+            assert answers.count("task=") == 20, answers
+            if ended.is_set():
+                return series * 20
+        raise AssertionError("the requests ended before the test did")
+
+    with ThreadPoolExecutor(len(arguments)) as pool:
+        counts = pool.map(send, arguments)
+        try:
+            yield
+        finally:
+            ended.set()
+        print(f"all {sum(counts)} requests were answered")

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
+from tests.support.clusters import crashes
 from tests.support.releases import released
 from tests.support.repository import ROOT
 from tests.support.runs import leftovers
@@ -90,7 +91,7 @@ class Host(Shell):
         before = self.run(f"cat {boot_id}")
         self.attempt("systemctl reboot")  # the shutdown may kill the command
         self.until(
-            f"grep -v {before} {boot_id} && systemctl is-system-running | grep -E 'initializing|starting|running|degraded'"
+            f"grep -v {before} {boot_id} && systemctl is-system-running | grep -E '^(init|start|run|degr)'"
         )
 
 
@@ -123,6 +124,12 @@ class Hosts:
     def down(self) -> None:
         self._call("down")
 
+    def save_logs(self) -> None:
+        """Copy coveyd's journal from each running host, for the check for crashes."""
+        for host in self:
+            if (done := host.attempt("timeout 60 journalctl -q -a -o cat -u coveyd")).returncode == 0:
+                (self.folder / f"{host.name}.log").write_text(done.stdout)
+
     def cluster(self, package: Path, managers: int = 1, workers: int = 0, init: str = "") -> list[Host]:
         """Boot hosts, and add them with `covey node add`. `init` has further options for the first."""
         first, *others = self.up(*range(1, managers + workers + 1))
@@ -138,17 +145,19 @@ class Hosts:
 
 
 running = list[Hosts]()
-"""The sets that exist now, for the report of a failed test."""
+"""The sets that exist now."""
 
 
 @contextmanager
 def new_hosts() -> Iterator[Hosts]:
     """An empty set of hosts, which is removed afterwards."""
     running.append(hosts := Hosts())
+    crashes.watch(hosts.folder, "*.log")
     try:
         yield hosts
     finally:
         running.remove(hosts)
+        crashes.release(hosts.folder)
         hosts.down()
 
 
