@@ -74,7 +74,7 @@ deb:  ## build the Debian package of hosts into dist/, for the release of this m
 hosts: setup  ## the package on Debian 13 hosts with systemd, in namespaces: reboots, upgrades, late disks (as root)
 	@$(PYTEST) --durations=10 $(call tests,hosts)
 
-vm: setup  ## what only a host with systemd can show, in a virtual machine (as root); resumes like make everything
+vm: setup  ## what only Debian's kernel can show, in a virtual machine (as root); resumes like make everything
 	@$(LONG_RUN) vm
 
 soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
@@ -112,7 +112,7 @@ screenshots: setup  ## the pictures in docs/images (as root); TO=folder takes al
 clean:  ## remove this checkout's dev clusters and test leftovers; .venv stays
 	@$$(test -x $(BIN)/python && echo $(BIN)/python || echo python3) -m devcluster.sweep
 	@! test -x $(BIN)/pytest || $(BIN)/python -m tests.support.runs.leftovers
-	@VM_HOST=second tests/vm/vm.sh down && tests/vm/vm.sh down
+	@tests/vm/vm.sh down
 	@tests/hosts/hosts.sh clean
 	@rm -rf build dist .hypothesis .mypy_cache .ruff_cache .import_linter_cache .grimp_cache
 	@find . -path ./.venv -prune -o -name __pycache__ -type d -print0 | xargs -0 rm -rf

@@ -1,4 +1,4 @@
-"""Hosts behind a fake `ssh`, which hands the command to a shell as sshd does. `tests/vm/test_two_hosts.py` has real ones.
+"""Hosts behind a fake `ssh`, which hands the command to a shell as sshd does. `tests/hosts` has real ones.
 
 Covey's scripts run as they are. apt, dpkg's database, systemd and sudo are scripts that keep their state in a folder
 for each host, and note their calls. A host's file `running` names the installation from which its coveyd runs, and

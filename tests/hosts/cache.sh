@@ -10,10 +10,15 @@ cache=$(realpath -m "${COVEY_HOSTS_CACHE:-$checkout/build/hosts/cache}")
 fail() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
 digest() { sha256sum | head -c 12; }
 
+cgroups=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)
+builds=$cgroups/$(digest <<<"$checkout")-hosts-builds # where `make clean` finds those of a killed run
+
 cached() ( # NAME FUNCTION. The function fills a folder, which gets its name only when it is complete.
+    ((EUID == 0)) && [[ $cgroups ]] || fail "test hosts need root, and a mounted cgroup2 file system"
     entry=$cache/$1
     [[ ! -d $entry ]] || exit 0
-    ((EUID == 0)) || fail "test hosts need root"
+    mkdir -p "$builds"
+    echo 0 >"$builds/cgroup.procs"
     mkdir -p -m 700 "$cache"
     exec {lock}>"$entry.lock"
     flock --wait 1800 "$lock" || fail "another build of $entry still runs"

@@ -7,7 +7,7 @@
 #   hosts.sh outside CMD...   run a command of this machine at 192.0.2.100, where ssh reaches the hosts as root or admin
 #   hosts.sh cut N...         cut its power
 #   hosts.sh down             stop this set of hosts, and delete their disks
-#   hosts.sh clean            do that for all sets of this checkout
+#   hosts.sh clean            do that for all sets of this checkout, and stop its builds
 #
 # COVEY_HOSTS_NAME names the set, so that several can run side by side. It must be unique on the machine.
 . "$(dirname "${BASH_SOURCE[0]}")/cache.sh"
@@ -16,7 +16,6 @@ name=${COVEY_HOSTS_NAME:-$(digest <<<"$checkout")}
 [[ $name =~ ^[a-zA-Z0-9][a-zA-Z0-9_-]*$ ]] || fail "COVEY_HOSTS_NAME='$name' must consist of letters, digits, - and _"
 folder=$sets/$name netns=$name-hosts
 system=$folder/system
-cgroups=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)
 group=$cgroups/$name-hosts
 withheld=-sys_time,-sys_module,-sys_rawio,-syslog,-audit_control,-wake_alarm,-mac_admin
 boot_timeout_s=180
@@ -31,7 +30,6 @@ detach() { # CGROUP CMD... It is in its cgroup before this returns, so `down` fi
 
 make_set() {
     local built
-    [[ $cgroups ]] || fail "test hosts need a mounted cgroup2 file system"
     built=$("$here/system.sh")
     down # what an interrupted start has left
     [[ ! -e /run/netns/$netns ]] || fail "another checkout has a set of hosts named '$name'; choose another COVEY_HOSTS_NAME"
@@ -199,7 +197,10 @@ down() { # All mounts are in the hosts' namespaces, and end with their processes
     rm -rf --one-file-system "$folder"
 }
 
-clean() { for each in "$sets"/*; do [[ ! -d $each ]] || COVEY_HOSTS_NAME=${each##*/} "$self" down; done; }
+clean() {
+    remove_group "$builds"
+    for each in "$sets"/*; do [[ ! -d $each ]] || COVEY_HOSTS_NAME=${each##*/} "$self" down; done
+}
 
 case ${1:-} in
     up | on | cut | down | clean | _power | _plug | _boot) "$@" ;;

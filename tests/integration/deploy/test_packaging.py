@@ -131,7 +131,7 @@ def test_the_debian_package_depends_on_what_the_installer_finds_missing(tmp_path
 @pytest.mark.timeout(900)
 @pytest.mark.nightly
 def test_a_debian_package_works_on_the_release_that_built_it(tmp_path: Path) -> None:
-    """It is only unpacked; `tests/vm` installs one."""
+    """It is only unpacked; `tests/hosts` installs one."""
     package = Path(run(ROOT / "deploy/deb/build.sh", tmp_path).strip())
     python = Path("/usr/bin/python3").resolve().name
     libc = os.confstr("CS_GNU_LIBC_VERSION") or ""

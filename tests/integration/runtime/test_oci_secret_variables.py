@@ -75,7 +75,7 @@ def test_the_longest_values_that_managers_accept_can_be_variables(bed: Container
 def test_a_copy_that_the_runtime_keeps_loses_the_value(
     bed: ContainerBed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """crun keeps one. It runs only in tests/vm."""
+    """crun keeps one. It runs only in tests/hosts and tests/vm."""
     copy = bed.directory / "run/runtime/a/config.json"
     keep = f'case " $* " in *" create "*) cat {bed.file("a", "config.json")} >{copy};; esac'
     bed.stand_in("runc", f'#!/bin/sh\n{bed.runc} "$@" || exit\n{keep}\n', monkeypatch)
