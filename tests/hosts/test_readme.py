@@ -91,6 +91,7 @@ def test_all_hosts_serve_after_a_reboot_without_a_drain(hosts: Hosts, turn: int)
         host.until("ip link show covey_vx0 && udevadm settle")
     until_recovered(hosts)
     print(f"{host.name}, busy={is_busy}: all served {time.monotonic() - began_s:.0f} s after `reboot`")
+    assert [line for each in hosts for line in each.network_repairs()] == []
 
 
 def test_the_cluster_and_its_data_are_back_after_a_power_cut(hosts: Hosts) -> None:

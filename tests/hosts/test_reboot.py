@@ -18,3 +18,4 @@ def test_a_rebooted_host_reaches_the_tasks_of_all_hosts(hosts: Hosts, package: P
     worker.until("ip link show covey_vx0 && udevadm settle")
     until_all_serve(hosts, 2, port)
     assert worker.run("systemctl is-active systemd-udevd") == "active"
+    assert worker.network_repairs() == []

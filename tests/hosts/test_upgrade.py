@@ -8,6 +8,7 @@ from covey.cli.hosts.package_file import read_package
 from tests.support.hosts.served_tasks import CURL, no_request_lost, port, until_all_serve, until_serves
 from tests.support.hosts.systemd_hosts import WEB, Hosts, build_package
 from tests.support.releases import released
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 ADD = "covey node add --package old.deb"
@@ -81,6 +82,13 @@ def test_an_upgrade_repairs_it_and_restarts_no_task(hosts: Hosts, package: Path)
 def test_an_upgraded_host_serves_after_a_reboot(hosts: Hosts) -> None:
     hosts[2].reboot()
     until_all_serve(hosts, 2, port)
+    assert hosts[2].network_repairs() == []
+
+
+def test_an_upgraded_host_recovers_from_a_new_mac_address(hosts: Hosts) -> None:
+    hosts[2].run("ip link set covey_vx0 address 06:00:00:00:00:01")
+    until_all_serve(hosts, 2, port)
+    wait_until("the repair to be logged", hosts[2].network_repairs)
 
 
 def test_an_upgrade_stops_at_a_host_that_does_not_start_and_goes_on_after_the_fix(hosts: Hosts) -> None:

@@ -85,6 +85,11 @@ class Host(Shell):
         shutil.copy(file, self._disk / "var/tmp")
         return f"/var/tmp/{file.name}"
 
+    def network_repairs(self) -> list[str]:
+        """What the agent has had to repair since the boot."""
+        lines = self.run("journalctl -b -o cat -u coveyd").splitlines()
+        return [line for line in lines if "repaired this host's network" in line]
+
     def reboot(self) -> None:
         """Reboot, and wait until systemd answers again. Its units may still be starting."""
         boot_id = "/proc/sys/kernel/random/boot_id"

@@ -23,7 +23,7 @@ DAY_S = 86_400
 @cache
 def example_root() -> tuple[str, str]:
     """The certificate and the key of the root."""
-    return own_root()
+    return own_root(strict=True)
 
 
 def host_certificate(
