@@ -101,7 +101,9 @@ _FIGURES = ("tests passed", "skipped", "seconds", "CPU seconds", "commits")
 def _figures(files: Sequence[File]) -> list[str]:
     results = [file.last for file in files if file.last and file.state != NOT_RUN]
     names = ("passed", "skipped", "seconds", "cpu_seconds")
-    sums = (f"{sum(getattr(each, name) for each in results):.0f}" for name in names)
+    sums = [f"{sum(getattr(each, name) for each in results):.0f}" for name in names]
+    if not any(each.cpu_seconds for each in results):  # only pytest measures it
+        sums[-1] = ""
     return [*sums, " ".join(dict.fromkeys(each.commit for each in results))]
 
 
