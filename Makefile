@@ -14,7 +14,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 .PHONY: help setup demo-setup demo test check bench campaign faults overload clients client-programs newest deb hosts vm soak fuzz sim \
-	everything nightly proto docs site screenshots clean lock gates python fuzzer
+	apps everything nightly proto docs site screenshots clean lock gates python fuzzer
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -60,6 +60,9 @@ overload: setup  ## managers with 1,000 stand-ins for agents, which fill the pro
 
 clients: setup client-programs  ## the real Traefik, docker, Ansible, Testcontainers and others against Covey (as root)
 	@$(LONG) $(PYTEST) -p tests.support.runs.failures_at_once --durations=10 $(call tests,clients)
+
+apps: setup  ## the Django and WordPress samples under load, with images made from Debian's packages (as root)
+	@$(LONG) $(PYTEST) -p tests.support.runs.failures_at_once -s --tb=short $(call tests,apps)
 
 client-programs: python  ## install those programs and SeaweedFS into build/, unless COVEY_CLIENTS names folders that have them
 	@tests/clients/install.sh

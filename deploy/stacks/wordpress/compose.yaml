@@ -1,0 +1,67 @@
+# A blog: nginx, WordPress under php-fpm, and MariaDB. In this folder:
+#
+#   covey node update --label-add uploads=true NODE    # on exactly one node
+#   mkdir -m 700 secrets
+#   openssl rand -hex 24 > secrets/db_password
+#   openssl rand -hex 24 > secrets/db_root_password
+#   BLOG_HOST=blog.example.com covey compose up -d
+#
+# Then open the site at once: its first visitor chooses the administrator's password.
+name: blog
+
+# A volume is on one node, so all tasks that use the site's files must run there.
+x-with-uploads: &with-uploads
+  constraints: [node.labels.uploads == true]
+
+services:
+  nginx:
+    image: nginx:1.28
+    restart: unless-stopped
+    configs: [{source: nginx, target: /etc/nginx/conf.d/default.conf}]
+    volumes: ["html:/var/www/html:ro"]
+    depends_on: {wordpress: {condition: service_healthy}}
+    x-route: ${BLOG_HOST:-blog.localhost}=80
+    deploy:
+      placement: *with-uploads
+
+  wordpress:
+    image: wordpress:6-fpm
+    restart: unless-stopped
+    environment:
+      WORDPRESS_DB_HOST: db
+      WORDPRESS_DB_NAME: wordpress
+      WORDPRESS_DB_USER: wordpress
+      WORDPRESS_DB_PASSWORD_FILE: /run/secrets/db_password
+    secrets: [db_password]
+    volumes: ["html:/var/www/html"]
+    depends_on: {db: {condition: service_healthy}}
+    healthcheck:
+      test: [CMD, php, -r, "exit(fsockopen('127.0.0.1', 9000) ? 0 : 1);"]
+      start_period: 2m
+      start_interval: 2s
+    deploy:
+      placement: *with-uploads
+
+  db:
+    image: mariadb:11
+    restart: unless-stopped
+    environment:
+      MARIADB_DATABASE: wordpress
+      MARIADB_USER: wordpress
+      MARIADB_PASSWORD_FILE: /run/secrets/db_password
+      MARIADB_ROOT_PASSWORD_FILE: /run/secrets/db_root_password
+    secrets: [db_password, db_root_password]
+    volumes: ["db:/var/lib/mysql"]
+    healthcheck: {test: healthcheck.sh --connect --innodb_initialized, start_period: 5m, start_interval: 2s}
+    stop_grace_period: 1m
+
+volumes:
+  db:
+  html:
+
+configs:
+  nginx: {file: nginx.conf}
+
+secrets:
+  db_password: {file: secrets/db_password}
+  db_root_password: {file: secrets/db_root_password}
