@@ -39,7 +39,8 @@ def take_in_order(sources: Collection[WaitingLines], now_ms: int) -> list[LogRec
         if waited_ms < (LOG_ORDER_LIVE_WAIT_MS if silent.is_live else LOG_ORDER_WAIT_MS):
             return []
         silent.is_live = True  # or it is slow, and shall not hold up the others time and again
-    newest_ns = [each.records[-1].at_ns for each in filled]
+    # Not the last line's time: a line has the time of its beginning, but is sent at its end, or at the end of the log.
+    newest_ns = [max(record.at_ns for record in each.records) for each in filled]
     until_ns = min(
         (at_ns for at_ns, each in zip(newest_ns, filled, strict=True) if not each.finished),
         default=max(newest_ns),

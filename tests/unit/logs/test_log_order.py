@@ -53,3 +53,10 @@ def test_messages_are_not_too_large() -> None:
     half = LogRecord(data=b"x" * (limits.container_log_batch_bytes // 2))
     assert [len(each) for each in in_messages([half] * 5)] == [2, 2, 1]
     assert list(in_messages([])) == []
+
+
+def test_a_log_whose_last_line_is_not_its_newest_is_passed_on() -> None:
+    """A program prints "Applying..." without a newline, and then a traceback on stderr."""
+    records = [LogRecord(at_ns=at_ns) for at_ns in (5, 6, 1)]
+    for finished in (False, True):
+        assert take_in_order([WaitingLines(list(records), finished=finished)], 0) == records
