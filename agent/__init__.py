@@ -19,7 +19,8 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     health_ports                answers for load balancers outside the cluster
 
 `disk_watcher.py` and `device_watcher.py` probe the host, and `condition_reporter.py` tells the managers what is wrong
-with the node. `usage_sampler.py` measures tasks for the autoscaler.
+with the node. `usage_sampler.py` measures tasks for the autoscaler, and `starvation_watcher.py` finds OOM kills and
+CPU throttling.
 
 `agent.py` has the event loop. It passes each event to the state machines, which decide, and performs the effects that
 they return. `statemachine.py` connects the state machines to each other. `wiring.py` puts the parts together, and

@@ -37,7 +37,7 @@ from agent.images.images import Images
 from agent.local_server import LocalServer
 from agent.logs.forwarding.forwarder import LogForwarder
 from agent.logs.log_publisher import LogPublisher
-from agent.metrics.agent_metrics import agent_families, read_agent
+from agent.metrics.agent_metrics import agent_families, read_agent, usage_reader
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.proxy.route_watcher import RouteWatcher
@@ -48,6 +48,7 @@ from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.manager_streams import ManagerStreams
 from agent.session.messages import AuditAnswer, AuditQuestion, NodeMembership
 from agent.session.volume_reporter import report_volumes
+from agent.starvation_watcher import StarvationWatcher
 from agent.statemachine import AgentStateMachine, Effect, Event
 from agent.tasks import table_queue
 from agent.tasks.container_files import NodeFacts
@@ -218,6 +219,7 @@ class Agent:
                 report_volumes(volumes, self._inbox.put_nowait, lambda: self.session.epoch), "volumes"
             )
             self._spawn(UsageSampler(self.tasks, self._inbox.put_nowait).run(), "samples")
+            self._spawn(StarvationWatcher(self.tasks, usage_reader()).run(self._inbox.put_nowait), "limits")
             self._spawn(self._health_ports.run(), "health ports")
             self._spawn(self._follow_resolv_conf(), "resolv.conf")
             while True:

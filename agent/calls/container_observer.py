@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 
 from agent.health.health_checks import ProbeFinished
 from agent.tasks.container import image_reference
-from agent.tasks.events import ActionFinished, ContainerExited
+from agent.tasks.events import ActionFinished, ContainerExited, ProcessesKilled
 from agent.tasks.lifecycle import ActionKind, ContainerPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
@@ -74,6 +74,8 @@ class ContainerObserver:
                 record = self.tasks.records.get(task_id)
                 if record is not None and record.kill_at_ms:
                     self.events.tell(task_id, "stop")
+            case ProcessesKilled(task_id) if not self.tasks.has_ended(task_id):
+                self.events.tell(task_id, "oom")
             case ProbeFinished(task_id):
                 self._check_health(task_id)
             case _:

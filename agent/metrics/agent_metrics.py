@@ -37,6 +37,7 @@ class RunningTask(Struct, frozen=True):
     pid: int
     own_network: bool
     memory_limit_bytes: int
+    oom_kills: int = 0
 
 
 class AgentFacts(Struct, frozen=True):
@@ -64,7 +65,11 @@ def read_agent(
         limit = spec.task.resources.limits.memory_bytes
         own_network = record.has_own_network
         name = task_name(spec, record.task)
-        running.append(RunningTask(record.task.id, spec.name, name, record.pid, own_network, limit))
+        running.append(
+            RunningTask(
+                record.task.id, spec.name, name, record.pid, own_network, limit, record.limits_hit.oom_kills
+            )
+        )
     return AgentFacts(connected, states, health, running, actions)
 
 
@@ -153,6 +158,12 @@ def _usage_families(running: Sequence[RunningTask]) -> Iterator[MetricFamily]:
         (task.service, task.name): task.memory_limit_bytes for task in running if task.memory_limit_bytes
     }
     yield gauge("covey_task_memory_limit_bytes", "Memory limit of a task, if it has one.", limits, labels)
+    yield counter(
+        "covey_task_oom_kills_total",
+        "Processes of a running task that the kernel has killed for lack of memory.",
+        {(task.service, task.name): task.oom_kills for task in running},
+        labels,
+    )
 
 
 @cache

@@ -27,6 +27,7 @@ class UsageReader:
         self._readers = [(tree.mount, _read_v2) for tree in trees if tree.v2]
         self._detail_readers = [(tree.mount, _read_details_v2) for tree in trees if tree.v2]
         self._pids_mounts = [tree.mount for tree in trees if tree.v2 or "pids" in tree.controllers]
+        self._cpu_mount, self._memory_mount = _mount_of(trees, "cpu"), _mount_of(trees, "memory")
         for tree in trees:
             self._readers += [(tree.mount, _V1[name]) for name in tree.controllers if name in _V1]
             details = [name for name in tree.controllers if name in _DETAILS_V1]
@@ -64,6 +65,22 @@ class UsageReader:
             (int(found) for each in self._pids_mounts if (found := _read(f"{each}{cgroup}/pids.current"))), 0
         )
 
+    def read_host_oom_kills(self) -> int | None:
+        """Return how many processes the kernel has killed for memory, in any cgroup; None if it does not tell."""
+        text = _read(f"{self._proc}/vmstat")
+        return _field(text, "oom_kill") if "oom_kill " in text else None
+
+    def read_oom_kills(self, pid: int, container_id: str) -> int:
+        """Return how many processes of a container the kernel has killed for memory."""
+        folder = self._memory_mount + self._find_cgroup(pid, container_id)
+        return _field(_read(f"{folder}/memory.events") or _read(f"{folder}/memory.oom_control"), "oom_kill")
+
+    def read_throttled_periods(self, pid: int, container_id: str) -> int:
+        """Return in how many periods of the scheduler a container has used up its CPU limit."""
+        return _field(
+            _read(f"{self._cpu_mount}{self._find_cgroup(pid, container_id)}/cpu.stat"), "nr_throttled"
+        )
+
     def _read_cgroup(self, pid: int, container_id: str) -> str:
         """Return the path of a container's cgroup. Its process may be in one below."""
         for line in _read(f"{self._proc}/{pid}/cgroup").splitlines():
@@ -71,6 +88,12 @@ class UsageReader:
             if found:
                 return before + found + after.partition("/")[0]
         return _NO_CGROUP
+
+
+def _mount_of(trees: Sequence[CgroupHierarchy], controller: str) -> str:
+    """Return where a controller is: in its hierarchy of v1 if it has one, else in that of v2."""
+    found = [tree for tree in trees if controller in tree.controllers] or [tree for tree in trees if tree.v2]
+    return found[0].mount if found else _NO_CGROUP
 
 
 def _read_v2(folder: str) -> Iterator[tuple[str, float]]:

@@ -17,7 +17,7 @@ from agent.images.images import LocalImage
 from agent.network.networks import Sandbox
 from agent.runtime.runtime import HOST_NETNS, Container, Exit, ObservedContainer
 from covey.model.assignments import Assignments, AssignmentSet, TaskReport
-from covey.model.objects import Network, TaskStatus, Timeline
+from covey.model.objects import LimitsHit, Network, TaskStatus, Timeline
 from covey.model.reasons import TaskReason
 from covey.model.specs import RegistryAuth, Resources
 from covey.model.states import HealthState, PullPolicy
@@ -64,6 +64,7 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     one_off: OneOffRun | None = None
     owner_id: str = ""
     self_managed: bool = False  # see `Sandbox`
+    limits_hit: LimitsHit | None = None  # of its status, and kept apart like `reason`
 
 
 class FailureKind(Enum):
@@ -91,7 +92,13 @@ class AttachedNetwork(Struct, frozen=True):
     gateway_addresses: tuple[str, ...] = ()
 
 
-ActionResult = LocalImage | AttachedNetwork | tuple[FetchedFile, ...] | int | None
+class DrainTimedOut(Struct, frozen=True):
+    """The result of a drain after which connections are still open."""
+
+    drain_time_ms: int
+
+
+ActionResult = LocalImage | DrainTimedOut | AttachedNetwork | tuple[FetchedFile, ...] | int | None
 
 
 class StateRestored(Struct, frozen=True):
@@ -150,6 +157,23 @@ class PauseChanged(Struct, frozen=True):
     paused: bool
 
 
+class ProcessesKilled(Struct, frozen=True):
+    """The kernel has killed processes of a running container for memory; `total` counts all since its start."""
+
+    task_id: str
+    total: int
+
+
+class ThrottlingChanged(Struct, frozen=True):
+    """The CPU limit of a container has begun or ceased to slow it down."""
+
+    task_id: str
+    throttled: bool
+
+
+Starvation = ProcessesKilled | ThrottlingChanged
+
+
 class StopPlanned(Struct, frozen=True):
     """Somebody has chosen how a container is to be stopped, once the managers ask for that."""
 
@@ -191,6 +215,7 @@ Event = (
     | MonitorEnded
     | ContainerRemoved
     | PauseChanged
+    | Starvation
     | StopPlanned
     | NetworkReady
     | TasksWithdrawn

@@ -43,6 +43,7 @@ from .events import (
     NetworkUnassigned,
     PauseChanged,
     PullDelayed,
+    ProcessesKilled,
     RemoveOrphans,
     ReportStatus,
     ResolvConfRead,
@@ -51,6 +52,7 @@ from .events import (
     StateRestored,
     StopPlanned,
     TasksWithdrawn,
+    ThrottlingChanged,
     UpdateResolver,
     WallClock,
     WatchContainer,
@@ -154,6 +156,8 @@ class NodeTasks:
                 self._container_removed(task_id)
             case PauseChanged():
                 self._pause_changed(event)
+            case ProcessesKilled() | ThrottlingChanged():
+                self._starved(event)
             case StopPlanned(task_id, signal, grace_ms):
                 if (record := self.records.get(task_id)) is not None:
                     record.stop_signal, record.grace_ms = signal, grace_ms
@@ -396,6 +400,9 @@ class NodeTasks:
         elif state.terminal:
             record.reach(Stage.STOPPED, self.now_ns)
             record.files = None
+        self._save_and_report(record)
+
+    def _save_and_report(self, record: TaskRecord) -> None:
         self._effects.append(SaveRow("local", record.task.id, record.saved_state))
         self._report(record)
 
@@ -488,6 +495,11 @@ class NodeTasks:
             record.status = replace(record.status, paused=event.paused)
             self._report(record)
 
+    def _starved(self, event: ProcessesKilled | ThrottlingChanged) -> None:
+        if not self.has_ended(event.task_id):
+            self.records[event.task_id].note_starvation(event, self.now_ns)
+            self._save_and_report(self.records[event.task_id])
+
     def _watch(self, record: TaskRecord, *, taken_over: bool = False) -> None:
         """Wait for the container's end, and check its health. `taken_over`: it was started by the previous agent."""
         task_id, check = record.task.id, record.check
@@ -514,7 +526,8 @@ class NodeTasks:
         elif monitor.state is not record.health:
             self._health_changed(record, monitor)
         elif record.status.state is S.STARTING or monitor.not_run >= monitor.check.retries:
-            self._report_failing_check(record, monitor, event)
+            if record.note_failed_check(monitor, event.trouble):
+                self._report(record)
         elif not event.trouble:
             self._report_problem(record, "", "")
 
@@ -538,18 +551,7 @@ class NodeTasks:
         record.note_unhealthy(why)
         record.drain.begin(self.now_ms, unwell=not serves)
         self.checks.end(record.task.id)
-        self._effects.append(SaveRow("local", record.task.id, record.saved_state))
-        self._report(record)
-
-    def _report_failing_check(self, record: TaskRecord, monitor: HealthMonitor, event: ProbeFinished) -> None:
-        """Report why the task is not known to be healthy: its check fails, or cannot be run."""
-        if event.trouble:
-            text = f"its health check cannot be run: {event.trouble}"
-            self._report_problem(record, text, text)
-        elif monitor.failures:
-            self._report_problem(record, monitor.failure_kind, f"its health check fails: {monitor.failure}")
-        elif monitor.failure and record.note_pending_check(monitor.failure_kind, monitor.failure):
-            self._report(record)
+        self._save_and_report(record)
 
     def _report_problem(self, record: TaskRecord, kind: str, text: str) -> None:
         if record.note_problem(kind, text):

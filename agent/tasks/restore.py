@@ -60,7 +60,9 @@ def _never_saved(task: Task) -> SavedTaskState:
 
 
 def _status(saved: SavedTaskState) -> TaskStatus:
-    return replace(saved.status, reason=saved.reason, image_volumes=saved.image_volumes)
+    return replace(
+        saved.status, reason=saved.reason, image_volumes=saved.image_volumes, limits_hit=saved.limits_hit
+    )
 
 
 def _assigned(

@@ -6,12 +6,13 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from agent.health.check import Check
+from agent.health.monitor import HealthMonitor
 from agent.images.images import LocalImage
 from agent.network.networks import Sandbox
 from agent.runtime.runtime import HOST_NETNS, Exit
 from covey import limits
 from covey.model.fixed_addresses import AddressKey
-from covey.model.objects import Revision, Task, TaskStatus, Timeline
+from covey.model.objects import LimitsHit, Revision, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason, pending_check
 from covey.model.states import HealthState, TaskState
 from covey.model.timeline import Stage
@@ -21,9 +22,12 @@ from .events import (
     ActionFailure,
     ActionFinished,
     AttachedNetwork,
+    DrainTimedOut,
     FailureKind,
     OneOffRun,
+    ProcessesKilled,
     SavedTaskState,
+    Starvation,
     VolumeUse,
 )
 from .lifecycle import ActionKind, AddressPhase, ContainerPhase, Goal, Situation, StopPhase
@@ -45,6 +49,7 @@ _MESSAGES = {
     S.REJECTED: "rejected",
 }
 _HAS_HEALTH = (S.STARTING, S.RUNNING, S.COMPLETE, S.SHUTDOWN, S.FAILED)
+_NO_LIMITS_HIT = LimitsHit()
 _KILLED = 128 + 9  # by SIGKILL
 LOST = "the container is gone from this node, and nobody saw how it ended"
 NO_MONITOR = "conmon, the process that writes its log, was killed or has crashed"
@@ -174,6 +179,22 @@ class TaskRecord:
         """Whether it has a health check without consequences."""
         return self.one_off is not None and self.one_off.health is not HealthState.NONE
 
+    @property
+    def limits_hit(self) -> LimitsHit:
+        """The limits that it has run into, as in its status."""
+        return self.status.limits_hit or _NO_LIMITS_HIT
+
+    @limits_hit.setter
+    def limits_hit(self, value: LimitsHit) -> None:
+        self.status = replace(self.status, limits_hit=None if value == _NO_LIMITS_HIT else value)
+
+    def note_starvation(self, event: Starvation, now_ns: int) -> None:
+        """Put into the status that the container lacks memory or CPU time."""
+        if isinstance(event, ProcessesKilled):
+            self.limits_hit = replace(self.limits_hit, oom_kills=event.total, oom_at_ns=now_ns)
+        else:
+            self.limits_hit = replace(self.limits_hit, throttled=event.throttled)
+
     def _stop_phase(self, now_ms: int) -> StopPhase:
         if self.killed:
             return StopPhase.KILLED
@@ -199,12 +220,16 @@ class TaskRecord:
                 self.start_deadline_ms = now_ms + TASK_TABLE_WAIT_MS
             case ActionKind.START, int(pid):
                 self.container, self.pid = ContainerPhase.RUNNING, pid
+            case ActionKind.DRAIN, DrainTimedOut(drain_ms):
+                self.drain.connections_done = True
+                self.limits_hit = replace(self.limits_hit, drain_ms=drain_ms)
             case (ActionKind.CLOSE_PORTS | ActionKind.DRAIN) as kind, _:
                 self._finish_drain_action(kind)
             case ActionKind.SIGNAL, _:
                 self.kill_at_ms = now_ms + self.grace_ms
             case ActionKind.KILL, _:
                 self.killed = True
+                self.limits_hit = replace(self.limits_hit, grace_ms=self.grace_ms)
             case ActionKind.DETACH, _:
                 self.network_exists = False
             case ActionKind.REMOVE, _:
@@ -253,11 +278,15 @@ class TaskRecord:
         self._set_error(printable(text))
         return True
 
-    def note_pending_check(self, kind: str, failure: str) -> bool:
-        """As `note_problem`, for a failed check that does not count, and so is no error."""
-        if not self.note_problem(f"pending {kind}", ""):
+    def note_failed_check(self, monitor: HealthMonitor, trouble: str) -> bool:
+        """As `note_problem`, for a check that fails or cannot be run. A failure that does not count is no error."""
+        if trouble:
+            return self.note_problem(trouble, f"its health check cannot be run: {trouble}")
+        if monitor.failures:
+            return self.note_problem(monitor.failure_kind, f"its health check fails: {monitor.failure}")
+        if not (monitor.failure and self.note_problem(f"pending {monitor.failure_kind}", "")):
             return False
-        message = printable(f"its health check has not passed yet: {failure}")
+        message = printable(f"its health check has not passed yet: {monitor.failure}")
         self.status = replace(self.status, message=message, reason=TaskReason.CHECK_PENDING)
         return True
 
@@ -282,7 +311,7 @@ class TaskRecord:
     def saved_state(self) -> SavedTaskState:
         """The part of this that is saved on disk."""
         return SavedTaskState(
-            replace(self.status, reason="", image_volumes=None, paused=False),
+            replace(self.status, reason="", image_volumes=None, paused=False, limits_hit=None),
             self.netns,
             self.grace_ms,
             self.check,
@@ -294,6 +323,7 @@ class TaskRecord:
             self.one_off,
             self.task.owner_id,
             self.self_managed,
+            self.status.limits_hit,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
@@ -318,6 +348,7 @@ class TaskRecord:
             reason=reason,
             image_volumes=self.status.image_volumes,
             paused=self.status.paused and not state.terminal,
+            limits_hit=self.status.limits_hit,
         )
 
     def _ending(self, state: TaskState) -> tuple[str, str]:

@@ -16,7 +16,7 @@ from covey.model.lingering import rollout_lingering_ns
 
 from .app import print_warnings
 from .last_output import LastOutput
-from .show.convergence import Convergence, DataWaitWatch, allocation_text
+from .show.convergence import Convergence, DataWaitWatch, ForcedStops, allocation_text
 from .show.progress_display import ProgressDisplay
 from .show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 
@@ -43,10 +43,11 @@ async def converge(
     Raises FailedPrecondition if the update has failed or the time is up, NotFound if the service
     is removed, and Unavailable if the manager is lost. The operation continues in all cases.
     For `revision_before`, see `assess_service`; for `stuck`, `DataWaitWatch`. However it ends, it warns of data that
-    the service went on without.
+    the service went on without, and of forced stops.
     """
     loop = asyncio.get_running_loop()
-    watching = _Watching(cluster, service_id)
+    stops = ForcedStops(None if goal is ConvergeGoal.TASKS else revision_before)
+    watching = _Watching(cluster, service_id, stops.note)
     assess = partial(assess_service, goal=goal, revision_before=revision_before)
     reader = loop.create_task(watching.run())
     try:
@@ -55,7 +56,7 @@ async def converge(
     except _NotConvergedError as error:
         raise FailedPrecondition(await _with_cause(cluster, str(error), error.moment)) from None
     finally:
-        print_warnings(() if watching.newest is None else _last_warnings(watching.newest))
+        print_warnings(() if watching.newest is None else _last_warnings(watching.newest, stops))
         await cancel_and_wait(reader)
 
 
@@ -73,8 +74,12 @@ async def _with_cause(cluster: ClusterClient, failure: str, moment: Progress | N
     return f"{failure}\n    {output.text}" if output.text else failure
 
 
-def _last_warnings(moment: Progress) -> list[str]:
-    return [*moment.detail.left_data, *(unconfirmed_stops(moment) if moment.detail.service.stopped else ())]
+def _last_warnings(moment: Progress, stops: ForcedStops) -> list[str]:
+    service = moment.detail.service
+    return [
+        *moment.detail.left_data,
+        *(unconfirmed_stops(moment) if service.stopped else stops.warnings(service.name)),
+    ]
 
 
 async def _until_steady(
@@ -127,9 +132,10 @@ def _too_late(moment: Progress | None, assess: Callable[[Progress], Convergence]
 
 
 class _Watching:
-    """Keeps only the newest state from a watch, because older ones do not matter."""
+    """Keeps only the newest state from a watch. `note` is called with each one."""
 
-    def __init__(self, cluster: ClusterClient, service_id: str) -> None:
+    def __init__(self, cluster: ClusterClient, service_id: str, note: Callable[[Progress], None]) -> None:
+        self._note = note
         self._cluster = cluster
         self._service_id = service_id
         self._news = asyncio.Event()
@@ -144,6 +150,7 @@ class _Watching:
                 async with aclosing(self._cluster.watch_service(self._service_id)) as moments:
                     async for moment in moments:
                         self.newest, lost = moment, None
+                        self._note(moment)
                         self._news.set()
                 self._ended = NotFound("the service was removed in the meantime")
             except Unavailable as error:

@@ -4,6 +4,7 @@ The functions are pure, and are not part of the public API.
 
 * `serving`: whether a task serves, which means that it is healthy and that requests reach it.
 * `failed_task`: the task that shows best why a service fails.
+* `limits_hit`: OOM kills, CPU throttling and forced stops of a task, in words.
 * `slot_key`: which slot a task is in.
 * `stable_revision`: the revision by which a service works during a trial of canaries.
 * `copy_state`: the state of a copy of a volume, which decides whether tasks use it.

@@ -553,6 +553,21 @@ class Revision(Part, frozen=True):
     """The `LastDeploy.number` of the deploy that made it; 0 if none did."""
 
 
+class LimitsHit(Part, frozen=True):
+    """The limits that a task has run into without failing.
+
+    The kernel has killed `oom_kills` of its processes for lack of memory, the last one at about `oom_at_ns`. It is
+    `throttled` if its CPU limit has slowed it down lately. When it was stopped, connections were still open after a drain
+    time of `drain_ms`, and it was killed after a grace period of `grace_ms`; each is 0 if that did not happen.
+    """
+
+    oom_kills: int = 0
+    oom_at_ns: int = 0
+    throttled: bool = False
+    drain_ms: int = 0
+    grace_ms: int = 0
+
+
 class TaskStatus(Part, frozen=True):
     """The state of a task. `err` explains it, and `reason` is the code of that (`covey.model.reasons`).
 
@@ -571,6 +586,7 @@ class TaskStatus(Part, frozen=True):
     image_volumes: Annotated[bool | None, Option(since=4)] = None
     """Whether the container has a volume that its image declares; None if the agent has not said."""
     paused: Annotated[bool, Option(since=5)] = False
+    limits_hit: Annotated[LimitsHit | None, Option(since=6)] = None
 
 
 class Timeline(Part, frozen=True):

@@ -45,6 +45,7 @@ class ProblemKind(StrEnum):
     UPDATE_PAUSED = "update-paused"
     SERVICE_DEGRADED = "service-degraded"
     SERVICE_RESTARTING = "service-restarting"
+    OUT_OF_MEMORY = "out-of-memory"
     ROLLED_BACK = "rolled-back"
     RUN_FAILED = "run-failed"
     NOTIFICATIONS_FAILING = "notifications-failing"

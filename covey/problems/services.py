@@ -7,6 +7,7 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.limits_hit import limits_hit, oom_remedy, oom_text
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
@@ -47,7 +48,9 @@ def of_services(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         if service.id not in facts.sound_services:
             check = ServiceCheck(facts, service)
             if check.is_wanted and check.stable.spec.one_off is None:
-                yield from filter(None, (check.of_tasks(), check.rolled_back(), check.left_data()))
+                yield from filter(
+                    None, (check.of_tasks(), check.rolled_back(), check.left_data(), check.out_of_memory())
+                )
 
 
 class ServiceCheck:
@@ -122,6 +125,33 @@ class ServiceCheck:
                     service=self._name,
                 )
         return None
+
+    def out_of_memory(self) -> ClusterProblem | None:
+        """Say for a while that the kernel has killed processes of a task that runs on."""
+        after_ns = self._facts.now_ns - limits.problem_oom_shown_s * _SECOND_NS
+        starved = [
+            t
+            for t in self._live
+            if (hit := t.status.limits_hit) and hit.oom_kills and hit.oom_at_ns > after_ns
+        ]
+        if not starved:
+            return None
+        task = max(starved, key=lambda each: limits_hit(each).oom_at_ns)
+        spec, node = self._facts.revision(task.revision_id).spec, self._facts.view.get(Node, task.node_id)
+        name = self._name if self._kind.everywhere else f"{self._name}.{task.slot}"
+        where = f"task {name} on node {node_name(node) if node else task.node_id}"
+        others = f"; also in {counted(len(starved) - 1, 'other task')}" if starved[1:] else ""
+        return ClusterProblem(
+            f"out-of-memory:{self._name}",
+            ProblemKind.OUT_OF_MEMORY,
+            ProblemSeverity.WARNING,
+            f"{self._name}: out of memory",
+            f"in {where}, {oom_text(limits_hit(task).oom_kills, spec)}{others}",
+            oom_remedy(spec),
+            began_at_ns=min(limits_hit(each).oom_at_ns for each in starved),
+            service=self._name,
+            task_id=task.id,
+        )
 
     def _blocked(self) -> ClusterProblem | None:
         service = self._service

@@ -587,7 +587,7 @@ class Scaling(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., before: _Optional[int] = ..., after: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason", "image_volumes", "paused")
+    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason", "image_volumes", "paused", "limits_hit")
     STATE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ERR_FIELD_NUMBER: _ClassVar[int]
@@ -598,6 +598,7 @@ class TaskStatus(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     IMAGE_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     PAUSED_FIELD_NUMBER: _ClassVar[int]
+    LIMITS_HIT_FIELD_NUMBER: _ClassVar[int]
     state: _types_pb2.TaskState
     message: str
     err: str
@@ -608,7 +609,22 @@ class TaskStatus(_message.Message):
     reason: str
     image_volumes: bool
     paused: bool
-    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ...) -> None: ...
+    limits_hit: LimitsHit
+    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ...) -> None: ...
+
+class LimitsHit(_message.Message):
+    __slots__ = ("oom_kills", "oom_at_ns", "throttled", "drain_ms", "grace_ms")
+    OOM_KILLS_FIELD_NUMBER: _ClassVar[int]
+    OOM_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    THROTTLED_FIELD_NUMBER: _ClassVar[int]
+    DRAIN_MS_FIELD_NUMBER: _ClassVar[int]
+    GRACE_MS_FIELD_NUMBER: _ClassVar[int]
+    oom_kills: int
+    oom_at_ns: int
+    throttled: bool
+    drain_ms: int
+    grace_ms: int
+    def __init__(self, oom_kills: _Optional[int] = ..., oom_at_ns: _Optional[int] = ..., throttled: _Optional[bool] = ..., drain_ms: _Optional[int] = ..., grace_ms: _Optional[int] = ...) -> None: ...
 
 class Timeline(_message.Message):
     __slots__ = ("reached_ms", "begun_at_ns", "placement")

@@ -6,6 +6,7 @@ from typing import Any
 from msgspec import Struct
 
 from covey.client.views import ObjectChange, StateChange, StoredObject
+from covey.derived.limits_hit import limits_hit
 from covey.model.autoscaling import new_scaling
 from covey.model.missing_data import awaited_data, left_data, left_text
 from covey.model.names import node_name
@@ -20,7 +21,7 @@ KINDS = ("service", "task", "node", "network", "secret", "config")
 class ClusterEvent(Struct, frozen=True):
     """Something that happened to an object. `action` is create, update or remove; for a task, its new state.
 
-    A task may also be `waiting-for-data`, have `started-without-data`, or end a `rebalance`;
+    A task may also be `waiting-for-data`, have `started-without-data`, lose a process by `oom`, or end a `rebalance`;
     a service may `autoscale`, a job `run`, and a node have its `network-repaired`.
     """
 
@@ -101,6 +102,10 @@ class EventReader:
         goes_on = waited and task.node_id and task.missing_data is None  # its node has returned
         if before is None or before.status.state is not task.status.state or goes_on:
             yield self._task(at_ns, task)
+        if before is not None and (kills := limits_hit(task).oom_kills - limits_hit(before).oom_kills) > 0:
+            event = self._task(at_ns, task)
+            told = {"node": event.attributes.get("node", ""), "killed-processes": str(kills)}
+            yield ClusterEvent(at_ns, "task", "oom", task.id, event.name, told)
         if move := ended_move(before, task):
             told = {"node": move.to_node, "from": move.from_node} | (
                 {"error": move.error} if move.error else {}

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from covey.client.views import ServiceDetail
+from covey.derived.limits_hit import limits_hit
 from covey.model.addressing import is_ipv6
 from covey.model.canaries import canaries_text
 from covey.model.jobs import extent, has_timed_out
@@ -116,12 +117,14 @@ def task_reason(task: Task) -> str:
 
 
 def state_text(task: Task, now_ns: int) -> str:
-    """Return the state of a task, since when it has been in it, and the result of its health check."""
+    """Return the state of a task, since when it has been in it, its health, and whether its stop was forced."""
     if counted_state(task) is not task.status.state:
         return state_word(task)
     state = f"{state_word(task)} {ago(task.status.at_ns, now_ns)}".rstrip()
     known = task.status.health is not HealthState.NONE and task.status.state is TaskState.RUNNING
     notes = ["canary"] * task.canary + [enum_text(task.status.health)] * known
+    hit = limits_hit(task)
+    notes += ["connections cut"] * bool(hit.drain_ms) + ["killed"] * bool(hit.grace_ms)
     return f"{state} ({', '.join(notes)})" if notes else state
 
 

@@ -22,7 +22,7 @@ INIT_TARGET = "/sbin/docker-init"
 _NOFILE_DEFAULT = 1_048_576
 _SHM = "/dev/shm"  # noqa: S108  no temporary file
 _SHM_BYTES = 64 * 1024 * 1024
-_CPU_PERIOD_US = 100_000
+CPU_PERIOD_US = 100_000
 _CPU_QUOTA_US_MIN = 1_000
 _MASKED = (
     "/proc/acpi",
@@ -267,14 +267,14 @@ def _resources(container: Container, host: HostInfo) -> dict[str, object]:
             memory["swap"] = asked.memory_bytes  # memory and swap together: the limit is of both
         out["memory"] = memory
     if asked.nano_cpus and "cpu" in limits:
-        out["cpu"] = {"quota": _quota_us(asked), "period": _CPU_PERIOD_US}
+        out["cpu"] = {"quota": _quota_us(asked), "period": CPU_PERIOD_US}
     if asked.pids and "pids" in limits:
         out["pids"] = {"limit": asked.pids}
     return out
 
 
 def _quota_us(asked: Resources) -> int:
-    return max(asked.nano_cpus * _CPU_PERIOD_US // 1_000_000_000, _CPU_QUOTA_US_MIN)
+    return max(asked.nano_cpus * CPU_PERIOD_US // 1_000_000_000, _CPU_QUOTA_US_MIN)
 
 
 def update_flags(asked: Resources, host: HostInfo) -> list[str]:
@@ -284,7 +284,7 @@ def update_flags(asked: Resources, host: HostInfo) -> list[str]:
         "swap": [f"--memory-swap={asked.memory_bytes or -1}"],
         "cpu": [
             f"--cpu-quota={_quota_us(asked) if asked.nano_cpus else -1}",
-            f"--cpu-period={_CPU_PERIOD_US}",
+            f"--cpu-period={CPU_PERIOD_US}",
         ],
         "pids": [f"--pids-limit={asked.pids or -1}"],
     }

@@ -30,6 +30,7 @@ from agent.tasks.events import (
     CreateContainer,
     DetachNetwork,
     DrainConnections,
+    DrainTimedOut,
     FailureKind,
     FetchFiles,
     LimitPorts,
@@ -183,7 +184,7 @@ class ActionRunner:
             case ClosePorts(task_id):
                 await self.networks.close_ports(task_id)
             case DrainConnections():
-                await self._drain(action)
+                return await self._drain(action)
             case SignalContainer(task_id, _, number):
                 await self.runtime.signal(task_id, number)
             case DetachNetwork(task_id):
@@ -287,7 +288,7 @@ class ActionRunner:
                     files["resolv.conf"] = resolv_conf(action.resolver)
         await self.runtime.update(task_id, action.limits, files)
 
-    async def _drain(self, drain: DrainConnections) -> None:
+    async def _drain(self, drain: DrainConnections) -> DrainTimedOut | None:
         """Wait until the container's connections have ended, or the drain time is over."""
         if not drain.withdrawn:
             log.warning(
@@ -303,6 +304,8 @@ class ActionRunner:
                 "task %s: connections are still open after its drain time of %d ms, and end with it",
                 *(drain.task_id, drain.drain_time_ms),
             )
+            return DrainTimedOut(drain.drain_time_ms)
+        return None
 
     async def probe(self, probe: Probe) -> None:
         """Run a health check; posts one ProbeFinished."""

@@ -69,7 +69,8 @@ def events(
     Services, nodes, networks, secrets and configs are created, updated and removed; tasks change their state.
     Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`; a one-off task that has left
     its node has `started-without-files`. The event `autoscale` says
-    that a service has scaled itself, and why; `run`, that a run of a scheduled job has begun or ended.
+    that a service has scaled itself, and why; `run`, that a run of a scheduled job has begun or ended; `oom`, that
+    the kernel has killed a process of a running task for lack of memory.
     `network-repaired` says that a node has restored what another program had removed from its network.
     """
     times = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns()))

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from covey import limits
 from covey.client.views import Progress, ServiceDetail
+from covey.derived.limits_hit import forced_stop_texts
 from covey.errors import FailedPrecondition
 from covey.model.dependencies import held_for
 from covey.model.missing_data import awaited_data, waiting_summary, waits_for_ever
@@ -46,6 +47,39 @@ class DataWaitWatch:
         due = [note for note in notes if note not in self._told and waited_s >= NOTE_AFTER_S]
         self._told.update(due)
         return due
+
+
+class ForcedStops:
+    """Collects the tasks that a change has killed or cut off from clients. Managers may delete them before it is done.
+
+    `revision_before` is the number of the revision that the change found; None if it replaces no tasks.
+    """
+
+    def __init__(self, revision_before: int | None) -> None:
+        self._revision_before = revision_before
+        self._earlier: set[str] | None = None
+        self._stopped = dict[str, Task]()
+
+    def note(self, progress: Progress) -> None:
+        """Take the next state of the service."""
+        found = [
+            task
+            for task in progress.tasks
+            if task.status.limits_hit and task.status.state is TaskState.SHUTDOWN
+        ]
+        if self._earlier is None:  # the change may have stopped tasks before the watch began
+            revision = progress.detail.revision
+            is_ours = self._revision_before not in (None, revision.number)
+            self._earlier = {
+                task.id
+                for task in found
+                if not is_ours or task.meta.updated_at_ns < revision.meta.created_at_ns
+            }
+        self._stopped.update((task.id, task) for task in found if task.id not in self._earlier)
+
+    def warnings(self, service: str) -> list[str]:
+        """Return one warning for each kind of forced stop."""
+        return list(forced_stop_texts(service, self._stopped.values()))
 
 
 @dataclass(frozen=True, slots=True)

@@ -141,7 +141,11 @@ def _problems_first(slots: TasksBySlot) -> list[Task]:
         alive = [task for task in tasks if not task.status.state.terminal]
         shown += alive or tasks[-1:]
     return sorted(
-        shown, key=lambda task: counted_state(task) is TaskState.RUNNING and task.desired_state.wants_up
+        shown,
+        key=lambda task: (
+            counted_state(task) is TaskState.RUNNING and task.desired_state.wants_up,
+            task.status.limits_hit is None,
+        ),
     )
 
 

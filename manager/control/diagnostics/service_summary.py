@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
+from covey.derived.limits_hit import limits_hit, oom_remedy
 from covey.model.dependencies import describe_wait, held_for
 from covey.model.jobs import extent
 from covey.model.missing_data import awaited_data, counted_state
@@ -88,6 +89,11 @@ def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibili
         found.append(f"`covey service ps --no-trunc {name}` shows why nodes rejected its tasks")
     if any(task.status.health is HealthState.UNHEALTHY for task in tasks):
         found.append(f"it has unhealthy tasks: `covey service inspect {name}` shows its health check, if any")
+    hits = [limits_hit(task) for task in tasks if not task.status.state.terminal]
+    if any(each.oom_kills for each in hits):
+        found.append(oom_remedy(spec))
+    if any(each.throttled for each in hits):
+        found.append("if it is too slow, raise --limit-cpu (deploy.resources.limits.cpus), or add replicas")
     return found
 
 

@@ -1,7 +1,9 @@
 """One task in a sentence: where it runs, what it waits for, how it ended."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
 
+from covey.derived.limits_hit import limits_hit, oom_text, throttling_text
 from covey.model.dependencies import describe_wait
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
@@ -39,7 +41,7 @@ def task_name(view: View, service: Service, task: Task) -> str:
 
 def summarize_task(view: View, service: Service, task: Task, others: Sequence[Task]) -> str:
     """Say why a task is where it is; `others` are those of the same slot, oldest first."""
-    text = _current_state(view, service, task)
+    text = "; ".join((_current_state(view, service, task), *_starvation(view, task)))
     earlier = others[: next((at for at, each in enumerate(others) if each.id == task.id), 0)]
     ended = [each for each in earlier if each.status.state in _FAILED]
     if not ended:
@@ -48,6 +50,17 @@ def summarize_task(view: View, service: Service, task: Task, others: Sequence[Ta
     times = counted(len(ended), "task")
     where = task_node_name(view, last)
     return f"{text}; {times} before it failed, the last one{f' on {where}' if where else ''}: {_how_it_ended(last)}"
+
+
+def _starvation(view: View, task: Task) -> Iterator[str]:
+    hit, revision = limits_hit(task), view.get(Revision, task.revision_id)
+    if revision is None:
+        return
+    if hit.oom_kills:
+        last = datetime.fromtimestamp(hit.oom_at_ns // 1_000_000_000, UTC)
+        yield f"{oom_text(hit.oom_kills, revision.spec)}, last at {last:%Y-%m-%d %H:%M} UTC"
+    if hit.throttled and not task.status.state.terminal:
+        yield throttling_text(revision.spec)
 
 
 def _current_state(view: View, service: Service, task: Task) -> str:

@@ -1,5 +1,7 @@
 """The output of a command is enough to tell why a release has failed, or what a task lacks."""
 
+import os
+import re
 import signal
 from pathlib import Path
 
@@ -107,3 +109,40 @@ services:
         )
     finally:
         dev.kill("w1", "agent", signal.SIGCONT)
+
+
+def run(dev: DevCluster, *arguments: str) -> tuple[int, str]:
+    """The exit code of a command, and all that it prints."""
+    done = warm_covey.run(arguments, os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}, 120)
+    return done.returncode, done.stdout + done.stderr
+
+
+def test_a_task_that_lacks_memory_or_cpu_time_says_so(dev: DevCluster) -> None:
+    worker = "dd if=/dev/zero of=/dev/null bs=200M count=1; while :; do :; done"
+    dev.create("web", *HERE, "--limit-memory=16M", "--limit-cpu=0.05", dev.tools, "sh", "-c", worker)
+    both = re.compile(r"killed 1 process for lack of memory \(limit 16.*throttled by its CPU limit of 0.05")
+    dev.until("`why` to tell both", lambda: both.search(dev.covey("service", "why", "web")))
+    assert "task oom web.1 (node=w1, killed-processes=1)" in dev.covey("events", "--since=5m", "--until=0s")
+    assert "web: out of memory" in run(dev, "cluster", "status")[1]
+    metric = re.compile(r'covey_task_oom_kills_total\{service="web".*\} 1\b')
+    dev.until(
+        "the metric", lambda: metric.search(dev.exec("w1", "curl", "-s", "http://127.0.0.1:9323/metrics"))
+    )
+
+
+def test_an_update_says_that_it_has_cut_connections_and_killed_a_task(dev: DevCluster) -> None:
+    dev.covey("network", "create", "net1")
+    server = "trap '' TERM; sleep 1000 | nc -l -p 80"
+    dev.create("web", *HERE, "--network=net1", "--drain-time=200ms", dev.tools, "sh", "-c", server)
+    client = "until nc web 80 -e sh -c 'echo hello; sleep 1000'; do sleep 0.2; done"
+    dev.create("client", *HERE, "--network=net1", dev.tools, "sh", "-c", client)
+    dev.until("the connection", lambda: "hello" in dev.covey("service", "logs", "web"))
+    code, said = run(
+        dev, "service", "update", "--args=sleep 1000", "--stop-signal=KILL", "--stop-grace-period=1m", "web"
+    )
+    assert code == 0
+    assert re.search(r"Warning: 1 task of web still had open connections .* 200ms.* --drain-time", said)
+    assert re.search(r"Warning: 1 task of web had to be killed 100ms .* --stop-grace-period", said)
+    assert "(connections cut, killed)" in dev.covey("service", "ps", "web")
+    code, said = run(dev, "service", "update", "--force", "--drain-time=1m", "web")
+    assert (code, "Warning" in said) == (0, False), said

@@ -1,0 +1,51 @@
+"""Describes the limits that a task has run into, and names the settings that change them."""
+
+from collections.abc import Collection, Iterator
+
+from covey.model.objects import LimitsHit, Task
+from covey.model.quantity import counted, cpus_text, duration_text, memory_text
+from covey.model.specs import ServiceSpec
+
+_NONE = LimitsHit()
+
+
+def limits_hit(task: Task) -> LimitsHit:
+    """Return the limits that a task has run into."""
+    return task.status.limits_hit or _NONE
+
+
+def oom_text(kills: int, spec: ServiceSpec) -> str:
+    """Say that processes of a running container were killed."""
+    size = spec.task.resources.limits.memory_bytes
+    limit = f"limit {memory_text(size)}" if size else "it has no limit, so the node ran out"
+    return f"the kernel killed {counted(kills, 'process', 'processes')} for lack of memory ({limit})"
+
+
+def oom_remedy(spec: ServiceSpec) -> str:
+    """Say how to give a service more memory."""
+    if spec.task.resources.limits.memory_bytes:
+        return "raise --limit-memory (deploy.resources.limits.memory), or make the program use less memory"
+    return "set --reserve-memory and --limit-memory (deploy.resources) for the services on that node"
+
+
+def throttling_text(spec: ServiceSpec) -> str:
+    """Say that a task is throttled."""
+    return (
+        f"throttled by its CPU limit of {cpus_text(spec.task.resources.limits.nano_cpus)} in the last minute"
+    )
+
+
+def forced_stop_texts(service: str, stopped: Collection[Task]) -> Iterator[str]:
+    """Say how many of these tasks were stopped with open connections, and how many were killed."""
+    if cut := [ms for task in stopped if (ms := limits_hit(task).drain_ms)]:
+        yield (
+            f"{counted(len(cut), 'task')} of {service} still had open connections after the drain time of "
+            f"{duration_text(max(cut) * 1_000_000)}, so requests may have been cut; raise --drain-time (x-drain-time), "
+            "or have clients renew their connections sooner"
+        )
+    if killed := [ms for task in stopped if (ms := limits_hit(task).grace_ms)]:
+        yield (
+            f"{counted(len(killed), 'task')} of {service} had to be killed "
+            f"{duration_text(max(killed) * 1_000_000)} after the stop signal; raise --stop-grace-period "
+            "(stop_grace_period), or, if the program ignores the signal, set --stop-signal or --init"
+        )
