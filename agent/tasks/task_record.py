@@ -229,7 +229,9 @@ class TaskRecord:
                 self.kill_at_ms = now_ms + self.grace_ms
             case ActionKind.KILL, _:
                 self.killed = True
-                self.limits_hit = replace(self.limits_hit, grace_ms=self.grace_ms)
+                # Not if the user has asked for no grace period, or a sidecar has lost its own with its owner.
+                if self.grace_ms > 1 and not self.ends_with_owner:
+                    self.limits_hit = replace(self.limits_hit, grace_ms=self.grace_ms)
             case ActionKind.DETACH, _:
                 self.network_exists = False
             case ActionKind.REMOVE, _:
