@@ -15,7 +15,7 @@ from .check import Check
 
 # The usual check is `curl -f URL`, which prints this heading and these rows unless it has `-s`.
 _CURL_PROGRESS = re.compile(
-    r"% Total +% Received .*\n +Dload +Upload .*|\r *\d+(?: +(?:--:--:--|\d[\d.:]*[kMGT]?)){8,11}"
+    r"% Total +% Received .*\n +Dload +Upload .*|\r *\d+(?: +(?:--:--:--|\d[\d.:]*[kA-Z]?)){8,11}"
 )
 
 

@@ -169,6 +169,9 @@ class NodeTasks:
                 self._probe_finished(event)
             case ResolvConfRead(text):
                 self._follow_resolv_conf(text)
+        return self._finish_step()
+
+    def _finish_step(self) -> Sequence[Effect]:
         waiting, self._awaiting_files = self._awaiting_files, set()
         for task_id in sorted(id for id in waiting if id in self.records):
             self._advance(self.records[task_id])

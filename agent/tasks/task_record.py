@@ -299,7 +299,7 @@ class TaskRecord:
         self._set_error(self.unhealthy_reason)
 
     def _set_error(self, err: str) -> None:
-        message = _MESSAGES.get(self.status.state, self.status.message)
+        message = _MESSAGES[self.status.state] if pending_check(self.status) else self.status.message
         self.status = replace(self.status, message=message, err=err, reason="")
 
     def reach(self, stage: Stage, now_ns: int) -> None:

@@ -15,6 +15,7 @@ from tests.support import repository
 PRODUCT = re.compile(r"(covey(?!/v1/)|manager|agent|node|gateway|devcluster)/.*\.py")
 ALLOWED = {
     "covey/model/released_texts.py": "",  # what released versions send and have stored
+    "covey/derived/failed_task.py": "task.id",  # finds the id in a message, to show the log of the same task
     # The words of other programs:
     "covey/migration/io/swarm_reader.py": "manifest unknown",
     "covey/model/cron.py": "Bad day-of-month",
@@ -22,6 +23,7 @@ ALLOWED = {
     "covey/wire/gate.py": "SendStatusFromServerOperation",
     # These shorten or split a message that is then shown, and decide nothing:
     "agent/device_watcher.py": '.rpartition("; ")',
+    "covey/cli/show/service_convergence.py": "paused due to ",
     "covey/problems/backups.py": '.partition("\\n")',
     "manager/api/backup/restorer.py": '.partition("\\n")',
     "manager/certificates/io/acme_client.py": ".partition(';')[0]",
