@@ -124,7 +124,7 @@ def test_a_task_that_lacks_memory_or_cpu_time_says_so(dev: DevCluster) -> None:
     dev.until("`why` to tell both", lambda: both.search(dev.covey("service", "why", "web")))
     assert "task oom web.1 (node=w1, killed-processes=1)" in dev.covey("events", "--since=5m", "--until=0s")
     assert "web: out of memory" in run(dev, "cluster", "status")[1]
-    metric = re.compile(r'covey_task_oom_kills_total\{service="web".*\} 1\b')
+    metric = re.compile(r'covey_task_oom_kills_total\{.*service="web".*\} 1\b')
     dev.until(
         "the metric", lambda: metric.search(dev.exec("w1", "curl", "-s", "http://127.0.0.1:9323/metrics"))
     )
@@ -132,11 +132,11 @@ def test_a_task_that_lacks_memory_or_cpu_time_says_so(dev: DevCluster) -> None:
 
 def test_an_update_says_that_it_has_cut_connections_and_killed_a_task(dev: DevCluster) -> None:
     dev.covey("network", "create", "net1")
-    server = "trap '' TERM; sleep 1000 | nc -l -p 80"
+    server = "trap '' TERM; exec httpd -f -p 80"
     dev.create("web", *HERE, "--network=net1", "--drain-time=200ms", dev.tools, "sh", "-c", server)
-    client = "until nc web 80 -e sh -c 'echo hello; sleep 1000'; do sleep 0.2; done"
+    client = "until nc web 80 -e sh -c 'echo hello >/proc/1/fd/1; sleep 1000'; do sleep 0.2; done"
     dev.create("client", *HERE, "--network=net1", dev.tools, "sh", "-c", client)
-    dev.until("the connection", lambda: "hello" in dev.covey("service", "logs", "web"))
+    dev.until("the connection", lambda: "hello" in dev.covey("service", "logs", "client"))
     code, said = run(
         dev, "service", "update", "--args=sleep 1000", "--stop-signal=KILL", "--stop-grace-period=1m", "web"
     )
