@@ -9,8 +9,9 @@ import pytest
 from agent.session.messages import Withdrawn
 from agent.tasks.lifecycle import ActionKind
 from covey import limits
+from covey.derived.limits_hit import forced_stop_texts
 from covey.errors import Unavailable
-from covey.model.objects import ClusterVersion, Revision, TaskStatus
+from covey.model.objects import ClusterVersion, Revision, Task, TaskStatus
 from covey.model.specs import EndpointSpec, HealthCheck, PortConfig, ServiceSpec
 from covey.model.states import HealthState, PublishMode, TaskState
 from covey.model.tables import NetworkTable
@@ -168,6 +169,8 @@ def test_connections_that_never_end_are_waited_for_as_long_as_the_service_says(
             node.networks.connected[node.host.containers["t1"].pid] = asyncio.Event()
             stop(manager, of, "t1")
             await manager.until(lambda: manager.state("t1") is S.SHUTDOWN)  # nobody ever says Withdrawn
+            (warning,) = forced_stop_texts("web", [Task(status=manager.statuses["t1"])])
+            assert "open connections after the drain time of 100ms" in warning
 
     play(tmp_path, story)
 
