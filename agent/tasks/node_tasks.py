@@ -61,12 +61,10 @@ from .fixed_addresses import address_phase
 from .lifecycle import (
     ActionKind,
     ContainerPhase,
-    DrainPhase,
     EnterExitState,
     EnterState,
     Goal,
     Situation,
-    StopPhase,
     Wait,
     goal_of,
     next_step,
@@ -346,7 +344,8 @@ class NodeTasks:
                     succeeded = exit is not None and exit.code == 0 and not exit.oom_killed
                     self._enter_state(record, S.COMPLETE if succeeded else S.FAILED)
                 case Wait():
-                    self._set_timer(record, situation)
+                    if (at_ms := record.next_deadline_ms(situation)) is not None:
+                        self._wake_at(record, at_ms)
                     if situation.awaits_owner and record.one_off is None:
                         self._report_problem(
                             record, "owner", "waits until the owner of its network is up and healthy"
@@ -382,15 +381,6 @@ class NodeTasks:
             if record.status.err != (text := printable(reason)):
                 record.status = replace(record.status, err=text, reason="", at_ns=self.now_ns)
                 self._report(record)
-
-    def _set_timer(self, record: TaskRecord, situation: Situation) -> None:
-        """Wake up when time alone changes the situation."""
-        if situation.stop is StopPhase.ASKED:
-            self._wake_at(record, record.kill_at_ms)
-        elif situation.drain is DrainPhase.AWAITING_WITHDRAWAL:
-            self._wake_at(record, record.drain.withdrawal_deadline_ms)
-        elif not situation.tables_in_force:
-            self._wake_at(record, record.start_deadline_ms)
 
     def _enter_state(self, record: TaskRecord, state: TaskState) -> None:
         assert state > record.status.state, f"{record.task.id}: {record.status.state!r} to {state!r}"

@@ -30,7 +30,7 @@ from .events import (
     Starvation,
     VolumeUse,
 )
-from .lifecycle import ActionKind, AddressPhase, ContainerPhase, Goal, Situation, StopPhase
+from .lifecycle import ActionKind, AddressPhase, ContainerPhase, DrainPhase, Goal, Situation, StopPhase
 from .task_files import FetchedFile
 
 TASK_TABLE_WAIT_MS = 2_000  # how long the start of a container waits for the first tables of its networks
@@ -194,6 +194,14 @@ class TaskRecord:
             self.limits_hit = replace(self.limits_hit, oom_kills=event.total, oom_at_ns=now_ns)
         else:
             self.limits_hit = replace(self.limits_hit, throttled=event.throttled)
+
+    def next_deadline_ms(self, situation: Situation) -> int | None:
+        """When time alone changes the situation; None if it does not."""
+        if situation.stop is StopPhase.ASKED:
+            return self.kill_at_ms
+        if situation.drain is DrainPhase.AWAITING_WITHDRAWAL:
+            return self.drain.withdrawal_deadline_ms
+        return None if situation.tables_in_force else self.start_deadline_ms
 
     def _stop_phase(self, now_ms: int) -> StopPhase:
         if self.killed:

@@ -61,7 +61,7 @@ def test_a_task_runs_once_it_is_healthy_and_fails_once_it_is_not(tmp_path: Path)
             await registered(manager)
             of = revision(health=HealthCheck(("CMD", "ask"), 1, 1, 10**12, 1, 2), stop_grace_ns=50_000_000)
             manager.say(full(task("t1"), revisions=[of]), TABLE)
-            await manager.until(lambda: "not yet" in manager.statuses.get("t1", NOTHING).err)
+            await manager.until(lambda: "not yet" in manager.statuses.get("t1", NOTHING).message)
             assert manager.statuses["t1"].health is H.STARTING
             node.host.commands["ask"] = Behaviour(exit_code=0)
             await manager.until(lambda: manager.state("t1") is S.RUNNING)
