@@ -519,7 +519,6 @@ converge_data_wait_s = 8.0  # then a command fails if a task waits for its data 
 converge_stop_margin_s = 120.0  # in addition to the grace period and drain time of a service that will stop
 failure_output_lines = 10  # of a failed task, shown by commands that wait and by `service why`
 failure_output_line_bytes = 1_000  # a longer one of these lines is cut in the middle
-failure_output_live_wait_s = 10.0  # instead of the next, if the node has reported within that time
 failure_output_wait_s = 1.9  # how long these commands wait for the lines
 converge_reconnect_s = 10.0  # how long a manager may be unavailable while it restarts
 conflict_retries_max = 10  # how often a command reads, changes and writes again after a conflict

@@ -1,7 +1,6 @@
 """Waits until a service has converged, for a limited time."""
 
 import asyncio
-import math
 import time
 from collections.abc import Callable, Collection
 from contextlib import aclosing
@@ -11,10 +10,10 @@ from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress
 from covey.derived.failed_task import failed_task
+from covey.derived.limits_hit import starvation_texts
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.lingering import rollout_lingering_ns
-from covey.model.states import TaskState
 
 from .app import print_warnings
 from .last_output import LastOutput
@@ -56,15 +55,13 @@ async def converge(
         with screen:
             return await _until_steady(watching, assess, DataWaitWatch(stuck), screen, timeout_s)
     except _NotConvergedError as error:
-        raise FailedPrecondition(await _with_cause(cluster, watching, str(error), error.moment)) from None
+        raise FailedPrecondition(await _with_cause(cluster, str(error), error.moment)) from None
     finally:
         print_warnings(() if watching.newest is None else _last_warnings(watching.newest, stops))
         await cancel_and_wait(reader)
 
 
-async def _with_cause(
-    cluster: ClusterClient, watching: "_Watching", failure: str, moment: Progress | None
-) -> str:
+async def _with_cause(cluster: ClusterClient, failure: str, moment: Progress | None) -> str:
     """Add the last lines of the task that failed, and name it by slot and node instead of by its id."""
     if moment is None or allocation_text(moment.detail):
         return failure
@@ -73,9 +70,9 @@ async def _with_cause(
     if task is None:
         return failure
     output = LastOutput(cluster, task)
-    await output.read(spec, silent_s=time.monotonic() - watching.heard_s.get(task.node_id, -math.inf))
+    await output.read(spec)
     failure = failure.replace(f"task {task.id}", f"task {output.label}")
-    return f"{failure}\n    {output.text}" if output.text else failure
+    return "\n    ".join(filter(None, (failure, output.text, *starvation_texts(task))))
 
 
 def _last_warnings(moment: Progress, stops: ForcedStops) -> list[str]:
@@ -140,7 +137,6 @@ class _Watching:
 
     def __init__(self, cluster: ClusterClient, service_id: str, note: Callable[[Progress], None]) -> None:
         self._note = note
-        self.heard_s = dict[str, float]()  # when each node last reported a new state of a task
         self._cluster = cluster
         self._service_id = service_id
         self._news = asyncio.Event()
@@ -154,7 +150,6 @@ class _Watching:
             try:
                 async with aclosing(self._cluster.watch_service(self._service_id)) as moments:
                     async for moment in moments:
-                        self._note_reports(moment)
                         self.newest, lost = moment, None
                         self._note(moment)
                         self._news.set()
@@ -166,13 +161,6 @@ class _Watching:
             except CoveyError as error:
                 self._ended = error
         self._news.set()
-
-    def _note_reports(self, moment: Progress) -> None:
-        before = {task.id: task.status.state for task in (self.newest or moment).tasks}
-        for task in moment.tasks:
-            state = task.status.state
-            if state is not before.get(task.id) and TaskState.ASSIGNED < state < TaskState.ORPHANED:
-                self.heard_s[task.node_id] = time.monotonic()
 
     def moment(self) -> Progress | None:
         if self._ended is not None:

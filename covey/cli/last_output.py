@@ -1,6 +1,5 @@
 """Reads the end of a failed task's log, with the caller's own permissions, and formats it."""
 
-import math
 import time
 from collections import deque
 from contextlib import aclosing
@@ -20,7 +19,7 @@ _INDENT = "    | "
 
 
 class LastOutput:
-    """The last lines of a task. Reading them never fails, and has a short timeout."""
+    """The last lines of a task. Reading them never fails, and takes `limits.failure_output_wait_s` at most."""
 
     def __init__(self, cluster: ClusterClient, task: Task, name: str = "", node: str = "") -> None:
         self._cluster, self._task = cluster, task
@@ -31,16 +30,10 @@ class LastOutput:
         state = task.status.state
         self._has_log = bool(task.node_id) and state >= TaskState.STARTING and state is not TaskState.REJECTED
 
-    async def read(self, spec: ServiceSpec | None = None, *, silent_s: float = math.inf) -> None:
-        """Read the lines. With the `spec` of its service, also find the names of the task and its node.
-
-        `silent_s` is the time since the node last reported. One that has just done so is busy, not dead, and gets longer.
-        """
-        wait_s = limits.failure_output_wait_s
-        if silent_s < wait_s:
-            wait_s = max(wait_s, limits.failure_output_live_wait_s)
+    async def read(self, spec: ServiceSpec | None = None) -> None:
+        """Read the lines. With the `spec` of its service, also find the names of the task and its node."""
         try:
-            if not await within(wait_s, self._read(spec)):
+            if not await within(limits.failure_output_wait_s, self._read(spec)):
                 self._missing = "the node did not answer in time"
         except CoveyError as error:
             self._missing = str(error)

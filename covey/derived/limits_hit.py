@@ -35,6 +35,18 @@ def throttling_text(spec: ServiceSpec) -> str:
     )
 
 
+def starvation_texts(task: Task) -> Iterator[str]:
+    """Say what a failed task has lacked. It gives no values: after a rollback, the service may have other limits."""
+    hit = limits_hit(task)
+    if hit.oom_kills:
+        yield (
+            f"The kernel killed {counted(hit.oom_kills, 'process', 'processes')} of this task for lack of memory; "
+            "check --limit-memory (deploy.resources.limits.memory)."
+        )
+    if hit.throttled:
+        yield "This task was throttled by its CPU limit; check --limit-cpu (deploy.resources.limits.cpus)."
+
+
 def forced_stop_texts(service: str, stopped: Collection[Task]) -> Iterator[str]:
     """Say how many of these tasks were stopped with open connections, and how many were killed."""
     if cut := [ms for task in stopped if (ms := limits_hit(task).drain_ms)]:

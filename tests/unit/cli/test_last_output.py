@@ -9,8 +9,9 @@ import pytest
 from covey import limits
 from covey.cli.last_output import LastOutput
 from covey.client.cluster import ClusterClient
+from covey.derived.limits_hit import starvation_texts
 from covey.errors import PermissionDenied
-from covey.model.objects import Task, TaskStatus
+from covey.model.objects import LimitsHit, Task, TaskStatus
 from covey.model.states import TaskState
 from covey.v1.logs_pb2 import LOG_STREAM_STDERR, LogRecord, ReadLogsResponse
 
@@ -27,10 +28,10 @@ class LogChannel:
             yield ReadLogsResponse(records=[item])
 
 
-def shown(channel: LogChannel, silent_s: float = 60) -> str:
+def shown(channel: LogChannel) -> str:
     task = Task(id="t1", node_id="n1", status=TaskStatus(TaskState.FAILED))
     output = LastOutput(ClusterClient(cast(Any, channel)), task, "web.1", "w1")
-    asyncio.run(output.read(silent_s=silent_s))
+    asyncio.run(output.read())
     return output.text
 
 
@@ -47,7 +48,13 @@ def test_a_refusal_is_shown_instead_of_the_lines() -> None:
     assert shown(LogChannel(PermissionDenied("not for this role"))).endswith(": not for this role")
 
 
-def test_only_a_node_that_has_just_reported_gets_more_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_silent_node_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "failure_output_wait_s", 0.01)
     assert shown(LogChannel(delay_s=5)).endswith("the node did not answer in time")
-    assert shown(LogChannel(LogRecord(data=b"late"), delay_s=0.05), silent_s=0).endswith("| late")
+
+
+def test_a_failure_names_the_limits_that_its_task_has_hit() -> None:
+    assert not list(starvation_texts(Task()))
+    memory, cpu = starvation_texts(Task(status=TaskStatus(limits_hit=LimitsHit(oom_kills=2, throttled=True))))
+    assert "killed 2 processes of this task for lack of memory" in memory
+    assert "--limit-cpu" in cpu
