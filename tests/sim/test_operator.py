@@ -57,7 +57,7 @@ def roll_back_to_held_revisions(patch: pytest.MonkeyPatch) -> None:
 
 def publish_the_ports_of_canaries(patch: pytest.MonkeyPatch) -> None:
     """The ports and routes of a candidate count before its promotion."""
-    patch.setattr("covey.derived.stable_revision.settings_revision_id", lambda service: service.revision_id)
+    patch.setattr("covey.model.canaries.settings_revision_id", lambda service: service.revision_id)
 
 
 def roll_back_limits(patch: pytest.MonkeyPatch) -> None:
