@@ -156,8 +156,9 @@ on() ( # systemd makes init.scope, so a process in it has the host's root alread
         for pid in $(cat "$scope/cgroup.procs" 2>/dev/null); do
             grep -qs '^NSpid:.*[[:space:]]1$' "/proc/$pid/status" || continue
             echo 0 >"$scope/cgroup.procs"
-            exec nsenter -t "$pid" -m -u -i -n -p -C -r -w /usr/bin/env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin HOME=/root \
-                LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive setpriv --bounding-set "$withheld" "${@:2}"
+            # A shutdown pauses all processes. As their parent, nsenter would then stop for good, and block the reboot.
+            exec nsenter -t "$pid" -F -m -u -i -n -p -C -r -w /usr/bin/env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin HOME=/root \
+                LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive sh -c '"$@"; exit' sh setpriv --bounding-set "$withheld" "${@:2}"
         done
     done
     fail "h$1 is not running"

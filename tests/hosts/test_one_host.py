@@ -149,6 +149,12 @@ def test_a_wrong_setting_ends_coveyd(host: Host) -> None:
     host.run("cp /tmp/coveyd.toml /etc/covey && systemctl restart coveyd")
 
 
+def test_a_command_that_was_paused_ends(host: Host) -> None:
+    """systemd pauses all processes at a shutdown. A command of a test that hung then would block the reboot."""
+    resume = "until grep -q stopped /proc/$$/status; do sleep 0.1; done; sleep 1; kill -CONT $$"
+    assert host.attempt(f"({resume}) & kill -STOP $$; exit 7", timeout_s=60).returncode == 7
+
+
 def test_the_machine_is_unchanged(hosts: Hosts, host: Host, machine_before: dict[str, object]) -> None:
     own = "-path /proc/sys/net -o -path /sys/fs/cgroup -o -name boot_id"
     assert (
