@@ -110,6 +110,7 @@ add_documents() {
     mkdir -p "$tree$docs/examples"
     cp -r README.md SECURITY.md docs "$tree$docs/"
     cp -r deploy/{stacks,monitoring,portainer} "$tree$docs/examples/"
+    rm -rf "$tree$docs"/examples/stacks/*/{secrets,.env,root.pem,.gitignore} # left by trying a sample in this checkout
     find "$tree$docs" \( -name __pycache__ -o -name generate.py \) -prune -exec rm -r {} +
     chmod -R u=rwX,go=rX "$tree$docs"
     "$native/bin/python" -I -B deploy/deb/documents.py "$tree"

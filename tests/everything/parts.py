@@ -10,7 +10,7 @@ BACKGROUND = "background"  # at a low priority
 ALONE = "alone"  # one batch at a time, after all other queues
 
 _FOLDERS = ("shape", "unit", "properties", "scenarios", "sim", "integration", "e2e")
-_PROGRAMS = ("hosts", "clients")
+_PROGRAMS = ("hosts", "apps", "clients")
 _NOT_NIGHTLY = "not faults and not overload and not nightly"
 _LONG = f"(campaign or longer or hypothesis) and {_NOT_NIGHTLY}"
 _SIM_SEEDS_MAX = 10_000  # so that no two seeds of a run share a seed of the simulation

@@ -1,0 +1,1 @@
+"""A small shop, as a sample for Covey."""

@@ -1,0 +1,1 @@
+"""The job `migrate` applies these before each release."""
