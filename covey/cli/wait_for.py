@@ -9,7 +9,7 @@ from click import echo
 from covey import limits
 from covey.client.cluster import connect
 from covey.client.host import Host
-from covey.client.views import Progress, ServiceDetail
+from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition
 from covey.model.lingering import linger_of
 from covey.wording.tasks import wanted_completions
@@ -52,35 +52,38 @@ def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
     from .converge import converge
     from .show.progress_display import ProgressDisplay
 
-    for service in services:
+    left = list(services)
 
-        async def work(service: WaitTarget = service) -> Progress:
+    # All in one event loop: gRPC ends a cancelled watch a moment later, and prints a traceback if its loop is closed.
+    async def work() -> None:
+        for service in services:
             async with connect(host) as cluster:
-                shown = ProgressDisplay(quiet)
-                return await converge(
+                moment = await converge(
                     cluster,
                     service.service_id,
                     service.goal,
-                    shown,
+                    ProgressDisplay(quiet),
                     service.timeout_s,
                     service.revision_before,
                 )
+            if service.image not in ("", image_of(moment.detail)):
+                raise FailedPrecondition(
+                    f"another change has replaced this image of {service.name} meanwhile; "
+                    f"`covey service history {service.name}` shows by whom"
+                )
+            if not quiet:
+                echo(f"verify: {_reached(moment.detail)}")
+            left.remove(service)
 
-        try:
-            moment = run(work)
-        except KeyboardInterrupt:
+    try:
+        run(work)
+    except KeyboardInterrupt:
+        if left:
             echo(
-                f"\nThe operation continues in the background; `covey service ps {service.name}` shows the progress.",
+                f"\nThe operation continues in the background; `covey service ps {left[0].name}` shows the progress.",
                 err=True,
             )
-            raise click.exceptions.Exit(INTERRUPTED) from None
-        if service.image not in ("", image_of(moment.detail)):
-            raise FailedPrecondition(
-                f"another change has replaced this image of {service.name} meanwhile; "
-                f"`covey service history {service.name}` shows by whom"
-            )
-        if not quiet:
-            echo(f"verify: {_reached(moment.detail)}")
+        raise click.exceptions.Exit(INTERRUPTED) from None
 
 
 def run_and_wait(
