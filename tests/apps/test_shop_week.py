@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 def test_a_week_of_the_shop(dev: DevCluster, tmp_path: Path) -> None:
     shop = Shop(dev, tmp_path)
     build_and_open(shop, tmp_path / "buildah")
-    for day in (release_during_slow_work, scale, change_the_password, fail_twice, restore, lose_power):
+    for day in (scale, restore, lose_power, release_during_slow_work, change_the_password, fail_twice):
         print(f"\n=== {day.__name__}")
         day(shop)
         shop.check_data()
@@ -111,7 +111,7 @@ def restore(shop: Shop) -> None:
     shop.covey("exec", "shop_web.1", "sh", "-c", "rm /srv/uploads/*")
     shop.covey("service", "stop", "shop_nginx", "shop_web", "shop_worker", "shop_db")
     shop.covey("backup", "restore", "--force", "shop_db")
-    shop.covey("backup", "restore", "--force", "shop_web")
+    shop.covey("backup", "restore", "--force", "shop_web.1")
     shop.covey("service", "start", "shop_worker", "shop_web", "shop_nginx")
     shop.dev.until("an order", shop.order)
 
