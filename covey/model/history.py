@@ -46,6 +46,24 @@ def deployed_revision(revisions: Iterable[Revision]) -> Revision | None:
     return max((each for each in revisions if each.deploy), key=lambda each: each.number, default=None)
 
 
+def based_on(revision: Revision, history: Mapping[int, Revision]) -> int:
+    """Follow rollbacks and manual changes back to a deployed revision, and return its number; 0 if none is kept."""
+    number = revision.number
+    while number := max((each for each in history if each <= number), default=0):
+        if history[number].deploy:
+            break
+        number = history[number].restores or number - 1
+    return number
+
+
+def same_image(one: ServiceSpec, other: ServiceSpec) -> bool:
+    """Compare the images of two specs, by digest if both have one."""
+    first, second = one.task.container, other.task.container
+    if first.image_digest and second.image_digest:
+        return first.image_digest == second.image_digest
+    return first.image == second.image
+
+
 def same_settings(one: ServiceSpec, other: ServiceSpec) -> bool:
     """Tell whether two specs are equal apart from scaling, restarts and the suspension of a schedule."""
     return _restored(one) == _restored(other)

@@ -455,6 +455,7 @@ class LastDeploy(Part, frozen=True):
 
     If it has `changed` this service, `revision_before` is the number of the revision that it found, or 0 if it created
     the service. `rolled_back`: `stack rollback` has undone that. `pruned` names the services that the deploy removed.
+    The record includes the failed deploys directly before it; `failed_before` counts them.
     """
 
     number: int = 0
@@ -462,6 +463,7 @@ class LastDeploy(Part, frozen=True):
     revision_before: int = 0
     rolled_back: bool = False
     pruned: tuple[str, ...] = ()
+    failed_before: int = 0
 
 
 class Service(Part, frozen=True):
@@ -550,7 +552,7 @@ class Revision(Part, frozen=True):
     abandoned: Annotated[bool, Option(since=6, managers_only=True)] = False
     """It was replaced while it was held, or after its update had failed. Only a rollback that names it restores it."""
     deploy: Annotated[int, Option(since=6, managers_only=True)] = 0
-    """The `LastDeploy.number` of the deploy that made it; 0 if none did."""
+    """The `LastDeploy.number` of the deploy that made it, or kept it after a failure; 0 if none did."""
 
 
 class LimitsHit(Part, frozen=True):

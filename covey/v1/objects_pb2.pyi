@@ -463,18 +463,20 @@ class Service(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ...) -> None: ...
 
 class LastDeploy(_message.Message):
-    __slots__ = ("number", "changed", "revision_before", "rolled_back", "pruned")
+    __slots__ = ("number", "changed", "revision_before", "rolled_back", "pruned", "failed_before")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     REVISION_BEFORE_FIELD_NUMBER: _ClassVar[int]
     ROLLED_BACK_FIELD_NUMBER: _ClassVar[int]
     PRUNED_FIELD_NUMBER: _ClassVar[int]
+    FAILED_BEFORE_FIELD_NUMBER: _ClassVar[int]
     number: int
     changed: bool
     revision_before: int
     rolled_back: bool
     pruned: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, number: _Optional[int] = ..., changed: _Optional[bool] = ..., revision_before: _Optional[int] = ..., rolled_back: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ...) -> None: ...
+    failed_before: int
+    def __init__(self, number: _Optional[int] = ..., changed: _Optional[bool] = ..., revision_before: _Optional[int] = ..., rolled_back: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ..., failed_before: _Optional[int] = ...) -> None: ...
 
 class JobTimer(_message.Message):
     __slots__ = ("revision_id", "started_at_ns", "expired")

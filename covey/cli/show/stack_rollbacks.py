@@ -49,7 +49,7 @@ def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
     for each in sorted(members, key=lambda each: each.service.name):
         record = each.service.last_deploy
         if record and record.revision_before and not record.rolled_back and each.service.name not in jobs:
-            groups.setdefault(_progress(each), []).append(each.service.name)
+            groups.setdefault(_progress(each, record.revision_before), []).append(each.service.name)
     if len(groups) < 2 and len(groups.get(_PARTLY, ())) < 2:
         return ""
     found = "; ".join(f"{state}: {', '.join(names)}" for state, names in sorted(groups.items(), reverse=True))
@@ -62,8 +62,11 @@ def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
 _PARTLY = "update unfinished"
 
 
-def _progress(detail: ServiceDetail) -> str:
+def _progress(detail: ServiceDetail, revision_before: int) -> str:
     service = detail.service
-    if service.hold or detail.revision.restores:
+    restores = 0 if detail.revision.deploy else detail.revision.restores
+    if restores > revision_before:
+        return "on an earlier failed deploy"
+    if service.hold or restores:
         return "not updated"
     return _PARTLY if service.trial or service.update_status.state.unfinished else "updated"

@@ -13,7 +13,7 @@ from covey.errors import FailedPrecondition, NotFound, Refused
 from covey.model.access import access_of
 from covey.model.dependencies import run_once
 from covey.model.difference import changes
-from covey.model.history import deployed_revision, last_served, same_settings
+from covey.model.history import based_on, deployed_revision, last_served, same_image, same_settings
 from covey.model.objects import LastDeploy, Network, Revision, Service, Task
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.states import RestartCondition, TaskState
@@ -25,6 +25,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 
 from .deploy import DeployedPart, reworded, services_of
+from .last_deploy import history_of
 
 
 class RolledBackStack(Struct, frozen=True):
@@ -70,6 +71,9 @@ def roll_back_stack(draft: Draft, stack: str, rng: Random, now_ns: int, author: 
             notes.append(f"Skipped {name}: {found}")
         else:
             wanted.append(found)
+    if last.failed_before and wanted:
+        deploys = "deploy" if last.failed_before == 1 else f"{last.failed_before} deploys"
+        notes.insert(0, f"This also undoes the {deploys} before the last one, which did not complete")
     if last.pruned:
         notes.append(
             f"Skipped {', '.join(last.pruned)}: pruned by the deploy; to undo that, deploy the earlier files"
@@ -103,7 +107,7 @@ def _find_rollback(
     view: View, service: Service, record: LastDeploy, *, is_job: bool
 ) -> _Rollback | str | None:
     """Return how to roll back a service that the deploy has changed, or why it is skipped. None: it is back already."""
-    history = {each.number: each for each in view.find(Revision, BY_SERVICE, service.id)}
+    history = history_of(view, service)
     current, deployed = current_revision(view, service), deployed_revision(history.values())
     if record.rolled_back:
         return None
@@ -111,47 +115,67 @@ def _find_rollback(
         return f"the deploy created it; `covey service rm {service.name}` removes it"
     before = history.get(record.revision_before)
     target = before and last_served(before, history.values())
-    if is_job or (target and _ran_to_completion(view, target)):
+    if is_job:
         return "it is a job, and a rollback would run its old version again; what it did to the data stays"
     if deployed is None or before is None or target is None:
         return f"no earlier revision of it was rolled out; see `covey service history {service.name}`"
     by_hand = f"`covey service rollback --to {target.number} {service.name}`"
-    versions, had = _versions(current.spec), _versions(deployed.spec)
-    rotated = {file: version for file, version in versions.items() if version > had.get(file, version)}
-    if current.restores == target.number:
+    if (number := based_on(current, history)) > before.number:
+        deployed = history[number]  # an automatic rollback may have returned to an earlier failed deploy
+    rotated = _newer_versions(current.spec, deployed.spec)
+    scaled_by_deploy = before.spec.mode != deployed.spec.mode == current.spec.mode
+    is_as_deployed = same_settings(current.spec, with_versions(deployed.spec, rotated))
+    has_more_to_undo = is_as_deployed and (scaled_by_deploy or service.hold or service.trial)
+    if current.restores == target.number or (
+        same_settings(current.spec, target.spec) and not has_more_to_undo
+    ):
         return None
-    if not same_settings(current.spec, with_versions(deployed.spec, rotated)):
-        if same_settings(current.spec, target.spec):
-            return None
+    if _ran_to_completion(view, target):
+        return f"it ran to completion before the deploy, as a migration does; to run that version again, use {by_hand}"
+    if not is_as_deployed:
         return f"it was changed after the deploy; {by_hand} undoes both changes"
-    if _image_differs(current.spec, target.spec) and any(
+    if not same_image(current.spec, target.spec) and any(
         map(is_database_server, (current.spec, target.spec))
     ):
         return (
             f"it is a database, and its earlier image {target.spec.task.container.image} may not read the data any "
             f"more; if it does, run {by_hand}"
         )
-    scaled_by_deploy = before.spec.mode != deployed.spec.mode == current.spec.mode
+    rotated = _rotated_between(history, before.number, deployed.number) | rotated
     return _Rollback(service, record, current, target, scaled_by_deploy and service.trial is None, rotated)
 
 
 def _ran_to_completion(view: View, revision: Revision) -> bool:
-    """Recognize a migration that a Compose file has as a service without restarts."""
+    """Recognize a migration that a Compose file has as a service without restarts. A server may have exited once, too."""
     if revision.spec.schedule or revision.spec.task.restart.condition is RestartCondition.ANY:
         return False
-    tasks = view.find(Task, BY_SERVICE, revision.service_id)
-    return any(task.revision_id == revision.id and task.status.state is TaskState.COMPLETE for task in tasks)
+    if revision.spec.endpoint.ports:
+        return False
+    tasks = (
+        task for task in view.find(Task, BY_SERVICE, revision.service_id) if task.revision_id == revision.id
+    )
+    last = max(
+        tasks, key=lambda task: (task.status.state is TaskState.RUNNING, task.status.at_ns), default=None
+    )
+    return last is not None and last.status.state is TaskState.COMPLETE
 
 
 def _versions(spec: ServiceSpec) -> dict[str, int]:
     return {each.file: each.version for each in files_of(spec)}
 
 
-def _image_differs(one: ServiceSpec, other: ServiceSpec) -> bool:
-    first, second = one.task.container, other.task.container
-    if first.image_digest and second.image_digest:
-        return first.image_digest != second.image_digest
-    return first.image != second.image
+def _newer_versions(spec: ServiceSpec, earlier: ServiceSpec) -> dict[str, int]:
+    had = _versions(earlier)
+    return {file: version for file, version in _versions(spec).items() if version > had.get(file, version)}
+
+
+def _rotated_between(history: Mapping[int, Revision], first: int, last: int) -> dict[str, int]:
+    """Return the versions of the files that were updated by hand between two revisions."""
+    rotated = dict[str, int]()
+    for number, each in sorted(history.items()):
+        if first < number < last and number - 1 in history and not (each.deploy or each.restores):
+            rotated |= _newer_versions(each.spec, history[number - 1].spec)
+    return rotated
 
 
 @contextmanager

@@ -8,9 +8,9 @@ from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.autoscaling import with_replicas
-from covey.model.objects import Cluster, Service, StoredFile
+from covey.model.objects import Cluster, Service, StoredFile, UpdateStatus
 from covey.model.specs import EndpointSpec, Mount, Schedule, ServiceMode, ServiceSpec
-from covey.model.states import MountKind, ServiceModeKind
+from covey.model.states import MountKind, ServiceModeKind, UpdateState
 from covey.wire.codec import from_message
 from manager.control.files.changes import update_file
 from manager.control.services.details import service_detail
@@ -156,9 +156,11 @@ def test_ports_are_swapped_back_but_not_taken_from_a_new_service(world: World) -
 # --- with tasks ---
 
 
-def take_back(world: scenario.World) -> None:
+def take_back(world: scenario.World) -> str:
+    notes = roll_back_stack(Draft(world.tables), "stack", world.rng, world.now_ns()).notes
     world.write(lambda draft: roll_back_stack(draft, "stack", world.rng, world.now_ns()))
-    world.run(2)
+    world.run(4)
+    return "\n".join(notes)
 
 
 def mixed(world: scenario.World) -> str:
@@ -191,6 +193,87 @@ def test_a_release_that_half_failed_is_named_and_taken_back(tries: int) -> None:
     assert "`covey stack rollback stack`" in mixed(world)
     take_back(world)
     assert (running(world), running(world, "worker"), mixed(world)) == (["app:1"], ["w:1"], "")
+
+
+def released(releases: str, app: str = "action=rollback") -> scenario.World:
+    """Deploy version 1, and then pairs of versions for the app and the worker. Versions x and y crash."""
+    world = scenario.World()
+    world.play("nodes a\nbreak app:x\nbreak app:y\nbreak w:x")
+    world.play(
+        f"deploy app image=app:1 monitor=1s {app}; worker image=w:1 monitor=1s action=rollback\nrun 1s"
+    )
+    for first, second in releases.split():
+        world.play(f"deploy app image=app:{first}; worker image=w:{second}\nrun 4s")
+    return world
+
+
+@pytest.mark.parametrize("app", ["action=rollback", "action=pause", "canary=1"])
+@pytest.mark.parametrize("releases", ["x2 y3", "x2 y2", "x2 x3", "x2 33", "x2 3x", "x2 yx 44", "x2 y3 " * 7])
+def test_failed_deploys_are_undone_with_the_next_one(releases: str, app: str) -> None:
+    world = released(releases, app)
+    assert "before the last one, which did not complete" in take_back(world)
+    assert (running(world), running(world, "worker"), mixed(world)) == (["app:1"], ["w:1"], "")
+
+
+@pytest.mark.parametrize(
+    ("releases", "back"), [("x2 33 44", "33"), ("x2 12 33", "12"), ("x2 13 14", "13"), ("x2 11", "11")]
+)
+def test_it_goes_no_further_than_the_last_complete_release(releases: str, back: str) -> None:
+    world = released(releases)
+    assert not take_back(world)
+    assert running(world) + running(world, "worker") == [f"app:{back[0]}", f"w:{back[1]}"]
+
+
+@pytest.mark.parametrize(
+    ("release", "by_hand", "app"), [("x2", "2", "action=rollback"), ("22", "x", "action=pause")]
+)
+def test_a_release_is_complete_if_it_was_fixed_or_only_broken_by_hand(
+    release: str, by_hand: str, app: str
+) -> None:
+    world = released(release, app)
+    update(world, f"image=app:{by_hand}")
+    world.play("deploy app image=app:3; worker image=w:3\nrun 4s")
+    take_back(world)
+    assert running(world) + running(world, "worker") == ["app:2", "w:2"]
+
+
+def test_a_service_that_returned_to_a_failed_deploy_is_named() -> None:
+    assert "(on an earlier failed deploy: worker; not updated: app)" in mixed(released("x2 yx"))
+
+
+def test_a_service_that_did_not_wait_for_a_failed_migration_skips_its_release() -> None:
+    world = deployed()
+    world.play("break m:2\ndeploy worker image=w:1\nrun 2s")
+    for tag in "23":
+        world.play(f"deploy app image=app:{tag}; migrate image=m:{tag}; worker image=w:{tag}\nrun 4s")
+    take_back(world)
+    assert running(world) + running(world, "worker") == ["app:1", "w:1"]
+
+
+def test_a_secret_that_was_updated_after_a_failed_deploy_stays(world: World) -> None:
+    def deploy(tag: int, key: bytes) -> None:
+        world.deploy(
+            stack(service("web", f"a:{tag}", ("shop_key",)), service("api", f"a:{tag}"), files=(secret(key),))
+        )
+
+    deploy(1, b"old")
+    deploy(2, b"old")
+    (file,), draft = world.tables.all(StoredFile), Draft(world.tables)
+    api = next(each for each in draft.all(Service) if each.name == "shop_api")
+    draft.put(replace(api, update_status=UpdateStatus(UpdateState.PAUSED)))
+    update_file(draft, file.id, file.meta.version, file.spec, b"new", world.rng, 1)
+    world.tables.commit(draft.transaction())
+    deploy(3, b"new")
+    assert "uses version 2 of secret shop_key" in roll_back(world)
+    assert images(world, "web", "api") == ["a:1", "a:1"]
+
+
+@pytest.mark.parametrize(("then", "image"), [("", "app:2"), ("stop app\nrun 1s\nstart app", "app:1")])
+def test_a_server_that_exited_once_is_not_taken_for_a_migration(then: str, image: str) -> None:
+    world = released("", ONE_SHOT)
+    world.play(f"fail app.1 complete\nrun 1s\n{then}\nrun 2s\ndeploy app image=app:2\nrun 4s")
+    assert ("covey service rollback --to 1 app" in take_back(world)) == (not then)
+    assert running(world) == [image]
 
 
 def test_it_ends_a_trial_of_canaries() -> None:

@@ -23,6 +23,8 @@ from .wait import wait_for_stack
 def rollback(host: Host, name: str, planned: bool, detach: bool, quiet: bool) -> None:
     """Roll back the services that the last deploy changed.
 
+    Failed deploys directly before it are undone too.
+
     Nothing is removed, and data stays as it is. Jobs without a schedule, services that were changed after the deploy,
     and databases whose image would change are skipped. A second call changes nothing. STACK can also be a project of
     `covey compose`.
