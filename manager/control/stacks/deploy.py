@@ -188,6 +188,7 @@ class _StackWriter:
             self._draft,
             present,
             services_of(self._draft, self._stack.name),
+            members=self._stack.members,
             written={spec.name for spec in self._stack.services},
             changed_more=any(part.kind != "service" and part.action != STACK_ACTION_KEEP for part in parts),
             continues=self._stack.continues,

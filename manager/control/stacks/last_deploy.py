@@ -32,13 +32,15 @@ def record_deploy(
     before: Mapping[str, Service],
     after: Mapping[str, Service],
     *,
+    members: Set[str],
     written: Set[str],
     changed_more: bool,
     continues: bool,
 ) -> bool:
     """Record a deploy, unless it has changed nothing. Returns whether it was recorded.
 
-    `before` and `after` are the services of the stack, by name; `written` names those that the deploy was given.
+    `before` and `after` are the services of the stack, by name. `members` names those that the deploy was given, and
+    `written` those in this part of it.
     `changed_more` means that a network, secret or config has changed. A deploy is also added to the record of the last
     one if it `continues` that, or only retries its updates.
     """
@@ -46,7 +48,7 @@ def record_deploy(
     pruned = sorted(before.keys() - after.keys())
     records = [each.last_deploy for each in before.values() if each.last_deploy]
     last = max(records, key=lambda each: each.number, default=LastDeploy())
-    concerned = (each for name, each in before.items() if name in written or name in pruned)
+    concerned = (each for name, each in before.items() if name in members or name in pruned)
     updated = [each for each in concerned if each.last_deploy and each.last_deploy.changed]
     reverted = {each.name for each in updated if _was_reverted(draft, each)}
     has_failed = bool(reverted) or any(_is_stuck(draft, each, each.name in changed) for each in updated)
@@ -54,7 +56,8 @@ def record_deploy(
         each.rolled_back for each in records
     )
     follows_failure = has_failed and can_go_back and not continues
-    if follows_failure:
+    includes_failure = follows_failure or (continues and last.failed_before > 0)
+    if includes_failure:
         for name in sorted((reverted & written) - changed):  # the files no longer ask for the failed update
             draft.put(replace(current_revision(draft, after[name]), deploy=last.number))
     if not (changed or pruned or changed_more):
@@ -65,7 +68,7 @@ def record_deploy(
     for name, service in after.items():
         old, own = before.get(name), LastDeploy()
         if name in changed:
-            own = LastDeploy(changed=True, revision_before=_revision_before(draft, old, follows_failure))
+            own = LastDeploy(changed=True, revision_before=_revision_before(draft, old, includes_failure))
             draft.put(replace(current_revision(draft, service), deploy=shared.number))
         elif old and old.last_deploy and (extends or old.hold):  # a held update takes effect with this deploy
             own = old.last_deploy

@@ -20,7 +20,7 @@ x-app: &app
   depends_on: {migrate: {condition: service_completed_successfully}}
   deploy: {update_config: {monitor: 3s, failure_action: rollback}, rollback_config: {monitor: 100ms}}
 services:
-  web: {<<: *app, entrypoint: [sh, -c, "test $$RELEASE != crashes && exec sleep 999"]}
+  web: {<<: *app, entrypoint: [sh, -c, "test $${RELEASE%-too} != crashes && exec sleep 999"]}
   worker: {<<: *app, entrypoint: [sh, -c, "exec sleep 999"]}
   migrate:
     image: ${IMAGE}
@@ -51,7 +51,8 @@ def test_the_release_that_last_served_comes_back(dev: DevCluster, tmp_path: Path
 
     covey(deploy, "good")
     assert "different releases" not in covey(deploy, "unmigrated", code=1)
-    assert "`covey stack rollback shop`" in covey(deploy, "crashes", code=1)
+    for release in ("crashes-too", "crashes"):
+        assert "`covey stack rollback shop`" in covey(deploy, release, code=1)
     assert "2 not rolled out" in covey("service history shop_web")
     assert "roll back service shop_worker to revision 1" in covey("stack rollback --plan shop")
     assert releases() == ["good", "crashes"]

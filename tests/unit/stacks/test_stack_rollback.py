@@ -250,6 +250,26 @@ def test_a_service_that_did_not_wait_for_a_failed_migration_skips_its_release() 
     assert running(world) + running(world, "worker") == ["app:1", "w:1"]
 
 
+def pause(world: World, name: str) -> None:
+    found = next(each for each in world.tables.all(Service) if each.name == f"shop_{name}")
+    change(world.tables, replace(found, update_status=UpdateStatus(UpdateState.PAUSED)))
+
+
+def test_a_deploy_in_several_parts_joins_a_failed_one(world: World) -> None:
+    for tag in "123":
+        whole = stack(*(service(name, f"a:{tag}") for name in "abc"))
+        for index, spec in enumerate(whole.services):
+            world.deploy(replace(whole, services=(spec,), continues=index > 0))
+        if tag == "2":
+            pause(world, "b")
+    roll_back(world)
+    assert images(world, *"abc") == ["a:1"] * 3
+
+
+def test_a_failed_fix_of_one_service_still_reports_mixed_releases() -> None:
+    assert "(updated: worker; not updated: app)" in mixed(released("x2 y2"))
+
+
 def test_a_secret_that_was_updated_after_a_failed_deploy_stays(world: World) -> None:
     def deploy(tag: int, key: bytes) -> None:
         world.deploy(
@@ -258,9 +278,8 @@ def test_a_secret_that_was_updated_after_a_failed_deploy_stays(world: World) -> 
 
     deploy(1, b"old")
     deploy(2, b"old")
+    pause(world, "api")
     (file,), draft = world.tables.all(StoredFile), Draft(world.tables)
-    api = next(each for each in draft.all(Service) if each.name == "shop_api")
-    draft.put(replace(api, update_status=UpdateStatus(UpdateState.PAUSED)))
     update_file(draft, file.id, file.meta.version, file.spec, b"new", world.rng, 1)
     world.tables.commit(draft.transaction())
     deploy(3, b"new")

@@ -20,6 +20,8 @@ from covey.wire.services import (
 
 ALLOWED = {
     ControlService.create_service: {Role.MANAGER, Role.LOCAL, Role.OPERATOR},
+    ControlService.roll_back_stack: {Role.MANAGER, Role.LOCAL, Role.OPERATOR},
+    ControlService.deploy_stack: {Role.MANAGER, Role.LOCAL, Role.OPERATOR},  # its failure advises a rollback
     DispatcherService.session: {Role.WORKER, Role.MANAGER},
     NodeDaemonService.join: {Role.LOCAL},
     BootstrapService.get_root_certificate: set(Role),
