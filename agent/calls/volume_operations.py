@@ -66,7 +66,9 @@ class VolumeOperations:
         users = await volume_users(self._node)
         volumes = [self._message(each, users, aside, sizes.get(each.name, -1)) for each in found]
         kept = kept_volumes(self._node, names)
+        faults = await self._volumes.faults(names)
         for each in volumes:
+            each.fault = faults.get(each.name, "")
             each.kept_because = kept.get(each.name, "")
         answer = VolumeList(volumes=volumes, free_bytes=await self._volumes.free_bytes())
         if request.sizes:
@@ -86,6 +88,8 @@ class VolumeOperations:
         name = request.name or uuid4().hex * 2  # as long as Docker's
         volume = VolumeRecord(name, {**request.labels, **anonymous}, dict(request.options))
         made = await self._volumes.create(volume)
+        if request.accept_files:
+            await self._volumes.accept_files(name)
         if request.move_id:
             check_receives(name, made)
             self._moves[name] = request.move_id, self._volumes.uses(name)
@@ -268,7 +272,9 @@ async def measure_volumes(
 
 
 def _named(users: Sequence[VolumeUser]) -> str:
-    names = [f"{each.task_name}{' (which has ended)' if each.ended else ''}" for each in users]
+    names = [
+        f"{each.task_name}{' (which has ended)' if each.ended and not each.waits else ''}" for each in users
+    ]
     return f"{plural(len(names), 'task')} {listed(names)}"
 
 

@@ -39,7 +39,7 @@ async def volume_users(node: NodeParts) -> Users:
         waits = record.status.reason == TaskReason.VOLUME_LOST
         for name in _future_volumes(node.tasks, record):
             user = VolumeUser(
-                task_id=record.task.id, task_name=_name(node.tasks, record.task.id), ended=waits
+                task_id=record.task.id, task_name=_name(node.tasks, record.task.id), ended=waits, waits=waits
             )
             found.setdefault(name, []).append(user)
     runs = runs_by_owner(node.tasks.records.values())

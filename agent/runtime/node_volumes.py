@@ -21,11 +21,16 @@ IMPORT = "import"
 class VolumeLost(Unavailable):
     """A volume has had data, its directory is gone, and nobody has removed it through Covey."""
 
-    def __init__(self, name: str) -> None:
-        super().__init__(
-            f"the files of volume {name} have vanished from the node; mount their disk, restore a backup, or give them "
-            f"up (covey volume rm --force --node NODE {name})"
+    def __init__(self, name: str, copy: Path | None = None) -> None:
+        accept = f"covey volume use {name} --node NODE"
+        remedy = (
+            f"{copy} has files again, but they may be incomplete; accept them when all are there ({accept}), or move "
+            "them away to start empty"
+            if copy
+            else f"mount their disk, restore a backup, copy them back and accept them ({accept}), or give them up "
+            f"(covey volume rm --force --node NODE {name})"
         )
+        super().__init__(f"the files of volume {name} have vanished from the node; {remedy}")
 
 
 class VolumeRecord(Struct, frozen=True):
@@ -34,7 +39,9 @@ class VolumeRecord(Struct, frozen=True):
     `used`: a container could write to it, or a backup was restored to it; None if an earlier release made it.
     `restored_ns` is of the last restore that was completed. While it is `restoring`, its files are being exchanged.
     `emptied_ns` is when it last began anew because its directory had vanished. It was no longer `used` then.
-    `is_mount`: its directory was a mount point. Only the copy that outlives the volume's disk says so.
+
+    The last fields count only in the copy that outlives the volume's disk. `is_mount`: its directory was a mount point.
+    `identity` is the `file_identity` of that directory. `is_lost`: it was found missing, and has not come back.
     """
 
     name: str
@@ -46,6 +53,8 @@ class VolumeRecord(Struct, frozen=True):
     restoring: bool = False
     emptied_ns: int = 0
     is_mount: bool = False
+    identity: str = ""
+    is_lost: bool = False
 
     @property
     def anonymous(self) -> bool:
@@ -110,6 +119,14 @@ class NodeVolumes(Protocol):
 
         Raises `AlreadyExists` if options are given, and the volume has others.
         """
+        ...
+
+    async def faults(self, names: Collection[str]) -> Mapping[str, str]:
+        """Select the volumes that no task can get, each with `VANISHED` or `UNMOUNTED`."""
+        ...
+
+    async def accept_files(self, name: str) -> None:
+        """Take the files that were copied to a lost volume as its data. Raises `FailedPrecondition` if there are none."""
         ...
 
     def uses(self, name: str) -> int:

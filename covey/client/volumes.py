@@ -35,6 +35,7 @@ class NodeVolume(Struct, frozen=True):
     An `unconfirmed` copy may be newer than the backup from which the cluster was restored.
     `last_backup_at_ns` is of its last good scheduled backup or dump, or 0; only `covey volume ls` sets it.
     `set_aside` is what `covey volume revert` can bring back, the oldest first.
+    `fault` says why no task can get it: `vanished` or `unmounted`. `awaited_by` are those of `held_by` that wait for data.
     """
 
     name: str
@@ -56,6 +57,8 @@ class NodeVolume(Struct, frozen=True):
     unconfirmed: bool = False
     last_backup_at_ns: int = 0
     set_aside: tuple[SetAsideCopy, ...] = ()
+    fault: str = ""
+    awaited_by: tuple[str, ...] = ()
 
     @property
     def dangling(self) -> bool:
@@ -96,6 +99,8 @@ def volume_from(message: Volume, node: Node | None = None) -> NodeVolume:
         tuple(each.task_name for each in message.users if not each.ended),
         tuple(each.task_name for each in message.users if each.ended),
         message.kept_because,
+        fault=message.fault,
+        awaited_by=tuple(each.task_name for each in message.users if each.waits),
         set_aside=tuple(
             SetAsideCopy(str(each.id), each.at_ns, each.cause, each.bytes) for each in message.set_aside
         ),

@@ -7,12 +7,14 @@ number, on every Python: there is no second way that only some hosts would take.
 
 import ctypes
 import os
+import struct
 from typing import Any
 
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # on every architecture
 _MFD_CLOEXEC = 1
 _FALLOC_FL_KEEP_SIZE = 1
 _PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
+_AT_FDCWD, _STATX_INO, _STATX_BTIME = -100, 0x100, 0x800
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -36,6 +38,17 @@ def allocate(descriptor: int, offset: int, size: int) -> None:
     _checked(
         _libc.fallocate64(descriptor, _FALLOC_FL_KEEP_SIZE, ctypes.c_int64(offset), ctypes.c_int64(size))
     )
+
+
+def file_identity(path: os.PathLike[str]) -> str:
+    """Return a file's inode number and birth time; empty if its file system has no birth times.
+
+    They survive renames and reboots, unlike the device number, and no copy has both, even if it reuses the inode.
+    """
+    status, wanted = ctypes.create_string_buffer(256), _STATX_INO | _STATX_BTIME
+    _checked(_libc.statx(_AT_FDCWD, os.fsencode(path), 0, wanted, status))
+    mask, inode, seconds, nanoseconds = struct.unpack_from("=I28xQ40xqI", status.raw)
+    return f"{inode}@{seconds}.{nanoseconds:09}" if mask & wanted == wanted and seconds else ""
 
 
 def forbid_core_dumps() -> None:

@@ -96,8 +96,8 @@ def lost_text(service: str, missing: MissingData, wait_ns: int) -> str:
     volume, node = missing.volume, missing.node_name
     return (
         f"{_waits(wait_ns)} the files of volume {volume} have vanished from node {node}; hint: mount their disk, or "
-        f"restore a backup (covey volume restore --node {node} {volume} FILE), or start empty (covey service start "
-        f"--empty {service})"
+        f"restore a backup (covey volume restore --node {node} {volume} FILE), or copy them back and then accept them "
+        f"(covey volume use {volume} --node {node}), or start empty (covey service start --empty {service})"
     )
 
 

@@ -27,7 +27,7 @@ class VolumeList(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ..., used: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside")
+    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside", "fault")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -53,6 +53,7 @@ class Volume(_message.Message):
     ANONYMOUS_FIELD_NUMBER: _ClassVar[int]
     KEPT_BECAUSE_FIELD_NUMBER: _ClassVar[int]
     SET_ASIDE_FIELD_NUMBER: _ClassVar[int]
+    FAULT_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
@@ -64,7 +65,8 @@ class Volume(_message.Message):
     anonymous: bool
     kept_because: str
     set_aside: _containers.RepeatedCompositeFieldContainer[SetAside]
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ...) -> None: ...
+    fault: str
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ..., fault: _Optional[str] = ...) -> None: ...
 
 class SetAside(_message.Message):
     __slots__ = ("id", "at_ns", "cause", "bytes")
@@ -79,17 +81,19 @@ class SetAside(_message.Message):
     def __init__(self, id: _Optional[int] = ..., at_ns: _Optional[int] = ..., cause: _Optional[str] = ..., bytes: _Optional[int] = ...) -> None: ...
 
 class VolumeUser(_message.Message):
-    __slots__ = ("task_id", "task_name", "ended")
+    __slots__ = ("task_id", "task_name", "ended", "waits")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TASK_NAME_FIELD_NUMBER: _ClassVar[int]
     ENDED_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FIELD_NUMBER: _ClassVar[int]
     task_id: str
     task_name: str
     ended: bool
-    def __init__(self, task_id: _Optional[str] = ..., task_name: _Optional[str] = ..., ended: _Optional[bool] = ...) -> None: ...
+    waits: bool
+    def __init__(self, task_id: _Optional[str] = ..., task_name: _Optional[str] = ..., ended: _Optional[bool] = ..., waits: _Optional[bool] = ...) -> None: ...
 
 class CreateVolume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options", "move_id")
+    __slots__ = ("name", "driver", "labels", "options", "move_id", "accept_files")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -109,12 +113,14 @@ class CreateVolume(_message.Message):
     LABELS_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     MOVE_ID_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_FILES_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
     options: _containers.ScalarMap[str, str]
     move_id: str
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., move_id: _Optional[str] = ...) -> None: ...
+    accept_files: bool
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., move_id: _Optional[str] = ..., accept_files: _Optional[bool] = ...) -> None: ...
 
 class RemoveVolumes(_message.Message):
     __slots__ = ("names", "named", "labels", "force", "set_aside")

@@ -11,9 +11,11 @@ from covey.client.volumes import NodeAnswers, NodeVolume
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.errors import InvalidArgument, Unavailable
 from covey.feature_level import VOLUME_LOCATIONS
+from covey.model.conditions import DISK_UNMOUNTED, in_effect
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.volume_doubts import copies_to_follow, doubt_texts
+from covey.model.volumes import UNMOUNTED
 
 
 @dataclass(frozen=True)
@@ -30,8 +32,11 @@ class VolumeCopies:
         names = {node.id: node_name(node) for node in self.nodes}
         known = {(each.name, each.node_id): each for each in self.locations or ()}
         silent = {node.id: node_name(node) for node, _ in self.answers.problems}
+        faults = {node.id: UNMOUNTED * _lacks_disk(node) for node, _ in self.answers.problems}
         remembered = (
-            NodeVolume(each.name, silent[each.node_id], each.node_id, unreachable=True)
+            NodeVolume(
+                each.name, silent[each.node_id], each.node_id, unreachable=True, fault=faults[each.node_id]
+            )
             for each in known.values()
             if each.node_id in silent and not each.shared
         )
@@ -80,6 +85,11 @@ class VolumeCopies:
             raise InvalidArgument(
                 f"{len(copies)} nodes have a volume {name}: {nodes}; choose one with --node"
             )
+        if best[0].unreachable and best[0].fault == UNMOUNTED:
+            raise Unavailable(
+                f"volume {name} is on node {best[0].node}, where its disk is not mounted; mount it, or choose "
+                "another node with --node"
+            )
         if best[0].unreachable:
             raise Unavailable(
                 f"volume {name} is on node {best[0].node}, which does not answer; bring that node back, or choose "
@@ -103,6 +113,10 @@ class VolumeCopies:
                 f"volume {name} is external, but no node has it, so tasks get an empty one; {remedy}"
             )
         return warnings
+
+
+def _lacks_disk(node: Node) -> bool:
+    return any(each.condition.kind == DISK_UNMOUNTED for each in in_effect([node]))
 
 
 def claimants(location: VolumeLocation) -> tuple[str, ...]:

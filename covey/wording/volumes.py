@@ -10,6 +10,7 @@ from covey.gotemplate import Fields
 from covey.model.names import node_name
 from covey.model.objects import BackupSeries, Node, VolumeLocation, location_id
 from covey.model.quantity import data_size
+from covey.model.volumes import UNMOUNTED, VANISHED
 
 from . import text
 from .backups import last_backup_text
@@ -68,7 +69,9 @@ def status(item: NodeVolume) -> str:
         item.unconfirmed
         and ("emptied since the backup" if item.claimed_by else "may be newer than the backup"),
         item.moving_to and f"moving to {item.moving_to}",
-        item.unreachable and "node is down or does not answer",
+        item.fault == VANISHED and "files have vanished",
+        item.fault == UNMOUNTED and "disk is not mounted",
+        item.unreachable and not item.fault and "node is down or does not answer",
     )
     return "; ".join(part for part in parts if part)
 
@@ -141,7 +144,9 @@ def _tasks(item: NodeVolume, whole: bool) -> str:
     def shown(task: str) -> str:
         return task if whole else task.rpartition(".")[0] or task
 
-    tasks = dict.fromkeys([*map(shown, item.used_by), *(f"{shown(each)} (ended)" for each in item.held_by)])
+    waiting = set(map(shown, item.awaited_by))
+    held = (f"{each} ({'waits' if each in waiting else 'ended'})" for each in map(shown, item.held_by))
+    tasks = dict.fromkeys([*map(shown, item.used_by), *held])
     return text.first_few(list(tasks)) if tasks else ""
 
 

@@ -79,6 +79,13 @@ class FakeVolumes:
             raise AlreadyExists(f"volume {volume.name} exists already, with other options; remove it")
         return found
 
+    async def faults(self, names: Collection[str]) -> Mapping[str, str]:
+        """These volumes have no disk that could fail."""
+        return {}
+
+    async def accept_files(self, name: str) -> None:
+        """None is ever lost."""
+
     def uses(self, name: str) -> int:
         """How often it was used."""
         return self.used[name]

@@ -208,6 +208,7 @@ class OciRuntime:
         async with self._slots:
             record = await asyncio.to_thread(self._prepare, container, bundle, kept)
             try:
+                await self.volumes.note_directories(container)
                 await self.kept.note_prepared(container, bundle, record.volumes or ())
                 runtime = await self._programs.runtime()
                 argv = conmon_argv(

@@ -146,6 +146,12 @@ class StoredVolumes:
         await self._resume(*volume_names(container.mounts))
         return await self._change(partial(self._records.use, container))
 
+    async def note_directories(self, container: Container) -> None:
+        """See `VolumeRecords.note_directory`."""
+        for name in volume_names(container.mounts):
+            with _disk_errors(name, "opened"):
+                await self._change(partial(self._records.note_directory, name))
+
     async def _change(self, work: Callable[[], T]) -> T:
         """Run `work` in a thread, to its end even if the caller is cancelled. Sets `changed` if a record was written."""
 
@@ -186,6 +192,16 @@ class StoredVolumes:
         with _disk_errors(volume.name, "created"):
             await self._resume(volume.name)
             return await self._change(partial(self._records.create, volume))
+
+    async def faults(self, names: Collection[str]) -> Mapping[str, str]:
+        """See `NodeVolumes.faults`."""
+        return await self._change(partial(self._records.faults, names))
+
+    async def accept_files(self, name: str) -> None:
+        """See `NodeVolumes.accept_files`."""
+        await self._resume(name)
+        with self._as_busy(name, "accepted"), _disk_errors(name, "accepted"):
+            await self._change(partial(self._records.accept_files, name))
 
     def uses(self, name: str) -> int:
         """See `NodeVolumes.uses`."""

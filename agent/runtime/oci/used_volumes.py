@@ -26,6 +26,7 @@ class UsedVolumes:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._failures = RepeatFilter()
+        self._unwritten = dict[str, VolumeRecord]()
 
     def names(self) -> set[str]:
         """The names of the volumes that have had data."""
@@ -35,6 +36,8 @@ class UsedVolumes:
 
     def read(self, name: str) -> VolumeRecord | None:
         """The last record of a volume; None if it has had no data."""
+        if (copy := self._unwritten.get(name)) is not None:
+            return copy
         try:
             return msgspec.json.decode((self._directory / name).read_bytes(), type=VolumeRecord)
         except FileNotFoundError:
@@ -43,10 +46,11 @@ class UsedVolumes:
             return VolumeRecord(name, used=True)
 
     def remember(self, name: str, volume: VolumeRecord) -> None:
-        """Note that a volume has data. On a full disk this is left to the next report of the volumes."""
+        """Note that a volume has data. On a full disk the note stays in memory until the next report of the volumes."""
         copy = replace(volume, used=True, restoring=False)
-        if self.read(name) == copy:
+        if self.read(name) == copy and name not in self._unwritten:
             return
+        self._unwritten[name] = copy
         try:
             files.make_private_directory(self._directory.parent)
             files.make_private_directory(self._directory)
@@ -54,10 +58,12 @@ class UsedVolumes:
             files.write_atomic(fresh, msgspec.json.encode(copy))
             fresh.rename(self._directory / name)
             files.sync_directory(self._directory)
+            del self._unwritten[name]
         except OSError as error:
             if self._failures.is_new(name):
                 _log.warning("cannot note that volume %s has data: %s", name, error)
 
     def forget(self, name: str) -> None:
         """Note that a volume is removed, or that its data is given up."""
+        self._unwritten.pop(name, None)
         files.remove(self._directory / name)

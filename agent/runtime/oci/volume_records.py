@@ -5,8 +5,9 @@ atomically, by renaming its directory. A directory whose name begins with a dot 
 deleted.
 
 A volume is *lost* if it has had data (`used_volumes.py`), and `NAME/data` is gone or is a bare mount point. No container
-gets it until the files are back, a restore is complete, or the data is given up. A directory that is merely empty is no
-loss: applications may delete their files.
+gets it until that same directory is back, a restore is complete, the data is given up, or the user accepts files that were
+copied there: only the user knows when a copy is complete. A directory that is merely empty is no loss: applications may
+delete their files.
 
 While a disk of fstab is missing, its volumes are not lost, and all access raises `NotMounted`.
 """
@@ -19,7 +20,7 @@ import shutil
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from uuid import uuid4
@@ -33,11 +34,20 @@ from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.files import sync_directory, write_atomic
 from covey.io.host_mounts import HostMounts, NotMounted, file_system_of, mounted_types
+from covey.io.syscalls import file_identity
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.specs import Mount
 from covey.model.stacks import stack_of
-from covey.model.volumes import bound_directory, is_in_memory, is_shared, is_volume_name, mounted_type
+from covey.model.volumes import (
+    UNMOUNTED,
+    VANISHED,
+    bound_directory,
+    is_in_memory,
+    is_shared,
+    is_volume_name,
+    mounted_type,
+)
 
 from .bundle import Bundle
 from .io.bind_sources import require_mounted
@@ -47,7 +57,6 @@ from .used_volumes import UsedVolumes
 from .volumes import UNFILLED, Volumes
 
 _FILE = "volume.json"
-_LOST = "lost"  # beside a `data` that was only made for a restore
 _MARGIN_BYTES = 256 * 1024 * 1024  # the space that `has_room` keeps free
 _MARGIN_SHARE = 16  # on a small disk, it keeps only 1/16 of the disk free
 _log = logging.getLogger(__name__)
@@ -127,7 +136,8 @@ class VolumeRecords:
             return ReportedVolume(name, True, False, volume.restored_ns, volume.emptied_ns, lost=True)
         if (directory := bound_directory(volume.options)) and (missing := host.find_missing(directory)):
             raise NotMounted(missing[1])
-        volume = self._note_vanished(name, volume)
+        if self._used.read(name) is None:  # a report never gives data up
+            volume = self._note_vanished(name, volume)
         reported = self._reported(name, volume, types)
         if reported.used:
             self._remember(name, volume, types)
@@ -137,7 +147,18 @@ class VolumeRecords:
         if self._is_in_memory(name, volume, types):
             self._used.forget(name)
         else:
-            self._used.remember(name, replace(volume, is_mount=self._is_mount(name, types)))
+            is_mount, identity = self._is_mount(name, types), self._identity(name)
+            self._used.remember(name, replace(volume, is_mount=is_mount, identity=identity, is_lost=False))
+
+    def _identity(self, name: str) -> str:
+        with suppress(FileNotFoundError):
+            return file_identity(self._volumes.named(name))
+        return ""
+
+    def _has_files(self, name: str) -> bool:
+        with suppress(FileNotFoundError), os.scandir(self._volumes.named(name)) as entries:
+            return any(each.name != "lost+found" for each in entries)
+        return False
 
     def _is_mount(self, name: str, types: Mapping[str, str]) -> bool:
         return os.path.realpath(self._volumes.named(name)) in types
@@ -148,20 +169,60 @@ class VolumeRecords:
         )
 
     def _is_lost(self, name: str, volume: VolumeRecord) -> bool:
-        """See the module's docstring. A volume with options has its files elsewhere."""
-        data = self._volumes.named(name)
+        """Tell whether a volume is lost, and note it if that has changed. One with options has its files elsewhere."""
         if volume.options:
             return False
-        if not data.parent.exists() or self._volumes.has_vanished(name):
-            is_known = self._used.read(name) is not None
-            return is_known or (bool(volume.used) and not self._is_in_memory(name, volume, mounted_types()))
-        if data.with_name(_LOST).exists():
-            if volume.restoring or not (data.exists() and any(data.iterdir())):
-                return True
-            data.with_name(_LOST).unlink()  # somebody has copied the files back
         last = self._used.read(name)
-        is_unmounted = last is not None and last.is_mount and not self._is_mount(name, mounted_types())
-        return is_unmounted and not (data.exists() and any(data.iterdir()))
+        if not self._directory_of(name).exists() or self._volumes.has_vanished(name):
+            is_lost = last is not None or (
+                bool(volume.used) and not self._is_in_memory(name, volume, mounted_types())
+            )
+        elif last is None:
+            return False
+        elif last.is_lost:
+            is_lost = not last.identity or last.identity != self._identity(name)
+        else:
+            is_lost = last.is_mount and not (self._is_mount(name, mounted_types()) or self._has_files(name))
+        if is_lost or last is not None:
+            self._used.remember(name, replace(last or volume, is_lost=is_lost))
+        return is_lost
+
+    def note_directory(self, name: str) -> None:
+        """Remember which directory a container has got. That of a new volume is only made after `use`."""
+        with self._lock:
+            if (volume := self.read(name)) is not None and volume.used and not self._is_lost(name, volume):
+                self._remember(name, volume, mounted_types())
+
+    def faults(self, names: Collection[str]) -> Mapping[str, str]:
+        """See `NodeVolumes.faults`."""
+        host, found = HostMounts(), dict[str, str]()
+        for name in names:
+            try:
+                with self._lock:
+                    if (volume := self.read(name, host)) is not None:
+                        self._refuse_lost(name, volume)
+                if volume and (bound := bound_directory(volume.options)) and host.find_missing(bound):
+                    found[name] = UNMOUNTED
+            except NotMounted:
+                found[name] = UNMOUNTED
+            except VolumeLost:
+                found[name] = VANISHED
+            except OSError as error:  # the other volumes are still listed
+                _log.warning("volume %s cannot be checked: %s", name, error)
+        return found
+
+    def accept_files(self, name: str) -> None:
+        """See `NodeVolumes.accept_files`."""
+        with self._lock:
+            if (volume := self.read(name)) is None or not self._is_lost(name, volume):
+                return
+            if not self._has_files(name):
+                raise FailedPrecondition(
+                    f"volume {name} has no files in {self._volumes.named(name)}; copy them there first, or start "
+                    "without them (covey service start --empty SERVICE)"
+                )
+            self._write(self._directory_of(name), volume)
+            self._remember(name, volume, mounted_types())
 
     def require_data(self, name: str) -> None:
         """Raise `VolumeLost` if a volume is lost."""
@@ -173,7 +234,7 @@ class VolumeRecords:
         is_lost = self._is_lost(name, volume)
         self.changes += is_lost != (name in self._lost)  # so that the managers are told at once
         if is_lost:
-            raise VolumeLost(name)
+            raise VolumeLost(name, self._volumes.named(name) if self._has_files(name) else None)
 
     def _reported(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> ReportedVolume:
         """Describe a volume for the managers. `types` has the type of file system at each mount point."""
@@ -203,7 +264,6 @@ class VolumeRecords:
         emptied = replace(volume, used=False, emptied_ns=max(time.time_ns(), volume.emptied_ns + 1))
         self._write(self._directory_of(name), emptied)
         (self._directory_of(name) / UNFILLED).touch()
-        (self._directory_of(name) / _LOST).unlink(missing_ok=True)
         self._used.forget(name)
         _log.warning("volume %s is empty now: %s has vanished", name, self._volumes.named(name))
         return emptied
@@ -217,7 +277,6 @@ class VolumeRecords:
             volume, data = self.read(name), self._volumes.named(name)
             if volume is not None and self._is_lost(name, volume):
                 self._write(data.parent, volume)
-                write_atomic(data.with_name(_LOST), b"")
                 vanished = True
             else:
                 vanished = volume is not None and self._note_vanished(name, volume) != volume
@@ -245,7 +304,6 @@ class VolumeRecords:
                     volume = replace(
                         volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
                     )
-                    (self._directory_of(name) / _LOST).unlink(missing_ok=True)
                     self._remember(name, volume, mounted_types())
                 self._write(self._directory_of(name), replace(volume, restoring=False))
 
@@ -281,8 +339,9 @@ class VolumeRecords:
         except msgspec.DecodeError as error:
             raise Unavailable(f"{directory / _FILE} is damaged ({error}); correct or delete it") from error
         except FileNotFoundError:
-            if not (directory / "data").exists() and (last := self._used.read(name)) is not None:
-                return last
+            last = self._used.read(name)
+            if last is not None and (last.is_lost or not (directory / "data").exists()):
+                return replace(last, is_mount=False, identity="", is_lost=False)
             with suppress(FileNotFoundError):
                 return VolumeRecord(name, created_ns=directory.stat().st_mtime_ns)
         return None
@@ -317,7 +376,7 @@ class VolumeRecords:
     def _check_mount(self, mount: Mount, *, starts_empty: bool) -> None:
         if (found := self.read(mount.source)) is not None and not mount.volume_options:
             require_mounted([replace(mount, volume_options=found.options)])
-            if not starts_empty:
+            if not starts_empty or self._has_files(mount.source):  # half a copy is not empty
                 self._refuse_lost(mount.source, found)
 
     def _use_mount(self, mount: Mount) -> Mount:

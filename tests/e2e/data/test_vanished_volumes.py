@@ -32,6 +32,7 @@ def test_its_task_waits_until_it_is_started_empty(dev: DevCluster) -> None:
 def test_each_way_ends_the_wait_after_a_boot_without_the_volumes(dev: DevCluster, tmp_path: Path) -> None:
     flags = {
         "back": (),
+        "copied": (),
         "restored": (),
         "removed": (),
         "each": ("--mode=global",),
@@ -55,14 +56,22 @@ def test_each_way_ends_the_wait_after_a_boot_without_the_volumes(dev: DevCluster
     nodes.power_loss(dev.paths, "w1")
     away = top.rename(top.with_name("away"))
     dev.power_on()
-    for name in ("back", "restored", "removed", "each", "single"):
+    for name in ("back", "copied", "restored", "removed", "each", "single"):
         until_waiting(dev, name)
     assert "so new tasks wait for them" in dev.covey("cluster", "status")
     assert "have vanished" in dev.refused("volume", "backup", "-o", f"{archive}2", "back")
+    assert "has no files" in dev.refused("volume", "use", "copied", "--node", "w1")
+    shutil.copytree(away / "copied", top / "copied")
+    listed = dev.covey("volume", "ls", "--filter", "name=copied")
+    assert "copied.1 (waits)" in listed
+    assert "files have vanished" in listed
+    assert "Accepted" in dev.covey("volume", "use", "copied", "--node", "w1")
     (away / "back").rename(top / "back")
     dev.covey("volume", "restore", "restored", archive)
     dev.covey("volume", "rm", "--force", "--node", "w1", "removed")
     dev.covey("service", "start", "--empty", "each", "single")
     for name in (*flags, "single"):
         dev.until(f"{name} to run", lambda name=name: "runs on w1" in dev.covey("service", "why", name))
-        assert dev.covey("exec", name, "ls", "/data").split() == ["rows"] * (name in ("back", "restored"))
+        assert dev.covey("exec", name, "ls", "/data").split() == ["rows"] * (
+            name in ("back", "copied", "restored")
+        )

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from agent.disk_watcher import DiskWatcher
 from agent.runtime.node_volumes import VolumeLost, VolumeRecord
 from agent.runtime.oci.mounts import BIND_RECURSIVE, mount, unmount
-from covey.errors import InvalidArgument
+from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io import host_mounts
 from covey.io.host_mounts import HostMounts, NotMounted
 from covey.io.state_disks import OF_AGENT, missing_disk
@@ -126,12 +126,16 @@ def test_volumes_on_a_late_disk_are_neither_lost_nor_made_anew(
         assert [each.kind for each in watcher.conditions()] == ["disk-unmounted"] * (not part)
         await give(bed, Mount(MountKind.VOLUME, "other" * bool(part), "/other"))
         assert not any(point.iterdir())
+        assert await volumes.faults(["data"]) == {"data": "unmounted"}
         mount(str(disk), point, "", flags=BIND_RECURSIVE)
         await give(bed, *DATA)
         assert await reported(volumes) == ReportedVolume("data", used=True)
         unmount(point)
         list_in(fstab, Path("/elsewhere"))
         assert (await reported(volumes)).lost, "without its line, it has vanished"
+        mount(str(disk), point, "", flags=BIND_RECURSIVE)
+        assert not (await reported(volumes)).lost, "the original is back"
+        unmount(point)
         await give(bed, *DATA, starts_empty=True)
         assert not (await reported(volumes)).lost
         await bed.runtime.close()
@@ -186,6 +190,36 @@ def test_no_container_gets_a_volume_that_has_vanished(bed: ContainerBed, part: s
         assert (found.used, found.lost, bool(found.emptied_ns)) == (True, False, end == "empty")
         shutil.rmtree(gone)
         assert (await reported(volumes)).lost, "the new data is protected as well"
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("part", ["", "data/data"])
+def test_files_that_are_copied_back_wait_until_they_are_accepted(bed: ContainerBed, part: str) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        await bed.runtime.volumes.create(VolumeRecord("data", {"a": "b"}))
+        await give(bed, *DATA)
+        shutil.rmtree(files(bed).parents[1] / part)
+        assert await bed.runtime.volumes.faults(["data"]) == {"data": "vanished"}
+        files(bed).mkdir(parents=True)  # ext4 may give it the same inode
+        with pytest.raises(VolumeLost):
+            await give(bed, *DATA)
+        with pytest.raises(FailedPrecondition, match="has no files"):
+            await bed.runtime.volumes.accept_files("data")
+        (files(bed) / "rows").touch()
+        await bed.restart()
+        volumes = bed.runtime.volumes
+        for operation in (give(bed, *DATA), give(bed, *DATA, starts_empty=True), backed_up(volumes, "data")):
+            with pytest.raises(VolumeLost, match=r"may be incomplete.*covey volume use data"):
+                await operation
+        await volumes.accept_files("data")
+        await bed.restart()
+        await give(bed, *DATA)
+        assert await reported(bed.runtime.volumes) == ReportedVolume("data", used=True)
+        assert [each.labels for each in await bed.runtime.volumes.list()] == [{"a": "b"}]
+        assert (files(bed) / "rows").exists()
         await bed.runtime.close()
 
     asyncio.run(main())

@@ -6,11 +6,20 @@ import pytest
 
 from covey.client.volumes import NodeAnswers
 from covey.errors import CoveyError, Unavailable
-from covey.model.objects import Node, NodeDescription, VolumeClaim, VolumeLocation, VolumeMove
+from covey.model.objects import (
+    Node,
+    NodeCondition,
+    NodeDescription,
+    NodeStatus,
+    VolumeClaim,
+    VolumeLocation,
+    VolumeMove,
+)
+from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.v1.volumes_pb2 import Volume, VolumeList
+from covey.v1.volumes_pb2 import Volume, VolumeList, VolumeUser
 from covey.wording.volume_copies import VolumeCopies
-from covey.wording.volumes import table
+from covey.wording.volumes import status, table
 
 DB = (VolumeClaim("db", 1),)
 
@@ -85,3 +94,27 @@ def test_an_external_volume_is_missing_only_if_all_nodes_can_say_so() -> None:
         ]
     assert not copies("a", down="b", tracked=False).absence_warnings(["dta"])
     assert not copies("a", down="b", level=2).absence_warnings(["dta"])
+
+
+@pytest.mark.parametrize(
+    ("state", "text"), [(NodeState.READY, "disk is not mounted"), (NodeState.DOWN, "does not answer")]
+)
+def test_a_node_without_its_disk_is_not_called_down(state: NodeState, text: str) -> None:
+    description = NodeDescription(conditions=(NodeCondition("disk-unmounted"),))
+    node = Node(id="id-a", description=description, status=NodeStatus(state=state))
+    found = VolumeCopies(NodeAnswers([], [(node, Unavailable("no"))]), [on("a")], [node])
+    assert status(found.volumes[0]).endswith(text)
+    with pytest.raises(Unavailable, match=text):
+        found.current("data")
+
+
+def test_the_list_shows_a_vanished_volume_and_who_waits_for_it() -> None:
+    users = [
+        VolumeUser(task_name="db.1.a", ended=True),
+        VolumeUser(task_name="db.1.b", ended=True, waits=True),
+    ]
+    answer = NodeCallResponse(
+        volumes=VolumeList(volumes=[Volume(name="data", fault="vanished", users=users)])
+    )
+    shown = table(NodeAnswers([(Node(), answer)], []).volumes, 0, sizes=False, whole=False)
+    assert shown.endswith("  db.1 (waits)   files have vanished")

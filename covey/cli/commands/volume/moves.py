@@ -9,6 +9,7 @@ from click import echo
 
 from covey import limits
 from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, run
+from covey.cli.chosen_nodes import choose_nodes
 from covey.cli.nodes import find_node
 from covey.cli.options import example
 from covey.cli.show.transfer_progress import MoveDisplay
@@ -25,6 +26,9 @@ from covey.model.objects import Node, location_id
 from covey.model.quantity import data_size
 from covey.model.specs import NodeSpec
 from covey.model.volume_moves import PlannedMove
+from covey.model.volumes import VANISHED
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.volumes_pb2 import CreateVolume
 from covey.wire.channel import Channel
 
 DRAIN_ROUNDS_MAX = 5  # tasks with new volumes may come to a node while others are moved off it
@@ -252,6 +256,18 @@ async def _services(cluster: ClusterClient, ids: Sequence[str]) -> tuple[list[Wa
     return waited, stop_s
 
 
+async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
+    """If a volume has vanished from a node, accept the files that are there now, and return it."""
+    async with choose_nodes(host, [node.id]) as chosen:
+        found = await chosen.copies(name)
+        is_lost = any(each.lost for each in found.locations or () if each.id == location_id(node.id, name))
+        copy = next((each for each in found.named(name) if is_lost or each.fault == VANISHED), None)
+        if copy is not None:
+            await chosen.ask(NodeCallRequest(create_volume=CreateVolume(name=name, accept_files=True)))
+            echo(f"Accepted the files of volume {name} on {copy.node}. Tasks that wait for them will start.")
+        return copy
+
+
 @click.command(epilog=example("covey volume use data --node w1"))
 @click.argument("name", metavar="VOLUME")
 @click.option("--node", required=True, metavar="NODE", help="The node whose copy is to count.")
@@ -270,6 +286,9 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
 
     This is the way back after a task started without its data. What it has written since stays in the copy that it
     leaves. A task with several volumes takes all of them on that node.
+
+    If the volume had vanished from the node, this accepts the files that you have copied back. Its waiting tasks then
+    start in the background.
     """
 
     async def work() -> list[WaitTarget]:
@@ -277,6 +296,10 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
             found = await find_node(cluster, host, node)
             from_id = source and (await find_node(cluster, host, source)).id
             names = {each.id: node_name(each) for each in await cluster.nodes()}
+            if (copy := await _accept_files(host, name, found)) and not (
+                source or copy.superseded or copy.unconfirmed
+            ):
+                return []  # no task has to change its node
             service_ids, left = await cluster.use_volume(name, found.id, from_id)
             echo(f"Volume {name} on {node_name(found)} is the copy that counts.")
             for each in left:
