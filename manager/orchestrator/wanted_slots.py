@@ -8,6 +8,7 @@ from itertools import chain, count, islice
 from covey.derived.slot_key import SlotKey
 from covey.model.conditions import excluding
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.reasons import TaskReason
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
 from manager.volumes.claims import claimed_slots
@@ -79,9 +80,9 @@ def _adjust_replicated(ctx: ServiceContext) -> list[Slot]:
 def _removal_order(ctx: ServiceContext) -> list[Slot]:
     """Sort slots in the order in which they are removed.
 
-    First those that are on no node or on a drained one. Then those on the nodes with the most tasks of the service, so
-    that the rest is spread evenly; among equals those that do not run, then the highest numbers. Promoted canaries stay
-    longer than old tasks.
+    First those that are on no node or on a drained one, or wait for a disk. Then those on nodes with the most tasks of
+    the service, so that the rest is spread evenly; among equals those that do not run, then the highest numbers. Promoted
+    canaries stay longer than old tasks.
 
     Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data.
     """
@@ -92,7 +93,8 @@ def _removal_order(ctx: ServiceContext) -> list[Slot]:
     ranked: list[tuple[int, bool, int, Slot]] = []
     running_on = {slot.key: _running_on(slot) for slot in slots}
     for slot in sorted(slots, key=lambda slot: (not running_on[slot.key], slot.key.number)):
-        node_id = running_on[slot.key] or next((task.node_id for task in slot.live if task.node_id), "")
+        starting = (task.node_id for task in slot.live if task.status.reason != TaskReason.AWAITS_MOUNT)
+        node_id = running_on[slot.key] or next(filter(None, starting), "")
         rank = len(slots)
         if node_id and node_id not in ctx.plan.drain_until_ms:
             tasks_on[node_id] += 1

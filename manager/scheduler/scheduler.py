@@ -27,18 +27,29 @@ NODES_ASKED_PER_OBJECT = 500  # choosing among this many nodes takes as long as 
 EXPLANATION_REFRESH_MS = 2_000  # how often the reason of a pending task is updated at most
 
 _PENDING = TaskState.PENDING  # enum lookups are slow, and this one is made for each task
+_AWAITS_MOUNT = TaskReason.AWAITS_MOUNT
 _FAILED = (TaskState.FAILED, TaskState.REJECTED)
 
 
 class RecentFailures:
     """When tasks of each revision last failed on each node, so that nodes where they keep failing are filled last.
 
-    This is not stored: a new leader begins with none. It rules no node out.
+    This is not stored: a new leader begins with none. It rules no node out. A node also counts as failing for as long as
+    a task of the service waits there for a disk.
     """
 
     def __init__(self) -> None:
         self._untimed: list[tuple[str, str]] = []  # they get their time in the next pass, which has a clock
         self._at_ms: defaultdict[str, dict[str, deque[int]]] = defaultdict(dict)
+        # The service and node of each task that waits for a disk.
+        self._blocked: dict[str, tuple[str, str]] = {}
+
+    def observe_wait(self, task_id: str, task: object) -> None:
+        """Take note of whether a task waits for a disk; it is None once deleted."""
+        if isinstance(task, Task) and task.status.reason == _AWAITS_MOUNT and task.desired_state.wants_up:
+            self._blocked[task_id] = task.service_id, task.node_id
+        elif self._blocked:
+            self._blocked.pop(task_id, None)
 
     def observe(self, before: object, after: object) -> None:
         """Take note of a task that has failed though it was meant to run."""
@@ -63,12 +74,13 @@ class RecentFailures:
         """Return when a task of a revision last failed on each node, for the nodes where one has."""
         return {node_id: times[-1] for node_id, times in self._at_ms.get(revision_id, {}).items()}
 
-    def failing_nodes(self, revision_id: str, now_ms: int) -> frozenset[str]:
-        """Find the nodes on which many tasks of a revision failed recently."""
+    def failing_nodes(self, service_id: str, revision_id: str, now_ms: int) -> frozenset[str]:
+        """Find the nodes on which many tasks of a revision failed recently, or one waits for a disk."""
+        blocked = frozenset(node_id for id, node_id in self._blocked.values() if id == service_id)
         if revision_id not in self._at_ms:
-            return frozenset()
+            return blocked
         since_ms = now_ms - limits.scheduler_failure_window_ms
-        return frozenset(
+        return blocked.union(
             node_id
             for node_id, times in self._at_ms[revision_id].items()
             if len(times) == times.maxlen and times[0] > since_ms
@@ -105,6 +117,7 @@ class Scheduler:
         for change in changes:
             kind, before, after = change.kind, change.before, change.after
             if kind is Task:
+                self._failures.observe_wait(change.id, after)
                 if before is not None:
                     self._failures.observe(before, after)
                 if isinstance(after, Task):
@@ -241,7 +254,7 @@ class Scheduler:
         group, own = read_group(view, (service.id, service.revision_id)), self._nodes.nodes.get(task.node_id)
         if group is None or own is None:
             return None
-        group.failing_nodes = self._failures.failing_nodes(service.revision_id, now_ms)
+        group.failing_nodes = self._failures.failing_nodes(service.id, service.revision_id, now_ms)
         with self._nodes.without(task.id):
             return find_better_node(self._placer, self._nodes, group, own, avoided)
 
@@ -283,7 +296,7 @@ class Scheduler:
         if group is None:
             self._tried[key] = self._nodes.version
             return
-        group.failing_nodes = self._failures.failing_nodes(key[1], now_ms)
+        group.failing_nodes = self._failures.failing_nodes(*key, now_ms)
         group.last_failure_ms = self._failures.last_failure_ms(key[1])
         pending = (task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id)))
         pending = (task for task in pending if not writer.waits_for_backup(task, group))
