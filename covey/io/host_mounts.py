@@ -1,4 +1,4 @@
-"""Compares the mounts of this host with /etc/fstab, to find the disks that are not mounted yet.
+"""Compares the mounts of this host with /etc/fstab and the enabled mount units, to find the disks that are missing.
 
 Until a disk is mounted, its mount point is an ordinary directory on the disk below it. What is written there is hidden by
 the mount later, and a container that has bound the directory stays on it. No systemd target waits for `nofail` entries.
@@ -21,11 +21,13 @@ from covey.errors import Unavailable
 from covey.model.volumes import is_shared
 
 FSTAB = Path("/etc/fstab")
+UNITS = Path("/etc/systemd/system")
 MOUNT_POLL_S = 0.5
 _AUTOMOUNT_WAIT_S = 1.0
 _AUTOMOUNT_RETRY_S = 5.0  # systemd gives an automount up after five attempts in ten seconds
 _LINKS_MAX = 40  # in one path, as in the kernel
 _ESCAPED = re.compile(rb"\\([0-3][0-7]{2})")
+_SETTING = re.compile(r"^[ \t]*(\w+)[ \t]*=[ \t]*(.*?)[ \t\r]*$", re.MULTILINE)
 _ROOT = Path("/")
 
 _triggers = dict[Path, tuple[Thread, float]]()  # the last one of each automount point, and when it began
@@ -33,16 +35,17 @@ _triggers_lock = Lock()
 
 
 class NotMounted(Unavailable):
-    """A path needs a mount of fstab that is not there."""
+    """A path needs a mount of fstab or of a unit that is not there."""
 
 
-class FstabEntry(NamedTuple):
-    """A line of fstab(5). Its source and options are never shown, because they may have passwords."""
+class MountEntry(NamedTuple):
+    """A line of fstab(5), or a mount `unit`. Its source and options are never shown, because they may have passwords."""
 
     line: int
     source: str
     point: Path
     options: tuple[str, ...]
+    unit: str = ""
 
     @property
     def is_expected(self) -> bool:
@@ -59,20 +62,43 @@ class FstabEntry(NamedTuple):
 
     def __str__(self) -> str:
         point = os.fsencode(self.point).decode(errors="replace")
-        return f"{point} ({FSTAB}, line {self.line})"
+        return f"{point} (unit {self.unit})" if self.unit else f"{point} ({FSTAB}, line {self.line})"
 
 
-def parse_fstab(text: bytes) -> Iterator[FstabEntry]:
+def parse_fstab(text: bytes) -> Iterator[MountEntry]:
     """Yield the entries that mount something. Malformed lines are skipped, as by mount(8)."""
     for number, line in enumerate(text.split(b"\n"), 1):
         fields = [_unescaped(each) for each in line.split()]
         if len(fields) < 2 or fields[0].startswith("#") or "\0" in "".join(fields):
             continue
         source, point, kind, options, *_ = *fields, "", ""
-        path = Path(os.path.normpath("/" + point.lstrip("/")))
-        is_disk = path != _ROOT and path.parts[1] not in ("proc", "sys", "dev")
-        if point.startswith("/") and is_disk and kind not in ("swap", "ignore"):
-            yield FstabEntry(number, source, path, tuple(options.split(",")))
+        if (path := _disk_point(point)) and kind not in ("swap", "ignore"):
+            yield MountEntry(number, source, path, tuple(options.split(",")))
+
+
+def _disk_point(point: str) -> Path | None:
+    """Normalize a mount point; None if no late disk can be there."""
+    path = Path(os.path.normpath("/" + point.lstrip("/")))
+    is_disk = point.startswith("/") and path != _ROOT and path.parts[1] not in ("proc", "sys", "dev")
+    return path if is_disk else None
+
+
+def _enabled_units() -> Iterator[MountEntry]:
+    """Yield the enabled mount and automount units, except those with a condition, which may rightly never start."""
+    links = (link for kind in ("wants", "requires") for link in UNITS.glob(f"*.{kind}/*mount"))
+    for name, link in {each.name: each for each in links}.items():
+        settings = dict[str, str]()
+        unit = UNITS / name if (UNITS / name).exists() else link  # a masked one links to /dev/null
+        for file in (unit, *sorted((UNITS / f"{name}.d").glob("*.conf"))):
+            with suppress(FileNotFoundError, PermissionError):  # the unit was deleted, or this is not root
+                settings.update(_SETTING.findall(os.fsdecode(file.read_bytes())))
+        is_conditional = any(value for key, value in settings.items() if key.startswith("Condition"))
+        # The name is the escaped mount point (systemd.unit(5)); `Where=` may be missing, or have specifiers.
+        escaped = os.fsencode("/" + link.stem.replace("-", "/"))
+        point = re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), escaped)
+        if unit.is_file() and settings and not is_conditional and (path := _disk_point(os.fsdecode(point))):
+            options = tuple(each for each in settings.get("Options", "").split(",") if each != "noauto")
+            yield MountEntry(0, settings.get("What", ""), path, options, name)
 
 
 def _unescaped(field: bytes) -> str:
@@ -123,13 +149,13 @@ class HostMounts:
         return mounted_types()
 
     @cached_property
-    def entries(self) -> list[tuple[Path, FstabEntry]]:
-        """The entries of fstab, each after its mount point without links."""
+    def entries(self) -> list[tuple[Path, MountEntry]]:
+        """The entries of fstab and the enabled units, each after its mount point without links."""
         try:
             text = FSTAB.read_bytes()
         except FileNotFoundError:
-            return []
-        return [(self.resolved(each.point), each) for each in parse_fstab(text)]
+            text = b""
+        return [(self.resolved(each.point), each) for each in (*parse_fstab(text), *_enabled_units())]
 
     def resolved(self, path: Path | str) -> Path:
         """Return a path without links, as far as they can be read without waiting."""
@@ -155,7 +181,7 @@ class HostMounts:
         raise NotMounted(text)
 
     def find_missing(
-        self, path: Path | str, *, below: bool = False, seen: tuple[FstabEntry, ...] = ()
+        self, path: Path | str, *, below: bool = False, seen: tuple[MountEntry, ...] = ()
     ) -> tuple[Path, str] | None:
         """Find a mount point that a path needs and lacks, and say what is wrong. Triggers no automount."""
         for point, entry in self._needed(path, below):
@@ -164,7 +190,8 @@ class HostMounts:
             if entry.is_bind and (missing := self.find_missing(entry.source, seen=(*seen, entry))):
                 return missing
             if not self.is_mounted(point):
-                return point, f"{entry} is not mounted; mount it, or remove that line"
+                remedy = "disable that unit" if entry.unit else "remove that line"
+                return point, f"{entry} is not mounted; mount it, or {remedy}"
             if entry.is_bind and self._was_bound_early(point, entry):
                 return (
                     point,
@@ -172,7 +199,7 @@ class HostMounts:
                 )
         return None
 
-    def _needed(self, path: Path | str, below: bool) -> list[tuple[Path, FstabEntry]]:
+    def _needed(self, path: Path | str, below: bool) -> list[tuple[Path, MountEntry]]:
         """List the expected entries that a path depends on, outer ones first."""
         if not self.entries:
             return []
@@ -185,7 +212,7 @@ class HostMounts:
             if entry.is_expected and (point in places or top in point.parents)
         )
 
-    def _was_bound_early(self, point: Path, entry: FstabEntry) -> bool:
+    def _was_bound_early(self, point: Path, entry: MountEntry) -> bool:
         """Tell whether a bind mount shows the directory that the disk of its source now hides."""
         disks = [each for each, other in self._needed(entry.source, False) if other != entry]
         if not disks:

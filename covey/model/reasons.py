@@ -27,7 +27,7 @@ class TaskReason(StrEnum):
     AWAITS_DATA_FOREVER = "awaits-data-forever"
     """It waits for the node of its volume until that can take it, or somebody acts."""
     AWAITS_MOUNT = "awaits-mount"
-    """It needs a disk that is in its node's /etc/fstab, and is not mounted."""
+    """It needs a disk that is in its node's /etc/fstab or has a mount unit, and is not mounted."""
     VOLUME_LOST = "volume-lost"
     """The files of its volume have vanished from its node. The leader turns this into a wait for data."""
     AWAITS_MOVE = "awaits-move"

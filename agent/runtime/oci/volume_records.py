@@ -5,7 +5,7 @@ atomically, by renaming its directory. A directory whose name begins with a dot 
 deleted.
 
 A volume is *lost* if it has had data (`used_volumes.py`), and `NAME/data` is gone or is a bare mount point. No container
-gets it until that same directory is back, a restore is complete, the data is given up, or the user accepts files that were
+gets it until that same directory is back, a restore is complete, the data is given up, or the user accepts files
 copied there: only the user knows when a copy is complete. A directory that is merely empty is no loss: applications may
 delete their files.
 

@@ -18,6 +18,7 @@ from node.settings import load
 @pytest.fixture
 def top(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(host_mounts, "FSTAB", tmp_path / "fstab")
+    monkeypatch.setattr(host_mounts, "UNITS", tmp_path / "units")
     (tmp_path / "disk").mkdir()
     for link, target in {
         "link": "disk/sub",
@@ -57,6 +58,25 @@ def test_a_path_waits_for_the_line_of_its_disk(top: Path, line: str, path: str, 
     (top / "fstab").write_bytes(others + line.replace("@", str(top)).encode())
     _, text = HostMounts().find_missing(f"{top}/{path}") or (None, "")
     assert (bool(text), "fstab, line 6) is not mounted" in text, "secret" in text) == (waits, waits, False)
+
+
+@pytest.mark.parametrize("kind", ["mount", "automount"])
+@pytest.mark.parametrize("state", ["enabled", "disabled", "masked", "deleted", "conditional"])
+def test_a_path_waits_for_an_enabled_unit(top: Path, kind: str, state: str) -> None:
+    name = rf"mnt-late\x2ddisk.{kind}"
+    (wants := top / "units/multi-user.target.wants").mkdir(parents=True)
+    if state != "deleted":
+        condition = "ConditionVirtualization = vmware" if state == "conditional" else "#ConditionHost=x"
+        (top / name).write_text(
+            f"[Unit]\n{condition}\n[Mount]\nWhere=/mnt/late-disk\nOptions=noauto,nofail\n"
+        )
+    if state != "disabled":
+        (wants / name).symlink_to(top / name)
+    if state == "masked":
+        (top / "units" / name).symlink_to(os.devnull)
+    _, text = HostMounts().find_missing("/mnt/late-disk/db") or (None, "")
+    wanted = f"/mnt/late-disk (unit {name}) is not mounted; mount it, or disable that unit"
+    assert text == (wanted if state == "enabled" else "")
 
 
 def test_disks_within_a_directory_count_unless_it_is_the_whole_host(top: Path) -> None:
