@@ -16,7 +16,7 @@ def test_survivors_of_a_long_collection_are_frozen(monkeypatch: pytest.MonkeyPat
     kept = [[number] for number in range(100)]
     try:
         gc.collect()
-        assert gc.get_freeze_count() == before
+        assert gc.get_freeze_count() <= before, "nothing is frozen; what earlier tests froze may be freed"
         monkeypatch.setattr("manager.gc_tuning.SLOW_COLLECTION_MS", 0)
         gc.collect()
         assert gc.get_freeze_count() >= before + len(kept)
