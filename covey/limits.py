@@ -322,7 +322,6 @@ path_probe_paths_per_round = 8  # besides the broken ones
 path_probe_repeats = 3  # further rounds with the same result, before a path counts as broken
 path_probe_vni = 4089  # below those of networks
 restored_setting_shown_s = 3600.0  # how long a node reports that another program had changed a kernel setting
-network_repair_repeat_s = 60.0  # shortest time between two events about the same repair of a network
 firewall_rules_max = 500  # read of a host's own firewall to see what it drops; one with more is not checked
 network_check_s = 30.0  # how often a host is checked for anything that would break its networks
 

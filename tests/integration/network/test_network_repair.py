@@ -86,8 +86,10 @@ def test_only_damage_is_reported_and_the_same_only_once(bed: Bed) -> None:
     bed.remove(host, "t4")
     bed.push()
     for _ in range(3):
-        until_repaired(host, "ip neigh del 10.255.1.3 dev covey_vx0")
-    assert host.logged().count("repaired this host's network") == 1
+        for address in ("10.255.1.3", "10.255.0.3"):
+            run_in(host.path, "ip", "neigh", "del", address, "dev", "covey_vx0")
+            wait_until("the repair", lambda: not host.ask("audit"))
+    assert host.logged().count("repaired this host's network") == 2
 
     host.call("attach", sandbox=replace(bed.sandbox(host, "t5", published=False), self_managed=True))
     run_in(host.task_path("t5"), "ip", "link", "del", "eth1")  # which takes the host's end along

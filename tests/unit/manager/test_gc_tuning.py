@@ -17,6 +17,7 @@ def test_survivors_of_a_long_collection_are_frozen(monkeypatch: pytest.MonkeyPat
     try:
         gc.collect()
         assert gc.get_freeze_count() <= before, "nothing is frozen; what earlier tests froze may be freed"
+        before = gc.get_freeze_count()
         monkeypatch.setattr("manager.gc_tuning.SLOW_COLLECTION_MS", 0)
         gc.collect()
         assert gc.get_freeze_count() >= before + len(kept)
