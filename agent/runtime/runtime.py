@@ -114,11 +114,13 @@ class Exit(Struct, frozen=True, gc=False):
     """How a container ended.
 
     A process killed by signal N has code 128+N. `code` None means that nobody saw the exit code; `reason` says why.
+    `oom_kills` counts its processes that were killed for memory, also if it exited with code 0.
     """
 
     code: int | None
     oom_killed: bool = False
     reason: str = ""
+    oom_kills: int = 0
 
 
 class ContainerState(StrEnum):

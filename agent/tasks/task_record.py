@@ -342,6 +342,9 @@ class TaskRecord:
         if state.terminal:
             err, reason = self._ending(state)
             exit_code = self.exit.code if self.exit is not None else None
+        hit = self.status.limits_hit
+        if state.terminal and self.exit and self.exit.oom_kills > self.limits_hit.oom_kills:
+            hit = replace(self.limits_hit, oom_kills=self.exit.oom_kills, oom_at_ns=now_ns)
         message = _MESSAGES[state]
         if (
             state is S.SHUTDOWN and not err and pending_check(self.status)
@@ -358,7 +361,7 @@ class TaskRecord:
             reason=reason,
             image_volumes=self.status.image_volumes,
             paused=self.status.paused and not state.terminal,
-            limits_hit=self.status.limits_hit,
+            limits_hit=hit,
         )
 
     def _ending(self, state: TaskState) -> tuple[str, str]:

@@ -10,7 +10,7 @@ from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import Progress
 from covey.derived.failed_task import failed_task
-from covey.derived.limits_hit import starvation_texts
+from covey.derived.limits_hit import completion_warnings, starvation_texts
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.lingering import rollout_lingering_ns
@@ -76,10 +76,11 @@ async def _with_cause(cluster: ClusterClient, failure: str, moment: Progress | N
 
 
 def _last_warnings(moment: Progress, stops: ForcedStops) -> list[str]:
-    service = moment.detail.service
+    service, spec = moment.detail.service, moment.detail.revision.spec
     return [
         *moment.detail.left_data,
-        *(unconfirmed_stops(moment) if service.stopped else stops.warnings(service.name)),
+        *(unconfirmed_stops(moment) if service.stopped else stops.warnings(spec)),
+        *completion_warnings(service, spec, moment.tasks),
     ]
 
 

@@ -7,7 +7,7 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.limits_hit import limits_hit, oom_remedy, oom_text
+from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_remedy, oom_text
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
@@ -127,12 +127,15 @@ class ServiceCheck:
         return None
 
     def out_of_memory(self) -> ClusterProblem | None:
-        """Say for a while that the kernel has killed processes of a task that runs on."""
+        """Say for a while that the kernel has killed processes of a task that runs on, or has completed."""
         after_ns = self._facts.now_ns - limits.problem_oom_shown_s * _SECOND_NS
         starved = [
             t
-            for t in self._live
-            if (hit := t.status.limits_hit) and hit.oom_kills and hit.oom_at_ns > after_ns
+            for t in self._tasks
+            if (hit := t.status.limits_hit)
+            and hit.oom_kills
+            and hit.oom_at_ns > after_ns
+            and (t in self._live or completed_despite_oom(self._service, t))
         ]
         if not starved:
             return None

@@ -4,6 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from covey import limits
+from covey.backups.known_databases import is_database_server
 from covey.client.views import Progress, ServiceDetail
 from covey.derived.limits_hit import forced_stop_texts
 from covey.errors import FailedPrecondition
@@ -11,6 +12,7 @@ from covey.model.dependencies import held_for
 from covey.model.missing_data import awaited_data, waiting_summary, waits_for_ever
 from covey.model.objects import Task
 from covey.model.released_texts import awaits_port
+from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 
 NOTE_AFTER_S = 2.0  # shorter waits are not worth a warning
@@ -77,9 +79,11 @@ class ForcedStops:
             }
         self._stopped.update((task.id, task) for task in found if task.id not in self._earlier)
 
-    def warnings(self, service: str) -> list[str]:
+    def warnings(self, spec: ServiceSpec) -> list[str]:
         """Return one warning for each kind of forced stop."""
-        return list(forced_stop_texts(service, self._stopped.values()))
+        return list(
+            forced_stop_texts(spec.name, self._stopped.values(), is_database=is_database_server(spec))
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ from covey.derived.stable_revision import stable_revision
 from covey.errors import InvalidArgument, NotFound
 from covey.model.autoscaling import scales_itself
 from covey.model.conditions import first_texts, in_effect
+from covey.model.history import other_tasks
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
@@ -60,6 +61,8 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         summary = f"{explained[0].name} {explained[0].text}"
     else:
         summary = summarize_service(service, revision, wanted, completed)
+        for task in tasks if service.update_status.state.unfinished else ():
+            summary = summary.replace(f"task {task.id}", f"task {task_name(view, service, task)}")
         summary = "; ".join(filter(None, (summary, lingering_text(view, revision.spec))))
     return ExplainServiceResponse(
         service_id=service.id,
@@ -100,7 +103,12 @@ def _explain_failed(
         found = target
     else:
         found = failed_task(service, revision.spec, _tasks_of_slot(slots, target))
-    return None if found is None else _explain_task(view, service, found, slots)
+    if found is None:
+        return None
+    explained, own = _explain_task(view, service, found, slots), view.get(Revision, found.revision_id)
+    if own and revision.restores and own.number < revision.number and other_tasks(own, revision):
+        explained.name += f" (revision {own.number}, rolled back)"
+    return explained
 
 
 def _conditions(view: View, tasks: Sequence[Task]) -> list[str]:

@@ -35,8 +35,16 @@ def summarize_service(service: Service, revision: Revision, wanted: Sequence[Tas
     if service.allocation_error:
         parts.append(service.allocation_error)
     if service.update_status.state.unfinished and not service.hold:
-        parts.append(service.update_status.message)
+        parts.append(_without_remedies(service))
     return "; ".join(parts)
+
+
+def _without_remedies(service: Service) -> str:
+    """Return the status of a rollout without the commands, which `advice` names."""
+    message = service.update_status.message.replace(
+        f"; `covey service update {service.name}` continues it", ""
+    )
+    return message.replace(f", `covey service rollback {service.name}` rolls it back", "")
 
 
 def _finds_no_node(task: Task) -> bool:
@@ -87,12 +95,12 @@ def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibili
         found.append(f"`covey service logs {name}` shows the output of its containers")
     elif S.REJECTED in states:  # they had no container, so there is no output
         found.append(f"`covey service ps --no-trunc {name}` shows why nodes rejected its tasks")
-    if any(task.status.health is HealthState.UNHEALTHY for task in tasks):
+    present = [t for t in tasks if not t.status.state.terminal or t.revision_id == service.revision_id]
+    if any(task.status.health is HealthState.UNHEALTHY for task in present):
         found.append(f"it has unhealthy tasks: `covey service inspect {name}` shows its health check, if any")
-    hits = [limits_hit(task) for task in tasks if not task.status.state.terminal]
-    if any(each.oom_kills for each in hits):
+    if any(limits_hit(task).oom_kills for task in present):
         found.append(oom_remedy(spec))
-    if any(each.throttled for each in hits):
+    if any(limits_hit(task).throttled for task in tasks if not task.status.state.terminal):
         found.append("if it is too slow, raise --limit-cpu (deploy.resources.limits.cpus), or add replicas")
     return found
 

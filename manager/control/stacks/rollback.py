@@ -15,6 +15,7 @@ from covey.model.dependencies import run_once
 from covey.model.difference import changes
 from covey.model.history import based_on, deployed_revision, last_served, same_image, same_settings
 from covey.model.objects import LastDeploy, Network, Revision, Service, Task
+from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.states import RestartCondition, TaskState
 from covey.v1.control_pb2 import STACK_ACTION_KEEP, STACK_ACTION_UPDATE
@@ -72,8 +73,8 @@ def roll_back_stack(draft: Draft, stack: str, rng: Random, now_ns: int, author: 
         else:
             wanted.append(found)
     if last.failed_before and wanted:
-        deploys = "deploy" if last.failed_before == 1 else f"{last.failed_before} deploys"
-        notes.insert(0, f"This also undoes the {deploys} before the last one, which did not complete")
+        deploys = counted(last.failed_before, "deploy")
+        notes.insert(0, f"This also undoes {deploys} before the last one, which did not complete")
     if last.pruned:
         notes.append(
             f"Skipped {', '.join(last.pruned)}: pruned by the deploy; to undo that, deploy the earlier files"

@@ -163,9 +163,10 @@ class StackServer:
                 if _has_same_image(before, spec):
                     placement = before.task.placement
                     known = ResolvedImage(before.task.container.image_digest, placement.platforms)
-                    # "never" is about registries: the name of a loaded image is followed.
+                    # "never" is about registries, as is Compose's default: the name of a loaded image is followed.
                     loaded = image_meant_by(self._store, spec.task.container.image) is not None
-                    resolve = when == pb.RESOLVE_IMAGES_ALWAYS or (loaded and when == pb.RESOLVE_IMAGES_NEVER)
+                    follows = when == pb.RESOLVE_IMAGES_NEVER or stack.maker is StackMaker.COMPOSE
+                    resolve = when == pb.RESOLVE_IMAGES_ALWAYS or (loaded and follows)
             is_pinned = bool(spec.task.container.image_digest)  # the file has a tag and a digest
             async with places:
                 return await specs.with_digest(spec, resolve and not is_pinned, known)

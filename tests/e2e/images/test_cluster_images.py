@@ -65,6 +65,21 @@ def _advice(dev: DevCluster) -> str:
 
 
 @pytest.mark.campaign
+def test_compose_up_follows_a_name_that_was_loaded_again(dev: DevCluster, tmp_path: Path) -> None:
+    (file := tmp_path / "compose.yaml").write_text(
+        "name: cal\nservices:\n  app: {image: again, stop_signal: KILL}\n"
+    )
+    up, digests = ("compose", "-f", str(file), "up", "-d"), list[str]()
+    for version in "12":
+        digests.append(load(dev, "again", version))
+        dev.covey(*up)
+        until_prints(dev, "cal_app", version)
+    assert "No changes" in dev.covey(*up)
+    dev.covey("stack", "rollback", "-d", "cal")
+    assert _container(dev, "cal_app")["image_digest"] == digests[0]
+
+
+@pytest.mark.campaign
 def test_a_loaded_name_is_pinned_by_every_api(dev: DevCluster, tmp_path: Path) -> None:
     api, first = dev.paths.docker_socket("m1"), load(dev, "pinned", "1")
     stack = tmp_path / "stack.yml"

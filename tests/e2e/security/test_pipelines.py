@@ -92,6 +92,23 @@ stats --no-stream; route ls; network ls; config ls"""
 
 
 @pytest.mark.campaign
+def test_a_failed_update_advises_only_what_the_pipeline_may_do(runner: Elsewhere, dev: DevCluster) -> None:
+    dev.covey("service", "update", "-d", "--update-monitor=1h", "--rollback-monitor=100ms", "shop_web")
+    (sources := runner.directory / "sources").mkdir()
+    shutil.copy("/bin/busybox", sources)
+    (sources / "Dockerfile").write_text('FROM scratch\nCOPY . /\nCMD ["/busybox", "cat", "/missing"]\n')
+    dev.covey("build", "-t", "shop/web:bad", str(sources))
+    said = covey(runner, "service update --image shop/web:bad shop_web", fails=True)
+    assert "| cat: can't open '/missing'" in said
+    assert "does not allow" in covey(runner, "stack rollback shop", fails=True)
+    resume, back, logs = re.findall(r"`covey (.*?)`", said[said.index("Error:") :])
+    assert "/missing" in covey(runner, logs)
+    covey(runner, f"{resume} -d")
+    covey(runner, back)
+    assert f"{dev.web}:1" in covey(runner, "service ls")
+
+
+@pytest.mark.campaign
 def test_every_door_is_tried(runner: Elsewhere, dev: DevCluster) -> None:
     dev.covey("network", "create", "foreign")
     dev.create("foreign", "--network=foreign", "--route=foreign.test=80", f"{dev.web}:1")

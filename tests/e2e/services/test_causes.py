@@ -130,6 +130,17 @@ def test_a_task_that_lacks_memory_or_cpu_time_says_so(dev: DevCluster) -> None:
     )
 
 
+def test_a_job_that_completes_after_an_oom_kill_says_so(dev: DevCluster) -> None:
+    job = ("--name=dump", "--mode=replicated-job", "--limit-memory=16M", dev.tools)
+    code, said = run(
+        dev, "service", "create", *HERE, *job, "sh", "-c", "dd if=/dev/zero bs=200M count=1 | wc -c"
+    )
+    assert (code, "dump exited with code 0, but the kernel killed 1 process" in said) == (0, True), said
+    assert "raise --limit-memory" in dev.covey("service", "why", "dump")
+    assert "task oom dump.0" in dev.covey("events", "--since=5m", "--until=0s")
+    assert "dump: out of memory" in run(dev, "cluster", "status")[1]
+
+
 def test_an_update_says_that_it_has_cut_connections_and_killed_a_task(dev: DevCluster) -> None:
     dev.covey("network", "create", "net1")
     server = "trap '' TERM; exec httpd -f -p 80"

@@ -169,6 +169,7 @@ def test_connections_that_never_end_are_waited_for_as_long_as_the_service_says(
             node.networks.connected[node.host.containers["t1"].pid] = asyncio.Event()
             stop(manager, of, "t1")
             await manager.until(lambda: manager.state("t1") is S.SHUTDOWN)  # nobody ever says Withdrawn
+            assert not list(forced_stop_texts("db", [Task(status=manager.statuses["t1"])], is_database=True))
             (warning,) = forced_stop_texts("web", [Task(status=manager.statuses["t1"])])
             assert "open connections after the drain time of 100ms" in warning
 

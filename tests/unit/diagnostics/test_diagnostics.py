@@ -31,6 +31,7 @@ from covey.v1.control_pb2 import ExplainServiceResponse
 from manager.control.diagnostics.explainer import explain
 from manager.store.draft import Draft
 from tests.support.planners.planner_cluster import PlannerCluster
+from tests.support.planners.scenario import World
 
 S, H = TaskState, HealthState
 
@@ -171,7 +172,8 @@ def test_a_stopped_service_and_a_paused_update() -> None:
     cluster.update("svc-web", lambda spec: spec, force=True)
     cluster.run(3)
     explained = explain(cluster.tables, "web")
-    assert "update paused" in explained.summary
+    assert "update paused due to failure or early termination of task web." in explained.summary
+    assert "`covey" not in explained.summary
     assert any(
         line.startswith("`covey service update web` continues the rollout") for line in explained.advice
     )
@@ -284,6 +286,16 @@ def test_unhealthy_ones_are_told_with_what_their_check_said() -> None:
         assert explained.tasks[0].text == text
         advice = "it has unhealthy tasks: `covey service inspect web` shows its health check, if any"
         assert (advice in explained.advice) is (health is H.UNHEALTHY)
+
+
+def test_the_failure_of_a_rolled_back_revision_is_marked_and_gets_no_advice() -> None:
+    world = World()
+    world.play("nodes a\ncreate web action=rollback\nrun 1s\nbreak web:2\nupdate web image=web:2\nrun 12s")
+    task = next(each for each in world.tasks("svc-web") if each.status.state is S.FAILED)
+    world.write(partial(_put, replace(task, status=replace(task.status, health=H.UNHEALTHY))))
+    explained = explain(world.tables, "web")
+    assert explained.failed.name == "web.1 (revision 2, rolled back)"
+    assert "unhealthy" not in "".join(explained.advice)
 
 
 def _put(task: Task, draft: Draft) -> None:

@@ -54,10 +54,10 @@ async def container_exit(bundle: Bundle, record: ContainerRecord, pidfd: int, ho
     code = await _exit_code(bundle, record, same_boot)
     if code is None:
         return Exit(None, reason=_why_unknown(record, same_boot))
-    cgroup = location(record.cgroup)
-    oom_killed = code != 0 and (bundle.oom.exists() or oom_kills(host.trees, cgroup) > 0)
+    kills = oom_kills(host.trees, location(record.cgroup))
+    oom_killed = code != 0 and (bundle.oom.exists() or kills > 0)
     reason = "killed by the kernel: the container reached its memory limit" if oom_killed else ""
-    return Exit(code, oom_killed, reason)
+    return Exit(code, oom_killed, reason, max(kills, int(oom_killed)))
 
 
 async def _kill_others(record: ContainerRecord, host: HostInfo) -> None:

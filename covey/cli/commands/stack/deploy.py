@@ -166,8 +166,7 @@ def deploy_stack(
     if not detach and not wait_for_stack(host, name, own, quiet=quiet):
         if restores:
             restore_stack(host, done.steps)
-        else:
-            report_mixed_releases(host, name)
+        report_mixed_releases(host, name)  # a restore does not undo earlier failed deploys
         raise SomeFailedError
     if prunes_later and others:
         has_changed = any(step.action is not StackAction.KEEP for step in done.steps)
