@@ -162,6 +162,11 @@ def awaited_promotions(view: View, service: Service) -> list[str]:
     return sorted(names)
 
 
+def cannot_complete(plan: PlanContext, job: Service) -> bool:
+    """Tell whether a job has failed, or is held for a service that has."""
+    return job.update_status.state.paused if job.hold else bool(describe_failed_task(plan, job))
+
+
 def describe_failed_task(plan: PlanContext, service: Service) -> str:
     """Say how a service has failed: in one slot if it is a job, else in all of them. Empty if it has not.
 

@@ -410,7 +410,7 @@ class Orchestrator:
     def _reconcile(self, ctx: ServiceContext) -> None:
         """Bring the tasks of a service in line with what it should have, step by step."""
         id, plan, draining = ctx.service.id, ctx.plan, False
-        start_order.update_awaited(ctx)
+        start_order.update_awaited(ctx, holds.cannot_complete)
         holds.update_hold(ctx)
         if ctx.volumes:
             slot_claims.update_claims(ctx)

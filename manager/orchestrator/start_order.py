@@ -11,6 +11,7 @@ When the wait ends:
 * A dependency counts as up as soon as one of its tasks is, other than a preview. A job must be complete.
 * A dependency that is stopped or has no replicas, or which itself depends on the service, is ignored. So is one that does
   not exist, after a moment: the services of a stack may be created in any order.
+* A version that has served does not wait for the job of a newer release, or for one that has failed.
 * After the start deadline of the service's updates, its tasks start anyway.
 
 `Service.awaited` is in the store, so a new leader goes on waiting. Only the start deadline restarts.
@@ -18,7 +19,7 @@ When the wait ends:
 What one deploy of a stack changes is ordered more strictly, and without a timeout: see `holds`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
@@ -41,7 +42,10 @@ from .slots import is_live
 EXPECTED_NODE_CHECK_MS = 250
 
 
-def update_awaited(ctx: ServiceContext) -> None:
+HasFailed = Callable[[PlanContext, Service], bool]
+
+
+def update_awaited(ctx: ServiceContext, has_failed: HasFailed) -> None:
     """Find out for which dependencies the tasks of a service still wait. They start in this pass if there is none."""
     service, tracker, plan = ctx.service, ctx.tracker, ctx.plan
     if service.stopped or not (service.awaited or tracker.after_outage):
@@ -49,7 +53,7 @@ def update_awaited(ctx: ServiceContext) -> None:
         return
     if tracker.awaiting_since_ms is None:
         tracker.awaiting_since_ms = plan.now_ms
-    awaited = () if _has_started(ctx) or _is_overdue(ctx) else _find_awaited(ctx)
+    awaited = () if _has_started(ctx) or _is_overdue(ctx) else _find_awaited(ctx, has_failed)
     if service.awaited or not awaited:
         tracker.after_outage = False
     if awaited and plan.outages.expects_nodes:
@@ -78,7 +82,7 @@ def _has_waited(ctx: ServiceContext, ms: int) -> bool:
     return until_ms <= ctx.plan.now_ms
 
 
-def _find_awaited(ctx: ServiceContext) -> tuple[Dependency, ...]:
+def _find_awaited(ctx: ServiceContext, has_failed: HasFailed) -> tuple[Dependency, ...]:
     """List the dependencies that are not up, except those that form a cycle."""
     plan, spec, found = ctx.plan, ctx.revision.spec, list[Dependency]()
     for dependency in spec.depends_on:
@@ -86,10 +90,26 @@ def _find_awaited(ctx: ServiceContext) -> tuple[Dependency, ...]:
         if service is None:
             up = _has_waited(ctx, limits.missing_dependency_ms)
         else:
-            up = is_up(plan, service, dependency.condition)
+            up = is_up(plan, service, dependency.condition) or _served_without(
+                ctx, dependency, service, has_failed
+            )
         if not up and not find_cycle(plan.draft, spec, dependency.service):
             found.append(dependency)
     return tuple(found)
+
+
+def _served_without(
+    ctx: ServiceContext, dependency: Dependency, other: Service, has_failed: HasFailed
+) -> bool:
+    """Tell whether a dependency is a job that the version which is to start has already served without."""
+    completes = dependency.condition is DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY
+    if not (completes or ctx.plan.revision(other.revision_id).spec.mode.kind.job):
+        return False
+    if ctx.service.hold:
+        return bool(ctx.service.hold.serving_revision_id)
+    # A first start begins with all dependencies awaited, and one after an outage with none.
+    has_served = bool(ctx.revision.restores) or dependency not in ctx.service.awaited
+    return has_served and has_failed(ctx.plan, other)
 
 
 def is_up(plan: PlanContext, service: Service, condition: DependencyCondition) -> bool:

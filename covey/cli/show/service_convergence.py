@@ -9,6 +9,7 @@ from covey.client.views import Progress
 from covey.derived.failed_task import failed_task, rolled_back_tasks
 from covey.derived.serving import is_known_healthy
 from covey.model.canaries import canary_count
+from covey.model.history import AUTOMATIC
 from covey.model.missing_data import counted_state
 from covey.model.objects import Task
 from covey.model.quantity import counted
@@ -175,6 +176,8 @@ def _failed_rollout(progress: Progress, goal: ConvergeGoal, revision_before: int
     if goal is ConvergeGoal.TASKS and not (revision_before and (update.state.paused or rolled_back_since)):
         return ""
     if update.state is UpdateState.ROLLBACK_COMPLETED:
+        if revision.restores and revision.author not in ("", AUTOMATIC):
+            return f"the update was rolled back by {revision.author}"
         return problem + _last_failure(progress)
     cause = update.message.removeprefix("update paused due to ").removeprefix("rollback paused due to ")
     return f"{problem}: {cause}" if cause else problem

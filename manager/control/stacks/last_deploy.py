@@ -63,7 +63,7 @@ def record_deploy(
     if not (changed or pruned or changed_more):
         return False
     retries = bool(changed) and all(_is_retried(draft, before.get(name), after[name]) for name in changed)
-    extends = last.number > 0 and (continues or retries or follows_failure)
+    extends = last.number > 0 and (continues or (retries and can_go_back) or follows_failure)
     shared = _shared_record(last if extends else LastDeploy(last.number + 1), pruned, follows_failure)
     for name, service in after.items():
         old, own = before.get(name), LastDeploy()

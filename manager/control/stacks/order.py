@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from covey.derived.stable_revision import stable_revision
 from covey.feature_level import HOLDS, cluster_level
 from covey.model.dependencies import held_for, waits_for
+from covey.model.history import based_on, deployed_revision, is_skipped
 from covey.model.objects import ChangedDependency, Cluster, Hold, Service, Task, UpdateStatus
 from covey.model.specs import Dependency, ServiceSpec
 from covey.model.states import DependencyCondition, TaskState, UpdateState
@@ -24,6 +25,8 @@ from manager.orchestrator.start_order import has_slots
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 
+from .last_deploy import history_of
+
 _COMPLETED = DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY
 
 
@@ -34,13 +37,21 @@ class DeployOrder:
         self._draft = draft
         self._before = {service.id: service for service in before.values()}
         self._plan = PlanContext(draft, rng, 0, now_ns, 0, 0)  # only to read
-        awaited = (each for service in before.values() for each in held_for(service))
+        awaited = (each for service in before.values() for each in self._waited_for(service))
         found = (find_named(draft, each.service) for each in awaited if each.condition is _COMPLETED)
         self._awaited_jobs = {service.id for service in found if service is not None}
         self.warnings = list[str]()
 
+    def _waited_for(self, service: Service) -> Iterator[Dependency]:
+        """Yield what a service is held for, and the jobs of a deployed update that was rolled back before it served."""
+        yield from held_for(service)
+        history = history_of(self._draft, service)
+        deployed, current = deployed_revision(history.values()), self._plan.revision(service.revision_id)
+        if deployed and is_skipped(deployed) and based_on(current, history) != deployed.number:
+            yield from find_nearest(self._draft, deployed.spec, lambda each: each.condition is _COMPLETED)
+
     def retry_job(self, service_id: str, author: str) -> None:
-        """Run a job again that this deploy leaves as it is, if it has failed and services are held for it."""
+        """Run a job again that this deploy leaves as it is, if it has failed and services are or were held for it."""
         service = self._draft.get(Service, service_id)
         if service is None or service.id not in self._awaited_jobs or self._gets_new_tasks(service):
             return

@@ -51,13 +51,16 @@ def test_the_release_that_last_served_comes_back(dev: DevCluster, tmp_path: Path
 
     covey(deploy, "good")
     assert "different releases" not in covey(deploy, "unmigrated", code=1)
+    covey("stack rollback shop")
+    assert "shop_migrate" in covey(deploy, "unmigrated", code=1)
+    assert releases() == ["good", "good"]
     for release in ("crashes-too", "crashes"):
         assert "`covey stack rollback shop`" in covey(deploy, release, code=1)
     if deploy.startswith("stack"):
         said = covey(f"{deploy} --rollback-on-failure", "crashes-too", code=1)
         assert "on an earlier failed deploy: shop_worker" in said
     assert "2 not rolled out" in covey("service history shop_web")
-    assert "roll back service shop_worker to revision 1" in covey("stack rollback --plan shop")
+    assert "roll back service shop_worker to revision 3" in covey("stack rollback --plan shop")
     assert releases() == ["good", "crashes"]
     said = covey("stack rollback shop")
     assert "Skipped shop_migrate" in said

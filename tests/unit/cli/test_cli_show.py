@@ -106,12 +106,13 @@ def test_a_request_that_needs_no_new_tasks_fails_with_a_paused_rollout() -> None
 def test_only_a_rollback_since_the_request_is_its_failure() -> None:
     back = moment(task(1), task(2), update=UpdateState.ROLLBACK_COMPLETED)
 
-    def failure(revision_before: int, restores: int = 1) -> str:
-        revision = replace(back.detail.revision, number=3, restores=restores)
+    def failure(revision_before: int, restores: int = 1, author: str = "covey") -> str:
+        revision = replace(back.detail.revision, number=3, restores=restores, author=author)
         progress = replace(back, detail=replace(back.detail, revision=revision))
         return assess_service(progress, ConvergeGoal.TASKS, revision_before).failure
 
-    assert "was rolled back" in failure(2)
+    assert "failed and was rolled back" in failure(2)
+    assert failure(2, author="root") == "the update was rolled back by root"
     assert not failure(3), "the files from before were deployed"
     assert not failure(2, restores=0), "the service was scaled during the rollback"
 

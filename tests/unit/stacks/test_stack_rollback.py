@@ -13,6 +13,7 @@ from covey.model.specs import EndpointSpec, Mount, Schedule, ServiceMode, Servic
 from covey.model.states import MountKind, ServiceModeKind, UpdateState
 from covey.wire.codec import from_message
 from manager.control.files.changes import update_file
+from manager.control.services.changes import roll_back_service
 from manager.control.services.details import service_detail
 from manager.control.stacks.rollback import roll_back_stack
 from manager.store.draft import Draft
@@ -163,6 +164,12 @@ def take_back(world: scenario.World) -> str:
     return "\n".join(notes)
 
 
+def take_app_back(world: scenario.World) -> None:
+    version, now_ns = world.service("svc-app").meta.version, world.now_ns()
+    world.write(lambda draft: roll_back_service(draft, "svc-app", version, 0, world.rng, now_ns=now_ns))
+    world.run(2)
+
+
 def mixed(world: scenario.World) -> str:
     details = (service_detail(world.tables, each) for each in world.tables.all(Service))
     return mixed_releases_text("stack", [from_message(each, ServiceDetail) for each in details])
@@ -193,6 +200,30 @@ def test_a_release_that_half_failed_is_named_and_taken_back(tries: int) -> None:
     assert "`covey stack rollback stack`" in mixed(world)
     take_back(world)
     assert (running(world), running(world, "worker"), mixed(world)) == (["app:1"], ["w:1"], "")
+
+
+@pytest.mark.parametrize("job", [JOB, ONE_SHOT])
+@pytest.mark.parametrize("rolls_back", [False, True])
+@pytest.mark.parametrize("outage", ["down a\ndown b\nrun 1s\nup a", "stop app\nrun 1s\nstart app"])
+def test_the_old_release_starts_without_waiting_for_a_failed_migration(
+    job: str, rolls_back: bool, outage: str
+) -> None:
+    world = failed(job, "start-deadline=300s")
+    if rolls_back:
+        take_back(world)
+    world.play(f"{outage}\nrun 10s")
+    assert (running(world), world.service("svc-app").awaited) == (["app:1"], ())
+
+
+@pytest.mark.parametrize("job", [JOB, ONE_SHOT])
+@pytest.mark.parametrize("back", [take_back, take_app_back])
+def test_the_same_deploy_after_a_rollback_waits_for_its_migration_again(job: str, back) -> None:
+    world = failed(job)
+    for _ in range(2):
+        back(world)
+        assert "migrate runs again" in world.play("deploy\nrun 3s")[0]
+        assert running(world) == ["app:1"]
+        assert world.service("svc-app").hold
 
 
 def released(releases: str, app: str = "action=rollback") -> scenario.World:
