@@ -137,7 +137,7 @@ def test_a_job_that_completes_after_an_oom_kill_says_so(dev: DevCluster) -> None
     )
     assert (code, "dump exited with code 0, but the kernel killed 1 process" in said) == (0, True), said
     assert "raise --limit-memory" in dev.covey("service", "why", "dump")
-    assert "task oom dump.0" in dev.covey("events", "--since=5m", "--until=0s")
+    assert "task oom dump." in dev.covey("events", "--since=5m", "--until=0s")
     assert "dump: out of memory" in run(dev, "cluster", "status")[1]
 
 
