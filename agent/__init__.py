@@ -18,7 +18,8 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     network | runtime | images  build networks, run containers, pull images
     health_ports                answers for load balancers outside the cluster
 
-`disk_watcher.py` and `device_watcher.py` probe the host, and `condition_reporter.py` tells the managers what is wrong
+`disk_watcher.py`, `mount_watcher.py` and `device_watcher.py` probe the host.
+`condition_reporter.py` tells the managers what is wrong
 with the node. `usage_sampler.py` measures tasks for the autoscaler, and `starvation_watcher.py` finds OOM kills and
 CPU throttling.
 

@@ -26,6 +26,7 @@ from agent.images.image_collector import CollectorSettings
 from agent.images.policy_watcher import PolicyWatcher
 from agent.images.store.skopeo_images import SkopeoImages
 from agent.local_server import LocalServer
+from agent.mount_watcher import MountWatcher
 from agent.network.io.sysctl import has_ipv6
 from agent.network.netlink_networks import NetlinkNetworks
 from agent.network.networks import Networks
@@ -144,7 +145,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
             await images.open()
             stale_names = KnownConditions(names.conditions)
             policy = PolicyWatcher(config.signature_policy, config.run)
-            connect = partial(_connect, config)
+            watchers = DeviceWatcher(config), MountWatcher(runtime)
             parts = Parts(
                 runtime,
                 images,
@@ -152,14 +153,14 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 tunnels,
                 names,
                 database,
-                connect,
+                partial(_connect, config),
                 partial(send_membership, config.daemon_socket),
                 local,
                 Path(config.resolv_conf),
                 partial(describe_host, config.run),
                 _collector_settings(config),
                 disks=DiskWatcher(config.state, config.run, lambda: database.error),
-                condition_sources=(AddressWatch(config), stale_names, DeviceWatcher(config), policy, prober),
+                condition_sources=(AddressWatch(config), stale_names, *watchers, policy, prober),
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),
                 blobs=BlobStore(config.state / "blobs"),

@@ -24,8 +24,8 @@ class VolumeLost(Unavailable):
     def __init__(self, name: str, copy: Path | None = None) -> None:
         accept = f"covey volume use {name} --node NODE"
         remedy = (
-            f"{copy} has files again, but they may be incomplete; accept them when all are there ({accept}), or move "
-            "them away to start empty"
+            f"{copy} is now another directory, whose files may be incomplete or old; unmount what hides the original, "
+            f"accept these files ({accept}), or move them away to start empty"
             if copy
             else f"mount their disk, restore a backup, copy them back and accept them ({accept}), or give them up "
             f"(covey volume rm --force --node NODE {name})"

@@ -49,8 +49,10 @@ def emptied_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 else f"Volume {copy.name} has lost its data",
                 f"the files of volume {copy.name} have vanished from node {node}, so {effect}",
                 "check that the node's disk is mounted, or restore a backup: `covey backup ls` lists them"
-                + f"; after copying them back: `covey volume use {copy.name} --node {node}`" * copy.lost
-                + f"; to give them up: `covey volume rm --force --node {node} {copy.name}`" * copy.lost,
+                + "; if they were copied back, or a mount hides them, to accept what is there now: "
+                f"`covey volume use {copy.name} --node {node}`"
+                * copy.lost
+                + f"; to delete it all: `covey volume rm --force --node {node} {copy.name}`" * copy.lost,
                 began_at_ns=copy.meta.updated_at_ns if copy.lost else copy.emptied_ns,
                 service=service,
                 node_id=copy.node_id,

@@ -7,7 +7,7 @@ deleted.
 A volume is *lost* if it has had data (`used_volumes.py`), and `NAME/data` is gone or is a bare mount point. No container
 gets it until that same directory is back, a restore is complete, the data is given up, or the user accepts files
 copied there: only the user knows when a copy is complete. A directory that is merely empty is no loss: applications may
-delete their files.
+delete their files. One that was replaced, or hidden by a mount, is a loss (`_is_replaced`).
 
 While a disk of fstab is missing, its volumes are not lost, and all access raises `NotMounted`.
 """
@@ -70,6 +70,7 @@ class VolumeRecords:
         self._directory = directory
         self._used = UsedVolumes(directory.with_name("agent") / "volumes")
         self._lost = set[str]()  # as last reported
+        self._seen = set[str]()  # those whose directory this process has noted
         self._lock = threading.Lock()
         self._uses = Counter[str]()
         self._closed = set[str]()
@@ -149,6 +150,7 @@ class VolumeRecords:
         else:
             is_mount, identity = self._is_mount(name, types), self._identity(name)
             self._used.remember(name, replace(volume, is_mount=is_mount, identity=identity, is_lost=False))
+            self._seen.add(name)
 
     def _identity(self, name: str) -> str:
         with suppress(FileNotFoundError):
@@ -181,11 +183,22 @@ class VolumeRecords:
             return False
         elif last.is_lost:
             is_lost = not last.identity or last.identity != self._identity(name)
+        elif self._is_replaced(name, volume, last):
+            is_lost = True
         else:
             is_lost = last.is_mount and not (self._is_mount(name, mounted_types()) or self._has_files(name))
         if is_lost or last is not None:
             self._used.remember(name, replace(last or volume, is_lost=is_lost))
         return is_lost
+
+    def _is_replaced(self, name: str, volume: VolumeRecord, last: VolumeRecord) -> bool:
+        """Tell whether another directory has taken the place of the one that tasks wrote to.
+
+        While the agent is stopped, volumes may be moved to another disk. Then it only counts if the files are from before
+        an empty start.
+        """
+        is_suspect = name in self._seen or volume.emptied_ns < last.emptied_ns
+        return is_suspect and last.identity not in ("", self._identity(name))
 
     def note_directory(self, name: str) -> None:
         """Remember which directory a container has got. That of a new volume is only made after `use`."""

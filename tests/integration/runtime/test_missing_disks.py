@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from agent.disk_watcher import DiskWatcher
+from agent.mount_watcher import MountWatcher
 from agent.runtime.node_volumes import VolumeLost, VolumeRecord
 from agent.runtime.oci.mounts import BIND_RECURSIVE, mount, unmount
 from covey.errors import FailedPrecondition, InvalidArgument
@@ -220,6 +221,71 @@ def test_files_that_are_copied_back_wait_until_they_are_accepted(bed: ContainerB
         assert await reported(bed.runtime.volumes) == ReportedVolume("data", used=True)
         assert [each.labels for each in await bed.runtime.volumes.list()] == [{"a": "b"}]
         assert (files(bed) / "rows").exists()
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("reboot", [False, True])
+@pytest.mark.parametrize("kept", ["old", "new"])
+def test_a_disk_that_returns_after_an_empty_start_needs_a_choice(
+    bed: ContainerBed, reboot: bool, kept: str
+) -> None:
+    top = files(bed).parents[1]
+
+    async def main() -> None:
+        await bed.runtime.open()
+        await give(bed, *DATA)
+        (files(bed) / "old").touch()
+        disk = top.rename(bed.directory / "disk")
+        await give(bed, *DATA, starts_empty=True)
+        (files(bed) / "new").touch()
+        mount(str(disk), top, "", flags=BIND_RECURSIVE)
+        if reboot:
+            await bed.restart()
+        assert (await reported(bed.runtime.volumes)).lost
+        for operation in (give(bed, *DATA), backed_up(bed.runtime.volumes, "data")):
+            with pytest.raises(VolumeLost, match="unmount what hides"):
+                await operation
+        if kept == "old":
+            await bed.runtime.volumes.accept_files("data")
+        else:
+            unmount(top)
+        await give(bed, *DATA)
+        assert (files(bed) / kept).exists()
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("stopped", [False, True])
+def test_a_copy_is_only_trusted_if_the_agent_was_stopped(bed: ContainerBed, stopped: bool) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        await give(bed, *DATA)
+        shutil.copytree(files(bed).rename(bed.directory / "away"), files(bed))
+        if stopped:
+            await bed.restart()
+        assert (await reported(bed.runtime.volumes)).lost != stopped
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_a_task_that_could_not_start_again_is_reported(bed: ContainerBed, fstab: Path) -> None:
+    (point := bed.directory / "mnt/disk").mkdir(parents=True)
+
+    async def main() -> None:
+        await bed.runtime.open()
+        await bed.runtime.create(
+            bed.container("c", "true", mounts=(Mount(MountKind.BIND, str(point), "/a"),))
+        )
+        watcher = MountWatcher(bed.runtime)
+        for listed in (point, point.with_name("other")):
+            list_in(fstab, listed)
+            await watcher.check()
+            assert ["line 1" in each.remedy for each in watcher.conditions()] == [True] * (listed == point)
+        await bed.runtime.remove("c")
         await bed.runtime.close()
 
     asyncio.run(main())

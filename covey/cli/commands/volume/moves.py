@@ -265,6 +265,12 @@ async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
         if copy is not None:
             await chosen.ask(NodeCallRequest(create_volume=CreateVolume(name=name, accept_files=True)))
             echo(f"Accepted the files of volume {name} on {copy.node}. Tasks that wait for them will start.")
+            if copy.used_by:
+                print_notes(
+                    [
+                        f"{listed(copy.used_by)} may still use the previous directory; run `covey service restart`"
+                    ]
+                )
         return copy
 
 
