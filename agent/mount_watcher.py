@@ -40,13 +40,17 @@ class MountWatcher:
 
     async def check(self) -> None:
         """Check once. The containers are only read if some disk is missing."""
-        host, sources = HostMounts(), set[str]()
+        host, sources = HostMounts(), dict[str, str]()  # a task for each path
         if await asyncio.to_thread(lambda: any(host.find_missing(point) for point, _ in host.entries)):
             ids = [each.id for each in await self._runtime.list() if each.state is not ContainerState.EXITED]
-            for facts in (await self._runtime.describe(ids)).values():
-                sources.update(each.source for each in facts.mounts if each.source.startswith("/"))
-        missing = await asyncio.to_thread(
-            lambda: min(filter(None, map(host.find_missing, sources)), default=None)
-        )
-        cause = "a running task would wait for a disk at its next start"
-        self._conditions = (NodeCondition(MOUNT_MISSING, cause, missing[1]),) if missing else ()
+            for id, facts in (await self._runtime.describe(ids)).items():
+                sources.update({each.source: id for each in facts.mounts if each.source.startswith("/")})
+
+        def find() -> tuple[NodeCondition, ...]:
+            for source, id in sorted(sources.items()):
+                if missing := host.find_missing(source):
+                    cause = f"task {id} would wait for the disk of {source} at its next start"
+                    return (NodeCondition(MOUNT_MISSING, cause, missing[1]),)
+            return ()
+
+        self._conditions = await asyncio.to_thread(find)

@@ -8,10 +8,10 @@ from contextlib import aclosing
 from uuid import uuid4
 
 from agent.images.selection import has_labels
-from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeRecord, check_receives
+from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeLost, VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.waiting import Poll
-from covey.model.names import listed
+from covey.model.names import listed, node_name
 from covey.model.quantity import plural
 from covey.model.released_texts import OLD_COPY
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
@@ -181,9 +181,13 @@ class VolumeOperations:
 
     async def back_up(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send a volume's files."""
-        async with aclosing(self._volumes.back_up(call.request.back_up_volume.name)) as pieces:
-            async for piece in pieces:
-                yield NodeCallResponse(data=piece)
+        try:
+            async with aclosing(self._volumes.back_up(call.request.back_up_volume.name)) as pieces:
+                async for piece in pieces:
+                    yield NodeCallResponse(data=piece)
+        except VolumeLost as error:  # the runtime does not know the node's name
+            node = next(map(node_name, self._node.tasks.assignments.nodes.values()), "NODE")
+            raise VolumeLost(error.name, error.copy, node) from None
 
     async def restore(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Replace a volume's files."""

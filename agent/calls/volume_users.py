@@ -36,10 +36,14 @@ async def volume_users(node: NodeParts) -> Users:
         if record.task.id in with_container or record.status.state.terminal:
             continue
         # One that waits for a lost volume must not keep a restore away.
-        waits = record.status.reason == TaskReason.VOLUME_LOST
+        is_lost = record.status.reason == TaskReason.VOLUME_LOST
+        waits = is_lost or record.status.reason == TaskReason.AWAITS_MOUNT
         for name in _future_volumes(node.tasks, record):
             user = VolumeUser(
-                task_id=record.task.id, task_name=_name(node.tasks, record.task.id), ended=waits, waits=waits
+                task_id=record.task.id,
+                task_name=_name(node.tasks, record.task.id),
+                ended=is_lost,
+                waits=waits,
             )
             found.setdefault(name, []).append(user)
     runs = runs_by_owner(node.tasks.records.values())

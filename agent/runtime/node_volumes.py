@@ -12,25 +12,26 @@ from covey.errors import AlreadyExists, NotFound, Unavailable
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
-from covey.model.volumes import ANONYMOUS_LABEL
+from covey.model.volumes import ANONYMOUS_LABEL, REPLACED, VANISHED
 
 IMPORT = "import"
 """The cause of a restore whose files come from a swarm."""
 
 
 class VolumeLost(Unavailable):
-    """A volume has had data, its directory is gone, and nobody has removed it through Covey."""
+    """A volume has had data, its directory is gone or replaced by `copy`, and nobody has removed it through Covey."""
 
-    def __init__(self, name: str, copy: Path | None = None) -> None:
-        accept = f"covey volume use {name} --node NODE"
-        remedy = (
-            f"{copy} is now another directory, whose files may be incomplete or old; unmount what hides the original, "
-            f"accept these files ({accept}), or move them away to start empty"
+    def __init__(self, name: str, copy: Path | None = None, node: str = "NODE") -> None:
+        self.name, self.copy = name, copy
+        self.fault = REPLACED if copy else VANISHED
+        accept = f"covey volume use {name} --node {node}"
+        super().__init__(
+            f"the directory of volume {name} was replaced, and the files in {copy} may be incomplete or old; accept "
+            f"them ({accept}), mount the original or unmount what hides it, or move them away to start empty"
             if copy
-            else f"mount their disk, restore a backup, copy them back and accept them ({accept}), or give them up "
-            f"(covey volume rm --force --node NODE {name})"
+            else f"the files of volume {name} have vanished from the node; mount their disk, restore a backup, copy "
+            f"them back and accept them ({accept}), or give them up (covey volume rm --force --node {node} {name})"
         )
-        super().__init__(f"the files of volume {name} have vanished from the node; {remedy}")
 
 
 class VolumeRecord(Struct, frozen=True):
@@ -39,6 +40,7 @@ class VolumeRecord(Struct, frozen=True):
     `used`: a container could write to it, or a backup was restored to it; None if an earlier release made it.
     `restored_ns` is of the last restore that was completed. While it is `restoring`, its files are being exchanged.
     `emptied_ns` is when it last began anew because its directory had vanished. It was no longer `used` then.
+    `generation_ns` is when it last got another directory, and always rises. Those that it has left keep a lower one.
 
     The last fields count only in the copy that outlives the volume's disk. `is_mount`: its directory was a mount point.
     `identity` is the `file_identity` of that directory. `is_lost`: it was found missing, and has not come back.
@@ -52,6 +54,7 @@ class VolumeRecord(Struct, frozen=True):
     restored_ns: int = 0
     restoring: bool = False
     emptied_ns: int = 0
+    generation_ns: int = 0
     is_mount: bool = False
     identity: str = ""
     is_lost: bool = False

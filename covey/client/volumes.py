@@ -35,7 +35,8 @@ class NodeVolume(Struct, frozen=True):
     An `unconfirmed` copy may be newer than the backup from which the cluster was restored.
     `last_backup_at_ns` is of its last good scheduled backup or dump, or 0; only `covey volume ls` sets it.
     `set_aside` is what `covey volume revert` can bring back, the oldest first.
-    `fault` says why no task can get it: `vanished` or `unmounted`. `awaited_by` are those of `held_by` that wait.
+    `fault` says why no task can get it: `vanished`, `replaced` or `unmounted`.
+    `awaited_by` are the tasks that wait for it or for a disk.
     """
 
     name: str

@@ -7,7 +7,7 @@ from .objects import Node, Task
 from .specs import Mount, ServiceSpec
 from .states import MountKind
 
-VANISHED, UNMOUNTED = "vanished", "unmounted"  # the faults of a volume
+VANISHED, REPLACED, UNMOUNTED = "vanished", "replaced", "unmounted"  # the faults of a volume
 ANONYMOUS_LABEL = "com.docker.volume.anonymous"
 """Docker's label for volumes that were created without a name."""
 FOLDERS_LABEL = "covey.stack.folders"

@@ -39,20 +39,31 @@ def emptied_volumes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         if (copy.lost or copy.emptied_ns > max(since_ns, copy.restored_ns)) and copy_state(copy) not in OLD:
             node = node_name(facts.view.get(Node, copy.node_id) or Node(id=copy.node_id))
             service = copy.claims[0].service if copy.claims else ""
-            effect = "new tasks wait for them" if copy.lost else "its tasks start empty"
+            cause = f"the files of volume {copy.name} have vanished from node {node}"
+            remedy = (
+                "check that the node's disk is mounted, or restore a backup: `covey backup ls` lists them"
+            )
+            if copy.lost:
+                title = f"Volume {copy.name} is missing or was replaced"
+                cause += ", or their directory was replaced, so new tasks wait for them"
+                remedy = (
+                    f"if you have copied them there, accept them: `covey volume use {copy.name} --node {node}`; "
+                    f"otherwise {remedy}; to delete it all: `covey volume rm --force --node {node} {copy.name}`"
+                )
+            else:
+                title = (
+                    f"{service}: started without its data"
+                    if service
+                    else f"Volume {copy.name} has lost its data"
+                )
+                cause += ", so its tasks start empty"
             yield ClusterProblem(
                 f"data-left:{copy.id}",
                 ProblemKind.DATA_LEFT,
                 ProblemSeverity.WARNING,
-                f"{service}: started without its data"
-                if service and not copy.lost
-                else f"Volume {copy.name} has lost its data",
-                f"the files of volume {copy.name} have vanished from node {node}, so {effect}",
-                "check that the node's disk is mounted, or restore a backup: `covey backup ls` lists them"
-                + "; if they were copied back, or a mount hides them, to accept what is there now: "
-                f"`covey volume use {copy.name} --node {node}`"
-                * copy.lost
-                + f"; to delete it all: `covey volume rm --force --node {node} {copy.name}`" * copy.lost,
+                title,
+                cause,
+                remedy,
                 began_at_ns=copy.meta.updated_at_ns if copy.lost else copy.emptied_ns,
                 service=service,
                 node_id=copy.node_id,

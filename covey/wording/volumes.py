@@ -10,7 +10,7 @@ from covey.gotemplate import Fields
 from covey.model.names import node_name
 from covey.model.objects import BackupSeries, Node, VolumeLocation, location_id
 from covey.model.quantity import data_size
-from covey.model.volumes import UNMOUNTED, VANISHED
+from covey.model.volumes import REPLACED, UNMOUNTED, VANISHED
 
 from . import text
 from .backups import last_backup_text
@@ -70,6 +70,7 @@ def status(item: NodeVolume) -> str:
         and ("emptied since the backup" if item.claimed_by else "may be newer than the backup"),
         item.moving_to and f"moving to {item.moving_to}",
         item.fault == VANISHED and "files have vanished",
+        item.fault == REPLACED and "directory was replaced",
         item.fault == UNMOUNTED and "disk is not mounted",
         item.unreachable and not item.fault and "node is down or does not answer",
     )
@@ -146,7 +147,8 @@ def _tasks(item: NodeVolume, whole: bool) -> str:
 
     waiting = set(map(shown, item.awaited_by))
     held = (f"{each} ({'waits' if each in waiting else 'ended'})" for each in map(shown, item.held_by))
-    tasks = dict.fromkeys([*map(shown, item.used_by), *held])
+    used = (shown(each) + " (waits)" * (each in item.awaited_by) for each in item.used_by)
+    tasks = dict.fromkeys([*used, *held])
     return text.first_few(list(tasks)) if tasks else ""
 
 

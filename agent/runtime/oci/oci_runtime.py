@@ -153,7 +153,7 @@ class OciRuntime:
             await self._take_over(Bundle(directory))
         with logged_cleanup("the mounts of removed containers"):
             await asyncio.to_thread(self._volume_mounts.release_others, self._handles)
-        await self.volumes.open()
+        await self.volumes.open({name for _, record in self._running() for name in record.volumes or ()})
         await self._shutdown_order.update()
         self._log_keeper = asyncio.create_task(rotate_logs(self._running, reopen_log))
 

@@ -79,8 +79,9 @@ class StoredVolumes:
         self.changed = asyncio.Event()
         self.space_policy = SpacePolicy()
 
-    async def open(self) -> None:
-        """Complete what the previous agent had begun: restores now, and removals in the background."""
+    async def open(self, in_use: Collection[str] = ()) -> None:
+        """Complete the previous agent's restores now, and its removals later. Its containers have `in_use`."""
+        self._records.adopt(in_use)
         try:
             await self._resume()
         except NotMounted as error:

@@ -41,7 +41,6 @@ from covey.model.specs import Mount
 from covey.model.stacks import stack_of
 from covey.model.volumes import (
     UNMOUNTED,
-    VANISHED,
     bound_directory,
     is_in_memory,
     is_shared,
@@ -70,7 +69,7 @@ class VolumeRecords:
         self._directory = directory
         self._used = UsedVolumes(directory.with_name("agent") / "volumes")
         self._lost = set[str]()  # as last reported
-        self._seen = set[str]()  # those whose directory this process has noted
+        self._seen = set[str]()  # those whose directory this process has noted, or an adopted container has
         self._lock = threading.Lock()
         self._uses = Counter[str]()
         self._closed = set[str]()
@@ -82,6 +81,10 @@ class VolumeRecords:
         HostMounts().require(self._directory)
         with suppress(FileExistsError):  # also a link to a disk that is gone
             self._directory.mkdir(parents=True, mode=0o711)
+
+    def adopt(self, names: Collection[str]) -> None:
+        """Note the volumes of the containers that kept running while the agent was stopped."""
+        self._seen.update(names)
 
     def names(self) -> Sequence[str]:
         """The names of all volumes, also lost ones, sorted. Other directories, such as `lost+found`, are skipped."""
@@ -108,15 +111,18 @@ class VolumeRecords:
         names = self.names()
         host, types, most = HostMounts(), mounted_types(), limits.volumes_reported_max
         found, unreadable = list[tuple[bool, ReportedVolume]](), dict[str, str]()
+        losses = list[str]()
         for name in names:
             try:
                 with self._lock:  # so that no restore begins between reading the record and the files
                     if (volume := self.read(name, host)) is not None:
-                        found.append((volume.anonymous, self._examine(name, volume, host, types)))
+                        if (reported := self._examine(name, volume, host, types)).lost:
+                            losses.append(str(self._loss(name)))
+                        found.append((volume.anonymous, reported))
             except (Unavailable, OSError) as error:
                 unreadable[name] = f"the managers keep what they knew of volume {name}: {error}"
         self._lost = {each.name for _, each in found if each.lost}
-        problems = {*unreadable.values(), *(str(VolumeLost(name)) for name in self._lost)}
+        problems = {*unreadable.values(), *losses}
         if truncated := len(found) + len(unreadable) > most:
             problems.add(
                 f"the managers know only {most} of this node's volumes; remove some: covey volume prune"
@@ -144,13 +150,31 @@ class VolumeRecords:
             self._remember(name, volume, types)
         return reported
 
-    def _remember(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> None:
+    def _remember(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> VolumeRecord:
+        """Make the volume's present directory the one that counts. Returns the current record."""
         if self._is_in_memory(name, volume, types):
             self._used.forget(name)
         else:
             is_mount, identity = self._is_mount(name, types), self._identity(name)
+            if (last := self._used.read(name)) is not None and last.identity != identity:
+                volume = self._raise_generation(name, volume)
             self._used.remember(name, replace(volume, is_mount=is_mount, identity=identity, is_lost=False))
             self._seen.add(name)
+        return volume
+
+    def _raise_generation(self, name: str, volume: VolumeRecord) -> VolumeRecord:
+        """Outdate the volume's earlier directories. The node's copy is written afterwards, so it is never ahead."""
+        raised = replace(volume, generation_ns=self._next_generation(name, volume))
+        try:
+            self._write(self._directory_of(name), raised)
+        except OSError as error:  # a full or read-only disk must not stop its tasks
+            _log.warning("cannot note that volume %s has a new directory: %s", name, error)
+            return volume
+        return raised
+
+    def _next_generation(self, name: str, volume: VolumeRecord) -> int:
+        last = self._used.read(name) or volume
+        return max(time.time_ns(), volume.generation_ns + 1, last.generation_ns + 1)
 
     def _identity(self, name: str) -> str:
         with suppress(FileNotFoundError):
@@ -194,11 +218,19 @@ class VolumeRecords:
     def _is_replaced(self, name: str, volume: VolumeRecord, last: VolumeRecord) -> bool:
         """Tell whether another directory has taken the place of the one that tasks wrote to.
 
-        While the agent is stopped, volumes may be moved to another disk. Then it only counts if the files are from before
-        an empty start.
+        While the agent and the tasks are stopped, volumes may be moved to another disk. Then it only counts if the
+        directory is of an earlier generation.
         """
-        is_suspect = name in self._seen or volume.emptied_ns < last.emptied_ns
-        return is_suspect and last.identity not in ("", self._identity(name))
+        if last.identity in ("", identity := self._identity(name)):
+            return False
+        if name in self._seen or volume.generation_ns < last.generation_ns:
+            return True
+        # A disk at `data` shares volume.json with the directory below it. Copying into either would set its ctime.
+        return (
+            bool(identity)
+            and last.is_mount != self._is_mount(name, mounted_types())
+            and self._volumes.named(name).stat().st_ctime_ns < last.generation_ns
+        )
 
     def note_directory(self, name: str) -> None:
         """Remember which directory a container has got. That of a new volume is only made after `use`."""
@@ -218,8 +250,8 @@ class VolumeRecords:
                     found[name] = UNMOUNTED
             except NotMounted:
                 found[name] = UNMOUNTED
-            except VolumeLost:
-                found[name] = VANISHED
+            except VolumeLost as error:
+                found[name] = error.fault
             except OSError as error:  # the other volumes are still listed
                 _log.warning("volume %s cannot be checked: %s", name, error)
         return found
@@ -247,7 +279,10 @@ class VolumeRecords:
         is_lost = self._is_lost(name, volume)
         self.changes += is_lost != (name in self._lost)  # so that the managers are told at once
         if is_lost:
-            raise VolumeLost(name, self._volumes.named(name) if self._has_files(name) else None)
+            raise self._loss(name)
+
+    def _loss(self, name: str) -> VolumeLost:
+        return VolumeLost(name, self._volumes.named(name) if self._has_files(name) else None)
 
     def _reported(self, name: str, volume: VolumeRecord, types: Mapping[str, str]) -> ReportedVolume:
         """Describe a volume for the managers. `types` has the type of file system at each mount point."""
@@ -275,6 +310,7 @@ class VolumeRecords:
         if volume.options or not (self._volumes.has_vanished(name) or self._is_lost(name, volume)):
             return volume
         emptied = replace(volume, used=False, emptied_ns=max(time.time_ns(), volume.emptied_ns + 1))
+        emptied = replace(emptied, generation_ns=self._next_generation(name, volume))
         self._write(self._directory_of(name), emptied)
         (self._directory_of(name) / UNFILLED).touch()
         self._used.forget(name)
@@ -317,7 +353,7 @@ class VolumeRecords:
                     volume = replace(
                         volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
                     )
-                    self._remember(name, volume, mounted_types())
+                    volume = self._remember(name, volume, mounted_types())
                 self._write(self._directory_of(name), replace(volume, restoring=False))
 
     def end_move(self, name: str, labels: Mapping[str, str]) -> None:
@@ -348,7 +384,8 @@ class VolumeRecords:
         (host or HostMounts()).require(self._volumes.named(name), below=True)
         directory = self._directory_of(name)
         try:
-            return msgspec.json.decode((directory / _FILE).read_bytes(), type=VolumeRecord)
+            found = msgspec.json.decode((directory / _FILE).read_bytes(), type=VolumeRecord)
+            return replace(found, name=name)  # the directory may be a copy of another volume's
         except msgspec.DecodeError as error:
             raise Unavailable(f"{directory / _FILE} is damaged ({error}); correct or delete it") from error
         except FileNotFoundError:

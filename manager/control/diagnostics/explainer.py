@@ -10,7 +10,7 @@ from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
 from covey.errors import InvalidArgument, NotFound
 from covey.model.autoscaling import scales_itself
-from covey.model.conditions import first_texts, in_effect
+from covey.model.conditions import MOUNT_MISSING, first_texts, in_effect
 from covey.model.history import other_tasks
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name, place_name
@@ -114,7 +114,8 @@ def _explain_failed(
 def _conditions(view: View, tasks: Sequence[Task]) -> list[str]:
     """Describe the conditions of the nodes that these tasks are on, and those of the paths to them."""
     used = {task.node_id for task in tasks if task.node_id and not task.status.state.terminal}
-    found = in_effect(view.all(Node))
+    # A missing mount concerns only some tasks, which report it themselves when they wait.
+    found = [each for each in in_effect(view.all(Node)) if each.condition.kind != MOUNT_MISSING]
     return first_texts([each for each in found if each.node.id in used or each.condition.peer_id in used])
 
 

@@ -59,12 +59,14 @@ def test_each_way_ends_the_wait_after_a_boot_without_the_volumes(dev: DevCluster
     for name in ("back", "copied", "restored", "removed", "each", "single"):
         until_waiting(dev, name)
     assert "so new tasks wait for them" in dev.covey("cluster", "status")
-    assert "have vanished" in dev.refused("volume", "backup", "-o", f"{archive}2", "back")
+    refusal = dev.refused("volume", "backup", "-o", f"{archive}2", "back")
+    assert "have vanished" in refusal
+    assert "covey volume use back --node w1" in refusal
     assert "has no files" in dev.refused("volume", "use", "copied", "--node", "w1")
     shutil.copytree(away / "copied", top / "copied")
     listed = dev.covey("volume", "ls", "--filter", "name=copied")
     assert "copied.1 (waits)" in listed
-    assert "files have vanished" in listed
+    assert "directory was replaced" in listed
     assert "Accepted" in dev.covey("volume", "use", "copied", "--node", "w1")
     (away / "back").rename(top / "back")
     dev.covey("volume", "restore", "restored", archive)

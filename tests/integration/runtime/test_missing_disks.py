@@ -1,10 +1,12 @@
 """Containers and volumes whose disk is not mounted, or whose files have vanished. The fstab is the test's own."""
 
 import asyncio
+import errno
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -13,6 +15,8 @@ from agent.disk_watcher import DiskWatcher
 from agent.mount_watcher import MountWatcher
 from agent.runtime.node_volumes import VolumeLost, VolumeRecord
 from agent.runtime.oci.mounts import BIND_RECURSIVE, mount, unmount
+from agent.runtime.oci.used_volumes import UsedVolumes
+from agent.runtime.oci.volume_records import VolumeRecords
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io import host_mounts
 from covey.io.host_mounts import HostMounts, NotMounted
@@ -212,6 +216,7 @@ def test_files_that_are_copied_back_wait_until_they_are_accepted(bed: ContainerB
         (files(bed) / "rows").touch()
         await bed.restart()
         volumes = bed.runtime.volumes
+        assert await volumes.faults(["data"]) == {"data": "replaced"}
         for operation in (give(bed, *DATA), give(bed, *DATA, starts_empty=True), backed_up(volumes, "data")):
             with pytest.raises(VolumeLost, match=r"may be incomplete.*covey volume use data"):
                 await operation
@@ -272,6 +277,106 @@ def test_a_copy_is_only_trusted_if_the_agent_was_stopped(bed: ContainerBed, stop
     asyncio.run(main())
 
 
+async def is_lost_after_restart(bed: ContainerBed) -> bool:
+    await bed.restart()
+    return (await reported(bed.runtime.volumes)).lost
+
+
+def move_to_disk(bed: ContainerBed, point: Path) -> Path:
+    shutil.copytree(point, disk := bed.directory / "disk")
+    mount(str(disk), point, "", flags=BIND_RECURSIVE)
+    return disk
+
+
+def test_a_copy_is_not_trusted_if_a_container_kept_running(bed: ContainerBed) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        await bed.runtime.create(bed.container("c", "true", mounts=DATA))
+        assert not await is_lost_after_restart(bed)
+        move_to_disk(bed, top := files(bed).parents[1])
+        assert await is_lost_after_restart(bed)
+        await bed.runtime.remove("c")
+        assert await is_lost_after_restart(bed)
+        unmount(top)
+        assert not await is_lost_after_restart(bed)
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("part", ["", "data/data"])
+@pytest.mark.parametrize("copied_back", [False, True])
+def test_the_directory_from_before_a_move_is_outdated(
+    bed: ContainerBed, part: str, copied_back: bool
+) -> None:
+    point = files(bed).parents[1] / part
+
+    async def main() -> None:
+        await bed.runtime.open()
+        await give(bed, *DATA)
+        (files(bed) / "old").touch()
+        disk = move_to_disk(bed, point)
+        assert not await is_lost_after_restart(bed)
+        await give(bed, *DATA)
+        unmount(point)
+        if copied_back:
+            shutil.copytree(disk, point, dirs_exist_ok=True)
+        assert await is_lost_after_restart(bed) != copied_back
+        mount(str(disk), point, "", flags=BIND_RECURSIVE)
+        assert await is_lost_after_restart(bed) == copied_back
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_the_disk_from_before_a_restore_is_outdated(bed: ContainerBed) -> None:
+    top = files(bed).parents[1]
+
+    async def main() -> None:
+        await bed.runtime.open()
+        await give(bed, *DATA)
+        (files(bed) / "old").touch()
+        disk = top.rename(bed.directory / "disk")
+        assert await is_lost_after_restart(bed)
+        await bed.runtime.volumes.restore("data", pieces(ARCHIVE), None)
+        assert not await is_lost_after_restart(bed)
+        mount(str(disk), top, "", flags=BIND_RECURSIVE)
+        assert await is_lost_after_restart(bed)
+        await bed.runtime.volumes.accept_files("data")
+        assert not await is_lost_after_restart(bed)
+        unmount(top)
+        assert await is_lost_after_restart(bed), "now the restored files are outdated"
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("write", [(VolumeRecords, "_write"), (UsedVolumes, "remember")])
+def test_a_move_that_is_half_recorded_causes_no_wait(bed: ContainerBed, write: tuple[type, str]) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        await give(bed, *DATA)
+        move_to_disk(bed, files(bed).parents[1])
+        error = OSError(errno.ENOSPC, "full") if write[0] is VolumeRecords else None
+        with patch.object(*write, side_effect=error):
+            assert not await is_lost_after_restart(bed)
+        assert not await is_lost_after_restart(bed)
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
+def test_a_copy_beside_a_volume_has_the_name_of_its_directory(bed: ContainerBed) -> None:
+    async def main() -> None:
+        await bed.runtime.open()
+        await bed.runtime.volumes.create(VolumeRecord("data"))
+        shutil.copytree(files(bed).parent, files(bed).parent.with_name("saved"))
+        assert [each.name for each in await bed.runtime.volumes.list()] == ["data", "saved"]
+        await bed.runtime.close()
+
+    asyncio.run(main())
+
+
 def test_a_task_that_could_not_start_again_is_reported(bed: ContainerBed, fstab: Path) -> None:
     (point := bed.directory / "mnt/disk").mkdir(parents=True)
 
@@ -285,6 +390,7 @@ def test_a_task_that_could_not_start_again_is_reported(bed: ContainerBed, fstab:
             list_in(fstab, listed)
             await watcher.check()
             assert ["line 1" in each.remedy for each in watcher.conditions()] == [True] * (listed == point)
+            assert all(each.cause.startswith("task c would wait") for each in watcher.conditions())
         await bed.runtime.remove("c")
         await bed.runtime.close()
 

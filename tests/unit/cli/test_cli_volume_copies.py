@@ -108,13 +108,19 @@ def test_a_node_without_its_disk_is_not_called_down(state: NodeState, text: str)
         found.current("data")
 
 
-def test_the_list_shows_a_vanished_volume_and_who_waits_for_it() -> None:
+@pytest.mark.parametrize(
+    ("fault", "note"),
+    [
+        ("vanished", "files have vanished"),
+        ("replaced", "directory was replaced"),
+        ("unmounted", "disk is not mounted"),
+    ],
+)
+def test_the_list_shows_the_fault_of_a_volume_and_who_waits_for_it(fault: str, note: str) -> None:
     users = [
         VolumeUser(task_name="db.1.a", ended=True),
-        VolumeUser(task_name="db.1.b", ended=True, waits=True),
+        VolumeUser(task_name="db.1.b", ended=fault != "unmounted", waits=True),
     ]
-    answer = NodeCallResponse(
-        volumes=VolumeList(volumes=[Volume(name="data", fault="vanished", users=users)])
-    )
+    answer = NodeCallResponse(volumes=VolumeList(volumes=[Volume(name="data", fault=fault, users=users)]))
     shown = table(NodeAnswers([(Node(), answer)], []).volumes, 0, sizes=False, whole=False)
-    assert shown.endswith("  db.1 (waits)   files have vanished")
+    assert shown.endswith(f"  db.1 (waits)   {note}")

@@ -67,6 +67,12 @@ def test_why_names_the_paths_from_and_to_the_nodes_of_the_tasks() -> None:
     assert list(explain(tables, "web").advice) == ["host2 to host1: cause; remedy"]
 
 
+def test_why_leaves_out_a_disk_that_some_task_of_the_node_lacks() -> None:
+    tables = two_nodes_one_service()
+    put(tables, node(1, NodeCondition("mount-missing", "cause", "remedy")))
+    assert not explain(tables, "web").advice
+
+
 def test_a_change_of_conditions_makes_no_work_for_scheduler_and_dispatcher() -> None:
     tables, nodes, dirty = two_nodes_one_service(), NodeSet(), DirtySet()
     put(tables, node(1))

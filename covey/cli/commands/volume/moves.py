@@ -26,7 +26,7 @@ from covey.model.objects import Node, location_id
 from covey.model.quantity import data_size
 from covey.model.specs import NodeSpec
 from covey.model.volume_moves import PlannedMove
-from covey.model.volumes import VANISHED
+from covey.model.volumes import REPLACED, VANISHED
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume
 from covey.wire.channel import Channel
@@ -261,7 +261,9 @@ async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
     async with choose_nodes(host, [node.id]) as chosen:
         found = await chosen.copies(name)
         is_lost = any(each.lost for each in found.locations or () if each.id == location_id(node.id, name))
-        copy = next((each for each in found.named(name) if is_lost or each.fault == VANISHED), None)
+        copy = next(
+            (each for each in found.named(name) if is_lost or each.fault in (VANISHED, REPLACED)), None
+        )
         if copy is not None:
             await chosen.ask(NodeCallRequest(create_volume=CreateVolume(name=name, accept_files=True)))
             echo(f"Accepted the files of volume {name} on {copy.node}. Tasks that wait for them will start.")
