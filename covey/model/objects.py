@@ -714,6 +714,8 @@ class FileVersion(Part, frozen=True):
     number: int = 0
     size_bytes: int = 0
     created_at_ns: int = 0
+    revokes: Annotated[bool, Option(since=6, managers_only=True)] = False
+    """The versions before it were revoked. Nothing is kept of their data, not even a hash."""
 
 
 class StoredFile(Part, frozen=True):

@@ -11,6 +11,7 @@ from covey.derived.limits_hit import completed_despite_oom, limits_hit, oom_reme
 from covey.derived.serving import serves
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
+from covey.model.dependencies import run_once
 from covey.model.history import AUTOMATIC
 from covey.model.missing_data import awaited_data, left_data, left_text, waiting_summary
 from covey.model.names import listed, node_name
@@ -21,7 +22,7 @@ from covey.model.reasons import TaskReason
 from covey.model.released_texts import task_reason
 from covey.model.schedules import explained_run_text
 from covey.model.sidecars import left_network_text
-from covey.model.states import RunState, TaskState
+from covey.model.states import RestartCondition, RunState, TaskState
 
 from .facts import ProblemFacts
 from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted
@@ -175,10 +176,18 @@ class ServiceCheck:
             f"its {noun} is paused, because {why}",
             self._service.meta.updated_at_ns,
         )
+        if not self._service.hold and self._runs_once():  # a rollback would run an old migration again
+            return replace(found, severity=ProblemSeverity.WARNING)
         back = "" if status.state.rollback else f", `covey service rollback {name}` rolls it back"
         return replace(
             found, remedy=f"`covey service update {name}` continues it{back}", detail=status.message
         )
+
+    def _runs_once(self) -> bool:
+        if self.stable.spec.task.restart.condition is RestartCondition.ANY:
+            return False
+        services = self._facts.view.all(Service)
+        return self._name in run_once([self._facts.revision(each.revision_id).spec for each in services])
 
     def _failed_run(self) -> ClusterProblem | None:
         """A failure counts until a later run has completed, so that a job that fails each time is one problem."""

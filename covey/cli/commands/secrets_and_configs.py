@@ -331,6 +331,7 @@ async def _renew(
     if data is not None and newest == before.versions[-1].number:
         print_notes([f"{before.spec.name} already has this data, so there is no new version"])
     print_warnings(show.variable_warnings(before.id, data or b"", details))
+    print_warnings(list(show.stack_warnings(change)))
     print_notes(logins := list(show.logins_changed(change, details)))
     is_login = revoke and kind is FileKind.SECRET and await was_login(cluster, spec.name, details)
     if (logins or is_login) and (planned or not revoke):

@@ -7,6 +7,7 @@ from covey.client.views import ServiceDetail
 from covey.model.objects import StoredFile
 from covey.model.secret_variables import line_end_warning, variables_of
 from covey.model.specs import FileReference, files_of
+from covey.model.stacks import stack_of
 from covey.model.states import FileKind
 from covey.wording import text
 from covey.wording.text import enum_text
@@ -71,6 +72,16 @@ def _lines(change: FileUpdate) -> Iterator[str]:
         yield f"Services that {'would be' if planned else 'are'} updated: {', '.join(change.services)}"
     if planned:
         yield f"This is only a plan for {name}. Nothing was changed."
+
+
+def stack_warnings(change: FileUpdate) -> Iterator[str]:
+    """Warn that a deploy would undo a revocation."""
+    spec = change.before.spec
+    if change.revoked and (stack := stack_of(spec.labels)):
+        yield (
+            f"{spec.name} belongs to stack {stack}; make sure that the stack's file or variable has the new data, "
+            "or the next deploy brings the revoked data back"
+        )
 
 
 def services_left(change: FileUpdate, details: Sequence[ServiceDetail]) -> Iterator[str]:

@@ -270,6 +270,8 @@ def _forget_versions(draft: Draft, file: StoredFile, *, all_older: bool) -> Stor
             each.version for revision in revisions for each in files_of(revision.spec) if each.file == file.id
         }
     kept = tuple(version for version in file.versions if version.number in needed)
+    if all_older and kept[0].number > 1:
+        kept = (replace(kept[0], revokes=True),)
     if kept == file.versions:
         return file
     for version in file.versions:

@@ -192,6 +192,7 @@ class _StackWriter:
             written={spec.name for spec in self._stack.services},
             changed_more=any(part.kind != "service" and part.action != STACK_ACTION_KEEP for part in parts),
             continues=self._stack.continues,
+            now_ns=self._now_ns,
         )
         return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), is_recorded)
 
@@ -303,6 +304,12 @@ class _StackWriter:
         if before != after:
             self._check_owner(present.spec.labels)
             self._renewed.append(file)
+            if present.versions[-1].revokes:
+                self._warnings.append(
+                    f"{noun} {spec.name}: this deploy replaces version {before}, which took the place of revoked "
+                    f"data; if the stack's file or variable still has that data, change it and run "
+                    f"`covey {noun} update --revoke {spec.name} FILE` again"
+                )
         changed = list(_label_changes(present.spec.labels, spec.labels))
         if before != after:
             changed.append(FieldChange("version", str(before), str(after)))

@@ -20,11 +20,15 @@ from covey.model.history import (
     same_image,
     same_settings,
 )
-from covey.model.objects import LastDeploy, Revision, Service
+from covey.model.objects import LastDeploy, Revision, Service, Task
+from covey.model.states import TaskState
+from covey.problems.failures import current_failures, is_stable
+from manager.orchestrator.backoff import crash_loop_ms
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 
 PRUNED_NAMES_MAX = 20  # every service of the stack stores them
+FIRST_START_MS = 300_000  # allowed for the pull and the dependencies of a new service
 
 
 def record_deploy(
@@ -36,6 +40,7 @@ def record_deploy(
     written: Set[str],
     changed_more: bool,
     continues: bool,
+    now_ns: int,
 ) -> bool:
     """Record a deploy, unless it has changed nothing. Returns whether it was recorded.
 
@@ -51,11 +56,11 @@ def record_deploy(
     concerned = (each for name, each in before.items() if name in members or name in pruned)
     updated = [each for each in concerned if each.last_deploy and each.last_deploy.changed]
     reverted = {each.name for each in updated if _was_reverted(draft, each)}
-    has_failed = bool(reverted) or any(_is_stuck(draft, each, each.name in changed) for each in updated)
+    is_stuck = any(_is_stuck(draft, each, each.name in changed, now_ns) for each in updated)
     can_go_back = any(each.revision_before for each in records) and not any(
         each.rolled_back for each in records
     )
-    follows_failure = has_failed and can_go_back and not continues
+    follows_failure = (is_stuck or bool(reverted)) and can_go_back and not continues
     includes_failure = follows_failure or (continues and last.failed_before > 0)
     if includes_failure:
         for name in sorted((reverted & written) - changed):  # the files no longer ask for the failed update
@@ -101,13 +106,31 @@ def _revision_before(view: View, before: Service | None, follows_failure: bool) 
     return found.number if is_back else record.revision_before
 
 
-def _is_stuck(view: View, before: Service, is_replaced: bool) -> bool:
-    """Tell whether a service's update was held or paused, or is now replaced without having been rolled out."""
+def _is_stuck(view: View, before: Service, is_replaced: bool, now_ns: int) -> bool:
+    """Tell whether a service never came up, or its update was held, paused or replaced without having been rolled out."""
     if _was_rolled_out(view, before):
         return False
-    if before.hold or before.update_status.state.paused:
+    if before.hold or before.update_status.state.paused or _never_came_up(view, before, now_ns):
         return True
     return is_replaced if before.trial else is_skipped(current_revision(view, before))
+
+
+def _never_came_up(view: View, service: Service, now_ns: int) -> bool:
+    """Tell whether the last deploy created a service whose tasks have failed ever since.
+
+    Old tasks are deleted, so this asks whether the failures in a row can reach back to the creation.
+    """
+    current = current_revision(view, service)
+    if service.last_deploy is None or service.last_deploy.revision_before or current.spec.mode.kind.job:
+        return False
+    tasks = view.find(Task, BY_SERVICE, service.id)
+    if any(task.status.state is TaskState.RUNNING and is_stable(task, now_ns) for task in tasks):
+        return False
+    return any(
+        (task.status.at_ns - service.meta.created_at_ns) // 1_000_000
+        <= FIRST_START_MS + crash_loop_ms(current.spec.task.restart, task.quick_ends)
+        for task in current_failures(view, service, current, tasks, now_ns)
+    )
 
 
 def _was_rolled_out(view: View, service: Service) -> bool:

@@ -113,6 +113,9 @@ def _find_rollback(
     if record.rolled_back:
         return None
     if not record.revision_before:
+        if deployed is not None and not is_job and not same_settings(current.spec, deployed.spec):
+            undo = f"`covey service rollback {service.name}` undoes its last update"
+            return f"it was changed after the deploy that created it; {undo}"
         return f"the deploy created it; `covey service rm {service.name}` removes it"
     before = history.get(record.revision_before)
     target = before and last_served(before, history.values())

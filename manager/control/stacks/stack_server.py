@@ -78,7 +78,7 @@ class StackServer:
     async def _deploy_stack(self, request: pb.DeployStackRequest, caller: Caller) -> pb.DeployStackResponse:
         stack = self._checked(request)
         stack, warnings = await self._with_digests(stack, request.resolve_images)
-        stack, unread = await self._with_image_volumes(stack)
+        stack, unread = await self._with_image_volumes(stack, warnings)
         warnings += unread
         author = author_of(self._store, caller, self._node_id)
         if request.plan:
@@ -175,7 +175,9 @@ class StackServer:
         warnings = dict.fromkeys(text for _, texts in found for text in texts)
         return replace(stack, services=tuple(spec for spec, _ in found)), list(warnings)
 
-    async def _with_image_volumes(self, stack: WantedStack) -> tuple[WantedStack, list[str]]:
+    async def _with_image_volumes(
+        self, stack: WantedStack, warned: Sequence[str]
+    ) -> tuple[WantedStack, list[str]]:
         """Read which volumes the images declare. Where that only serves a warning, an image is read when it is new."""
         present, keeps = services_of(self._store, stack.name), keeps_data(self._store, stack)
         places, warnings = asyncio.Semaphore(STACK_IMAGE_LOOKUPS_MAX), list[str]()
@@ -194,9 +196,11 @@ class StackServer:
             except CoveyError as error:
                 log.info("the volumes of the image of %s are unknown: %s", spec.name, error)
                 if keeps and is_new:
+                    is_explained = any(f"{spec.task.container.image}:" in text for text in warned)
+                    why = "" if is_explained else f" ({error})"
                     warnings.append(
                         f"service {spec.name}: managers cannot read which volumes its image declares, so new ones do "
-                        f"not outlive their tasks; list them under `volumes` ({error})"
+                        f"not outlive their tasks; list them under `volumes`{why}"
                     )
                 return None
 

@@ -1,19 +1,30 @@
 """The anonymous volumes of a Compose project pass from task to task, and those of a stack do not."""
 
+from random import Random
+from typing import NoReturn
+
 import pytest
 from msgspec.structs import replace
 
+from covey.errors import NotFound
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster
 from covey.model.project_data import FIRST_GENERATION, GENERATION_LABEL, kept_volumes, with_label
 from covey.model.specs import Canary, Mount, ServiceMode, ServiceSpec
 from covey.model.stacks import StackMaker
 from covey.model.states import MountKind, ServiceModeKind
+from covey.v1 import control_pb2 as pb
+from covey.v1 import specs_pb2
 from covey.validation.validate import check_service
+from covey.wire.codec import to_message
+from covey.wire.method import Caller, Role
 from manager.control.services.changes import stop_service
+from manager.control.services.spec_checker import SpecChecker
 from manager.control.stacks.deploy import Deployment, services_of
-from manager.control.stacks.stack_server import with_maker_labels
+from manager.control.stacks.stack_server import StackServer, with_maker_labels
 from manager.store.draft import Draft
+from manager.store.store import Store
+from tests.fakes.fake_log import FakeLog
 from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import with_constraints, with_mounts
 from tests.unit.stacks.test_deploy_stack import World, service, stack
@@ -163,3 +174,20 @@ def test_a_stack_keeps_the_meaning_of_swarm_and_warns_when_tasks_begin() -> None
         warnings = project.up(spec, maker=StackMaker.STACK).warnings
         assert ["without the files in /cache, /data" in each for each in warnings] == [True] * warns
         assert project.spec("db").task.container.mounts == (CACHE,)
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("resolve", [pb.RESOLVE_IMAGES_ALWAYS, pb.RESOLVE_IMAGES_NEVER])
+async def test_the_warnings_give_the_error_of_a_registry_once(resolve: pb.ResolveImages) -> None:
+    async def ask(*_: object) -> NoReturn:
+        raise NotFound("image docker.io/library/web:2: no such tag")
+
+    store = await Store.start(FakeLog())
+    await store.update(lambda draft: draft.put(Cluster(id="c", feature_level=FEATURE_LEVEL)))
+    server = StackServer(store, Random(1), SpecChecker(store, ask, lambda *_: None), "", lambda *_: None, ask)
+    spec = to_message(replace(CHANGED, task=replace(CHANGED.task, networks=())), specs_pb2.ServiceSpec)
+    request = pb.DeployStackRequest(name="shop", services=[spec], by_compose=True, resolve_images=resolve)
+    said = "\n".join((await server._deploy_stack(request, Caller(Role.LOCAL))).warnings)
+    await store.close()
+    assert "cannot read which volumes" in said
+    assert said.count("no such tag") == 1

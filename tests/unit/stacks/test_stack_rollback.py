@@ -3,12 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.cli.show.files import FileUpdate, stack_warnings
 from covey.cli.show.stack_rollbacks import mixed_releases_text
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.autoscaling import with_replicas
 from covey.model.objects import Cluster, Service, StoredFile, UpdateStatus
+from covey.model.problem import ProblemSeverity
 from covey.model.specs import EndpointSpec, Mount, Schedule, ServiceMode, ServiceSpec
 from covey.model.states import MountKind, ServiceModeKind, UpdateState
 from covey.wire.codec import from_message
@@ -20,7 +22,8 @@ from manager.store.draft import Draft
 from tests.sim.operations.stack import image_of, with_container
 from tests.support.planners import scenario
 from tests.support.planners.cluster_objects import change
-from tests.unit.stacks.test_deploy_order import JOB, ONE_SHOT, deployed, failed, running, update
+from tests.support.planners.problems import problems_of
+from tests.unit.stacks.test_deploy_order import JOB, ONE_SHOT, complete, deployed, failed, running, update
 from tests.unit.stacks.test_deploy_stack import World, secret, service, stack
 
 
@@ -135,6 +138,30 @@ def test_secrets(world: World, later: bytes, revoke: bool, version: int, text: s
     assert text in roll_back(world)
     container = world.spec("web").task.container
     assert (container.image, container.secrets[0].version) == ("web:1", version)
+
+
+@pytest.mark.parametrize("revoke", [False, True])
+def test_a_deploy_that_may_undo_a_revocation_warns(world: World, revoke: bool) -> None:
+    def deploy(key: bytes) -> str:
+        return "".join(
+            world.deploy(stack(service("web", "a:1", ("shop_key",)), files=(secret(key),))).warnings
+        )
+
+    deploy(b"leaked")
+    (file,), draft = world.tables.all(StoredFile), Draft(world.tables)
+    update_file(draft, file.id, file.meta.version, file.spec, b"new", world.rng, 1, revoke=revoke)
+    world.tables.commit(draft.transaction())
+    assert ("belongs to stack shop" in "".join(stack_warnings(FileUpdate(file, 2, (), revoke)))) == revoke
+    assert not deploy(b"new")
+    assert ("covey secret update --revoke shop_key" in deploy(b"leaked")) == revoke
+    assert not deploy(b"newer")
+
+
+def test_a_service_that_was_only_updated_by_hand_is_not_advised_to_be_removed(world: World) -> None:
+    world.deploy(stack(service("web")))
+    world.update("web", with_container(world.spec("web"), image="web:2"))
+    assert "`covey service rollback shop_web`" in (said := roll_back(world))
+    assert "service rm" not in said
 
 
 def test_stricter_limits_stay(world: World) -> None:
@@ -279,6 +306,43 @@ def test_a_service_that_did_not_wait_for_a_failed_migration_skips_its_release() 
         world.play(f"deploy app image=app:{tag}; migrate image=m:{tag}; worker image=w:{tag}\nrun 4s")
     take_back(world)
     assert running(world) + running(world, "worker") == ["app:1", "w:1"]
+
+
+@pytest.mark.parametrize("fix", ["y", "3"])
+@pytest.mark.parametrize("after", ["4s", "200s"])
+def test_a_deploy_has_failed_if_its_new_service_never_came_up(fix: str, after: str) -> None:
+    world = released("")
+    world.play(f"deploy worker image=w:2; new image=app:x monitor=1s\nrun {after}")
+    assert "(updated: worker; not ready: new)" in mixed(world)
+    world.play(f"deploy worker image=w:3; new image=app:{fix}\nrun 4s")
+    assert "Skipped new: the deploy created it" in take_back(world)
+    assert (running(world, "worker"), mixed(world)) == (["w:1"], "")
+
+
+@pytest.mark.parametrize("then", ["", "run 900s\nbreak n:2\nfail new.1\nrun 2s"])
+def test_a_deploy_is_complete_if_its_new_service_served(then: str) -> None:
+    world = released("")
+    world.play(f"deploy worker image=w:2; new image=n:2\nrun 4s\n{then}")
+    world.play("deploy worker image=w:3; new image=n:3\nrun 4s")
+    take_back(world)
+    assert running(world, "worker") == ["w:2"]
+
+
+def test_a_failed_job_that_nothing_waits_for_is_named() -> None:
+    world = released("")
+    world.play(f"deploy migrate image=m:1 {JOB}; worker image=w:2\nrun 4s")
+    complete(world)
+    assert not mixed(world)
+    world.play("break m:2\ndeploy migrate image=m:2; worker image=w:3\nrun 4s")
+    assert "(updated: worker; not ready: migrate)" in mixed(world)
+
+
+@pytest.mark.parametrize("job", [JOB, ONE_SHOT])
+def test_a_failed_migration_is_only_a_warning_and_is_not_to_be_rolled_back(job: str) -> None:
+    take_back(world := failed(job))
+    (problem,) = (each for each in problems_of(world) if each.service == "migrate")
+    assert problem.severity is ProblemSeverity.WARNING
+    assert "rollback" not in problem.remedy + problem.detail
 
 
 def pause(world: World, name: str) -> None:
