@@ -235,6 +235,7 @@ def _rules(dev: SeveralManagers, node: str) -> list[tuple[str, str]]:
 def _use(dev: SeveralManagers) -> None:
     """Have every node start a task, find them all by name from every node, and stop them."""
     before = traces.all_containers(dev.paths, dev.config.nodes)
+    attached = before.keys() & _tasks_with_namespaces(dev)  # a sidecar has no namespace of its own
     dev.create("mixed", "--mode", "global", "--network", "net1", "--drain-time", "0s", f"{dev.web}:1")
     for client in dev.running("client"):
         known = partial(addresses_of, before[client.id], "tasks.mixed")
@@ -242,7 +243,7 @@ def _use(dev: SeveralManagers) -> None:
             f"all addresses on {client.node}", lambda known=known: len(known()) == len(dev.config.nodes)
         )
     dev.covey("service", "rm", "mixed")
-    dev.until("its tasks to go", lambda: set(before) == _tasks_with_namespaces(dev))
+    dev.until("its tasks to go", lambda: attached == _tasks_with_namespaces(dev))
 
 
 def _deploy_stack(dev: SeveralManagers, release: Release) -> None:
