@@ -41,7 +41,7 @@ def description_after(
                 before.networking,
                 remarks=tuple(remark[: limits.node_remark_chars_max] for remark in every),
                 interfaces=interfaces[: limits.node_interfaces_max],
-                last_repair=last_repair,
+                last_repair=last_repair if last_repair.at_ns else None,
             )
             return replace(before, networking=networking)
         case ConditionsChanged(conditions):

@@ -21,7 +21,7 @@ from msgspec.structs import astuple, replace
 
 from covey import limits
 from covey.model.names import node_name
-from covey.model.objects import AuditSummary, NetworkRepair, Node, NodeCondition, NodeDescription, NodeTrust
+from covey.model.objects import AuditSummary, Node, NodeCondition, NodeDescription, NodeTrust
 from covey.model.states import NodeState
 
 DISK_FULL = "disk-full"
@@ -130,7 +130,7 @@ def for_planners(description: NodeDescription) -> NodeDescription:
         route_faults=(),
         audit=AuditSummary(),
         trust=NodeTrust(),
-        networking=replace(description.networking, tunnel_keys=(), remarks=(), last_repair=NetworkRepair()),
+        networking=replace(description.networking, tunnel_keys=(), remarks=(), last_repair=None),
     )
 
 

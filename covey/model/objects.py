@@ -246,7 +246,7 @@ class NodeNetworking(Part, frozen=True):
     without_ipv6: bool = False
     answers_probes: Annotated[bool, Option(since=3)] = False
     serves_routes: Annotated[bool, Option(since=3)] = False
-    last_repair: Annotated[NetworkRepair, Option(since=6)] = NetworkRepair()
+    last_repair: Annotated[NetworkRepair | None, Option(since=6)] = None
 
 
 class NodeCondition(Part, frozen=True):

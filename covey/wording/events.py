@@ -144,7 +144,7 @@ class EventReader:
 
 def _repairs(at_ns: int, before: Node | None, node: Node) -> Iterator[ClusterEvent]:
     repair = node.description.networking.last_repair
-    if before is not None and repair.at_ns and repair != before.description.networking.last_repair:
+    if before is not None and repair and repair != before.description.networking.last_repair:
         yield ClusterEvent(
             at_ns, "node", "network-repaired", node.id, node_name(node), {"damage": repair.damage}
         )

@@ -1,14 +1,16 @@
 """Every stored field declares the feature level of the release that added it, or older managers would stop at it."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from covey.feature_level import FEATURE_LEVEL, KINDS_SINCE
+from covey.model.objects import KINDS
 from covey.model.specs import ContainerSpec, Mount
 from covey.model.states import MountKind
-from covey.option import Option
+from covey.option import Option, fields_of
 from tests.compat import stored_fields
 from tests.support.releases.later_release import redeclared
 
@@ -43,6 +45,19 @@ def about(path: str, found: list[str]) -> list[str]:
 
 def test_every_stored_field_declares_its_level() -> None:
     assert problems(RELEASED, FEATURE_LEVEL) == []
+
+
+def test_a_copy_of_a_new_fields_default_is_not_stored() -> None:
+    """msgspec omits a default by identity. An equal struct, such as one from the wire, would stop older managers."""
+
+    def stored(kind: type[msgspec.Struct]) -> Iterator[str]:
+        for field in fields_of(kind, lambda option: option.since > 5):
+            if field.option.since > 5 and isinstance(field.default, msgspec.Struct):
+                yield f"{kind.__name__}.{field.name}"
+            elif field.fields:
+                yield from stored(field.element)
+
+    assert [name for kind in KINDS for name in stored(kind)] == [], "use None as the default"
 
 
 def test_every_released_level_has_its_list_of_fields() -> None:
