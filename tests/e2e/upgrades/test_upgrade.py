@@ -339,7 +339,7 @@ def _run_a_sidecar_at_a_fixed_address(dev: SeveralManagers, release: Release) ->
 
 def _replace_the_owner_of_the_sidecar(dev: SeveralManagers) -> None:
     """The sidecar answers at the fixed address after the upgrade, and follows its owner's next task."""
-    ask = partial(dev.covey, "exec", "owner", "sh", "-c", "wget -T 2 -qO- http://10.55.0.10/; true")
+    ask = partial(dev.covey, "exec", "owner", "sh", "-c", "timeout 5 wget -qO- http://10.55.0.10/ 2>&1; true")
     assert "version=1" in ask()
     dev.covey("service", "update", "--force", "owner")
     dev.until("the sidecar", lambda: "version=1" in ask())
