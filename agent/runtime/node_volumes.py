@@ -128,6 +128,10 @@ class NodeVolumes(Protocol):
         """Select the volumes that no task can get, each with `VANISHED` or `UNMOUNTED`."""
         ...
 
+    async def note_replaced(self, name: str) -> None:
+        """Note that the agent itself has replaced the directory of a volume, so that this is no loss."""
+        ...
+
     async def accept_files(self, name: str) -> None:
         """Take the files that were copied to a lost volume as its data. Raises `FailedPrecondition` if there are none."""
         ...

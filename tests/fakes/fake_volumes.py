@@ -83,6 +83,9 @@ class FakeVolumes:
         """These volumes have no disk that could fail."""
         return {}
 
+    async def note_replaced(self, name: str) -> None:
+        """None is ever lost."""
+
     async def accept_files(self, name: str) -> None:
         """None is ever lost."""
 

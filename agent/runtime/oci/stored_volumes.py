@@ -198,6 +198,10 @@ class StoredVolumes:
         """See `NodeVolumes.faults`."""
         return await self._change(partial(self._records.faults, names))
 
+    async def note_replaced(self, name: str) -> None:
+        """See `NodeVolumes.note_replaced`."""
+        await self._change(partial(self._records.note_replaced, name))
+
     async def accept_files(self, name: str) -> None:
         """See `NodeVolumes.accept_files`."""
         await self._resume(name)

@@ -256,6 +256,13 @@ class VolumeRecords:
                 _log.warning("volume %s cannot be checked: %s", name, error)
         return found
 
+    def note_replaced(self, name: str) -> None:
+        """See `NodeVolumes.note_replaced`."""
+        with self._lock:
+            if (volume := self.read(name)) is not None and self._is_lost(name, volume):
+                self._remember(name, volume, mounted_types())
+                self.changes += 1
+
     def accept_files(self, name: str) -> None:
         """See `NodeVolumes.accept_files`."""
         with self._lock:

@@ -209,6 +209,7 @@ class KeptStore:
             if data.exists():  # it was copied
                 await asyncio.to_thread(remove_tree, data)
             data.mkdir()
+            await self._volumes.note_replaced(name)
         await _move(upper, Bundle(left).upper)  # last, so that an agent that is killed here begins again
 
     def _place_aside(self, owner_id: str) -> Path:
@@ -231,6 +232,7 @@ class KeptStore:
                     names.append(anonymous_volume_name(id, mount.destination))
                     data = await self._anonymous_volume(names[-1])
                     await _move(Path(mount.source), data)
+                    await self._volumes.note_replaced(names[-1])
                     mounts[number] = replace(mount, source=str(data))
             await _move(bundle.upper, Bundle(self._directory / id).upper)
             record = self._records[id]
