@@ -514,6 +514,7 @@ membership_timeout_s = 120.0  # init, join and leave wait for keys, managers and
 converge_stable_ms = 2_000  # how long all tasks must run before a service has converged; Docker waits 5 s
 converge_timeout_s = 900.0  # then the command returns, and the operation continues in the background
 converge_quick_ends = 5  # after this many quick failures in a row, waiting longer does not help
+converge_unhealthy_s = 30.0  # plus two health intervals; then a command fails for a task that stays unhealthy
 converge_data_wait_s = 8.0  # then a command fails if a task waits for its data without a time limit
 converge_stop_margin_s = 120.0  # in addition to the grace period and drain time of a service that will stop
 failure_output_lines = 10  # of a failed task, shown by commands that wait and by `service why`

@@ -89,7 +89,8 @@ def with_report(view: View, task: Task, report: TaskReport, times: AssignmentTim
     else:
         found |= _times_of_state(task, report, now_ms)
     task = _with_times(task, {stage: ms for stage, ms in found.items() if stage not in known})
-    ends = report.status.state.terminal or report.status.health is HealthState.UNHEALTHY
+    is_unhealthy = report.status.health is HealthState.UNHEALTHY
+    ends = report.status.state.terminal or (is_unhealthy and not report.status.kept_unhealthy)
     return with_start_of_traffic(view, task) if ends else task
 
 

@@ -28,6 +28,7 @@ class Check(Struct, frozen=True, gc=False):
     start_interval_ms: int
     retries: int
     early_interval_ms: int = 0
+    keeps_unhealthy: bool = False  # `--unhealthy-action keep`
 
 
 def check_of(spec: HealthCheck | None, image: ImageConfig) -> Check | None:

@@ -60,7 +60,7 @@ def read_agent(
         states[record.status.state] += 1
         if record.container is not ContainerPhase.RUNNING or record.task.revision_id not in revisions:
             continue
-        health[record.health] += 1
+        health[HealthState.UNHEALTHY if record.status.kept_unhealthy else record.health] += 1
         spec = revisions[record.task.revision_id].spec
         limit = spec.task.resources.limits.memory_bytes
         own_network = record.has_own_network

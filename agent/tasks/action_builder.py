@@ -12,7 +12,7 @@ from agent.network.networks import Sandbox
 from covey.model.one_offs import follows_docker
 from covey.model.sidecars import manages_network
 from covey.model.signals import signal_number
-from covey.model.states import HealthState
+from covey.model.states import HealthState, UnhealthyAction
 
 from .assignment_cache import REDACTED, AssignmentCache
 from .container import JoinedContainer, build_container, image_reference, uses_host_network
@@ -145,6 +145,8 @@ class ActionBuilder:
         record.stop_signal = container.stop_signal
         record.volumes = volume_use(record.task, revision)
         check = check_of(revision.spec.task.container.health, record.image.config)
+        if check is not None and revision.spec.task.unhealthy_action is UnhealthyAction.KEEP:
+            check = replace(check, keeps_unhealthy=True)
         record.check = None if check is None else with_early_checks(check, revision.spec)
         record.health = HealthState.NONE if record.check is None else HealthState.STARTING
         if record.one_off is not None:

@@ -65,6 +65,7 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     owner_id: str = ""
     self_managed: bool = False  # see `Sandbox`
     limits_hit: LimitsHit | None = None  # of its status, and kept apart like `reason`
+    kept_unhealthy: bool = False  # likewise
 
 
 class FailureKind(Enum):

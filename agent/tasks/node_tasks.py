@@ -516,6 +516,9 @@ class NodeTasks:
             if monitor.state is not record.one_off.health:
                 record.one_off = replace(record.one_off, health=monitor.state)
                 self._effects.append(SaveRow("local", record.task.id, record.saved_state))
+        elif monitor.state is HealthState.UNHEALTHY and monitor.check.keeps_unhealthy:
+            if monitor.failure and record.keep_unhealthy(monitor):
+                self._save_and_report(record)
         elif monitor.state is not record.health:
             self._health_changed(record, monitor)
         elif record.status.state is S.STARTING or monitor.not_run >= monitor.check.retries:
@@ -529,6 +532,10 @@ class NodeTasks:
         record.health, record.reported_problem = monitor.state, ""
         if monitor.state is HealthState.UNHEALTHY:
             self._give_up(record, monitor.failure, serves=False)
+        elif record.status.kept_unhealthy:
+            record.note_recovery()
+            if record.status.state is S.RUNNING:  # else that state is reported next
+                self._save_and_report(record)
         self._advance(record)
 
     def _monitor_ended(self, task_id: str) -> None:

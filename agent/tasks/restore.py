@@ -61,7 +61,11 @@ def _never_saved(task: Task) -> SavedTaskState:
 
 def _status(saved: SavedTaskState) -> TaskStatus:
     return replace(
-        saved.status, reason=saved.reason, image_volumes=saved.image_volumes, limits_hit=saved.limits_hit
+        saved.status,
+        reason=saved.reason,
+        image_volumes=saved.image_volumes,
+        limits_hit=saved.limits_hit,
+        kept_unhealthy=saved.kept_unhealthy,
     )
 
 
@@ -74,8 +78,8 @@ def _assigned(
     record.check, record.health, record.unhealthy_reason = saved.check, saved.status.health, saved.unhealthy
     record.one_off = saved.one_off or new_run(assignments.revisions.get(task.revision_id), ())
     record.outdated = record.one_off is not None
-    if record.check is not None and record.shown_health is HealthState.NONE:
-        record.health = HealthState.STARTING  # the container has not been started yet
+    if saved.kept_unhealthy or (record.check is not None and record.shown_health is HealthState.NONE):
+        record.health = HealthState.STARTING  # it may recover, or the container has not been started yet
     record.drain.update(assignments, task)
     record.grace_ms = grace_period_ms(assignments.revisions.get(task.revision_id))
     record.volumes = saved.volumes

@@ -126,7 +126,7 @@ class TaskRecord:
 
     # Health
     check: Check | None = None
-    health: HealthState = HealthState.NONE
+    health: HealthState = HealthState.NONE  # STARTING again while its status is `kept_unhealthy`
     unhealthy_reason: str = ""
     reported_problem: str = ""  # the problem with its health check that was last reported
 
@@ -172,6 +172,8 @@ class TaskRecord:
     @property
     def shown_health(self) -> HealthState:
         """The result of its health check, whether that has consequences or not."""
+        if self.status.kept_unhealthy:
+            return HealthState.UNHEALTHY
         return self.one_off.health if self.one_off and self.only_shows_health else self.health
 
     @property
@@ -303,8 +305,19 @@ class TaskRecord:
     def note_unhealthy(self, why: str) -> None:
         """Mark the task as unhealthy."""
         self.health, self.unhealthy_reason = HealthState.UNHEALTHY, printable(f"unhealthy: {why}")
-        self.status = replace(self.status, health=self.health)
+        self.status = replace(self.status, health=self.health, kept_unhealthy=False)
         self._set_error(self.unhealthy_reason)
+
+    def keep_unhealthy(self, monitor: HealthMonitor) -> bool:
+        """Mark the task as unhealthy, but let it run on like one that is starting. Returns if that is news."""
+        self.health = HealthState.STARTING
+        self.status = replace(self.status, health=HealthState.UNHEALTHY, kept_unhealthy=True)
+        return self.note_problem(f"unhealthy {monitor.failure_kind}", f"unhealthy: {monitor.failure}")
+
+    def note_recovery(self) -> None:
+        """Mark a task that was kept while unhealthy as healthy."""
+        self.status = replace(self.status, health=HealthState.HEALTHY, kept_unhealthy=False)
+        self._set_error("")
 
     def _set_error(self, err: str) -> None:
         message = _MESSAGES[self.status.state] if pending_check(self.status) else self.status.message
@@ -321,7 +334,14 @@ class TaskRecord:
     def saved_state(self) -> SavedTaskState:
         """The part of this that is saved on disk."""
         return SavedTaskState(
-            replace(self.status, reason="", image_volumes=None, paused=False, limits_hit=None),
+            replace(
+                self.status,
+                reason="",
+                image_volumes=None,
+                paused=False,
+                limits_hit=None,
+                kept_unhealthy=False,
+            ),
             self.netns,
             self.grace_ms,
             self.check,
@@ -334,6 +354,7 @@ class TaskRecord:
             self.task.owner_id,
             self.self_managed,
             self.status.limits_hit,
+            self.status.kept_unhealthy,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
@@ -350,6 +371,9 @@ class TaskRecord:
             state is S.SHUTDOWN and not err and pending_check(self.status)
         ):  # it explains a missed start deadline
             message, reason = self.status.message, self.status.reason
+        health = self.health
+        if state is S.SHUTDOWN and self.status.kept_unhealthy:  # it explains a failed update
+            health, err = HealthState.UNHEALTHY, err or self.status.err
         return TaskStatus(
             state=state,
             message=message,
@@ -357,7 +381,7 @@ class TaskRecord:
             at_ns=now_ns,
             exit_code=exit_code,
             pid=self.pid if state is S.RUNNING else 0,
-            health=self.health if state in _HAS_HEALTH else HealthState.NONE,
+            health=health if state in _HAS_HEALTH else HealthState.NONE,
             reason=reason,
             image_volumes=self.status.image_volumes,
             paused=self.status.paused and not state.terminal,

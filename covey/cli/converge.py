@@ -14,10 +14,11 @@ from covey.derived.limits_hit import completion_warnings, starvation_texts
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.lingering import rollout_lingering_ns
+from covey.model.states import HealthState
 
 from .app import print_warnings
 from .last_output import LastOutput
-from .show.convergence import Convergence, DataWaitWatch, ForcedStops, allocation_text
+from .show.convergence import Convergence, DataWaitWatch, ForcedStops, UnhealthyWatch, allocation_text
 from .show.progress_display import ProgressDisplay
 from .show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 
@@ -72,7 +73,15 @@ async def _with_cause(cluster: ClusterClient, failure: str, moment: Progress | N
     output = LastOutput(cluster, task)
     await output.read(spec)
     failure = failure.replace(f"task {task.id}", f"task {output.label}")
-    return "\n    ".join(filter(None, (failure, output.text, *starvation_texts(task))))
+    deadlock = "" if task.status.health is HealthState.NONE else await _deadlock(cluster, task.service_id)
+    return "\n    ".join(filter(None, (failure, output.text, *starvation_texts(task), deadlock)))
+
+
+async def _deadlock(cluster: ClusterClient, service_id: str) -> str:
+    try:
+        return (await cluster.explain(service_id)).deadlock
+    except CoveyError:  # it must not hide the failure that is being reported
+        return ""
 
 
 def _last_warnings(moment: Progress, stops: ForcedStops) -> list[str]:
@@ -94,14 +103,15 @@ async def _until_steady(
     loop = asyncio.get_running_loop()
     began = loop.time()
     steady_at: float | None = None
+    unhealthy = UnhealthyWatch()
     while True:
         moment = watching.moment()
         now = loop.time()
         if moment is not None:
             state = assess(moment)
-            if state.failure:
+            if failure := state.failure or unhealthy.failure(moment, state, now):
                 print_warnings(moment.detail.awaited_data)
-                raise _NotConvergedError(state.failure, moment)
+                raise _NotConvergedError(failure, moment)
             print_warnings(data_waits.check(moment, now))
             steady_at = (steady_at or now + state.steady_s(time.time_ns())) if state.converged else None
             screen.show(state, 0 if state.final else (steady_at or now) - now)

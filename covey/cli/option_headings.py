@@ -16,7 +16,7 @@ _CONTAINER: Headings = {
     "Placement and scaling": "mode constraint placement-pref place replicas-max-per-node autoscale",
     "CPU, memory and disks": "limit-* reserve-* generic-resource shm-size ulimit oom-score-adj blkio-weight "
     "device-read-* device-write-*",
-    "Health checks": "health-* no-healthcheck",
+    "Health checks": "health-* unhealthy-action no-healthcheck",
     "Starts and restarts": "depends-on restart*",
     "Updates": "update-*",
     "Rollbacks": "rollback-*",

@@ -46,6 +46,7 @@ from covey.parse.labelled_options import (
     ROUTE_LOGIN,
     SCHEDULE,
     TIME_LIMIT,
+    UNHEALTHY_ACTION,
 )
 
 from .backup_options import BACKUP_OPTIONS
@@ -222,8 +223,13 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--health-retries",
         COUNT,
-        "Number of failed health checks in a row until the container is unhealthy and gets replaced. "
+        "Number of failed health checks in a row until the container is unhealthy. "
         "[default: the image's, or 3]",
+    ),
+    SingleOption(
+        "--unhealthy-action",
+        ParsedType("stop|keep", UNHEALTHY_ACTION.checked),
+        "Stop an unhealthy task, or keep it running without traffic until its check passes again. [default: stop]",
     ),
     SingleOption(
         "--health-start-period",

@@ -176,7 +176,8 @@ class Explanation(Part, frozen=True):
     """Why a service's tasks are where they are. `open` are the nodes that would take one more.
 
     If a task waits for its data, the nodes are judged for that one, and `nodes_for` is its name. `notes` say what
-    the service does by itself. `failed` is the task whose log shows best what is wrong.
+    the service does by itself. `failed` is the task whose log shows best what is wrong. `deadlock` is the part of
+    `advice` about tasks that seem to wait for each other to become healthy.
     """
 
     service_id: str = ""
@@ -190,6 +191,7 @@ class Explanation(Part, frozen=True):
     notes: tuple[str, ...] = ()
     scales_itself: bool = False
     failed: TaskExplanation | None = None
+    deadlock: str = ""
 
 
 class Progress(Part, frozen=True):

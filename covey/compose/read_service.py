@@ -25,6 +25,7 @@ from covey.parse.labelled_options import (
     ROUTE_LOGIN,
     SCHEDULE,
     TIME_LIMIT,
+    UNHEALTHY_ACTION,
 )
 
 from .fixed_addresses import ADDRESS_KEYS
@@ -396,6 +397,7 @@ _ELSEWHERE: Mapping[str, Reader] = {
     AUTOSCALE.key: checked(AUTOSCALE.parse, settings),
     SCHEDULE.key: checked(SCHEDULE.parse),
     TIME_LIMIT.key: checked(TIME_LIMIT.parse),
+    UNHEALTHY_ACTION.key: checked(UNHEALTHY_ACTION.parse),
     BACKUP.key: checked(BACKUP.parse),
     BACKUP_COMMAND.key: checked(BACKUP_COMMAND.parse),
     BACKUP_DATABASE.key: checked(BACKUP_DATABASE.parse),
@@ -426,6 +428,7 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         autoscale=found.get(AUTOSCALE.key, ""),
         schedule=found.get(SCHEDULE.key, ""),
         time_limit=found.get(TIME_LIMIT.key, ""),
+        unhealthy_action=found.get(UNHEALTHY_ACTION.key, ""),
         backup=found.get(BACKUP.key, ""),
         backup_command=found.get(BACKUP_COMMAND.key, ""),
         backup_database=found.get(BACKUP_DATABASE.key, ""),

@@ -26,6 +26,7 @@ from covey.parse.labelled_options import (
     ROUTE_LOGIN,
     SCHEDULE,
     TIME_LIMIT,
+    UNHEALTHY_ACTION,
     LabelledOption,
 )
 
@@ -379,6 +380,7 @@ class ComposeService(ComposePart, frozen=True):
     backup_command: str = field(default="", name=BACKUP_COMMAND.key)
     backup_database: str = field(default="", name=BACKUP_DATABASE.key)
     drain_time: str = field(default="", name=DRAIN_TIME.key)
+    unhealthy_action: str = field(default="", name=UNHEALTHY_ACTION.key)
 
     @property
     def owner(self) -> str:
@@ -404,6 +406,7 @@ class ComposeService(ComposePart, frozen=True):
             PLACE: self.place,
             ROUTE: self.route,
             TIME_LIMIT: self.time_limit,
+            UNHEALTHY_ACTION: self.unhealthy_action,
             BACKUP: self.backup,
             BACKUP_COMMAND: self.backup_command,
             BACKUP_DATABASE: self.backup_database,

@@ -28,6 +28,11 @@ def is_known_healthy(task: Task) -> bool:
     return is_healthy(task) and not task.silence
 
 
+def is_given_up(task: Task) -> bool:
+    """Tell whether its node stops a task because it is unhealthy."""
+    return task.status.health is HealthState.UNHEALTHY and not task.status.kept_unhealthy
+
+
 def is_open_to_clients(view: StoredObjects, task: Task) -> bool:
     """Tell whether requests would reach a task if it were healthy.
 

@@ -105,8 +105,12 @@ def _spec(revision: Revision) -> DockerTaskSpec:
 
 def _status(task: Task, ports: tuple[PortConfig, ...]) -> DockerTaskStatus:
     status = task.status
-    if counted_state(task) is not status.state:  # else proxies such as Traefik would send it traffic
-        status = TaskStatus(TaskState.PENDING, "waits for its node", status.err, status.at_ns)
+    if (
+        state := counted_state(task)
+    ) is not status.state:  # else proxies such as Traefik would send it traffic
+        status = TaskStatus(
+            state, "waits for its node" if task.silence else "unhealthy", status.err, status.at_ns
+        )
     up = TaskState.READY <= status.state <= TaskState.RUNNING
     container = None
     if up or status.pid or status.exit_code is not None:

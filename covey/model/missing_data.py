@@ -27,8 +27,14 @@ def waits_for_ever(task: Task) -> bool:
 
 
 def counted_state(task: Task) -> TaskState:
-    """Return the state in which a task is counted, and shown to programs: pending while it is cut off with its node."""
-    return TaskState.PENDING if task.silence and not task.status.state.terminal else task.status.state
+    """Return the state in which a task is counted, and shown to programs.
+
+    That is pending while it is cut off with its node, and starting while it is kept although it is unhealthy.
+    """
+    status = task.status
+    if task.silence and not status.state.terminal:
+        return TaskState.PENDING
+    return TaskState.STARTING if status.kept_unhealthy and not status.state.terminal else status.state
 
 
 def left_data(task: Task) -> MissingData | None:

@@ -589,6 +589,8 @@ class TaskStatus(Part, frozen=True):
     """Whether the container has a volume that its image declares; None if the agent has not said."""
     paused: Annotated[bool, Option(since=5)] = False
     limits_hit: Annotated[LimitsHit | None, Option(since=6)] = None
+    kept_unhealthy: Annotated[bool, Option(since=6)] = False
+    """It is unhealthy, but is not being stopped for that: `--unhealthy-action keep`."""
 
 
 class Timeline(Part, frozen=True):

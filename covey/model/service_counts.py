@@ -15,7 +15,7 @@ def count_tasks(
     """Return the three numbers. `current` is the stable revision, `tasks` are all of the service, and `revisions` at
     least those of its tasks that succeeded, by id.
 
-    A task that is cut off with its node does not count as running, nor does a canary.
+    A task that is cut off with its node does not count as running, nor does a canary, or one that is kept unhealthy.
 
     It looks at each task once: of 100,000 tasks, most are not in the processor's cache.
     """
@@ -28,7 +28,7 @@ def count_tasks(
         if state is TaskState.COMPLETE:
             succeeded.append(task)
         elif task.desired_state.wants_up and not task.canary:
-            running += state is TaskState.RUNNING and not task.silence
+            running += state is TaskState.RUNNING and not (task.silence or task.status.kept_unhealthy)
             live += not state.terminal and task.silence is not _REPLACEABLE
     completed = _completed(current, succeeded, revisions)
     match current.spec.mode.kind:

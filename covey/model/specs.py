@@ -27,6 +27,7 @@ from covey.model.states import (
     PullPolicy,
     RestartCondition,
     ServiceModeKind,
+    UnhealthyAction,
     UpdateOrder,
 )
 from covey.option import Bounds, Option, between, not_negative
@@ -426,6 +427,7 @@ class TaskSpec(Spec, frozen=True):
     ] = 0
     network_of: Annotated[str, Option(since=5)] = ""
     """The service in whose network the task runs; of a one-off task, the container (`covey.model.sidecars`)."""
+    unhealthy_action: Annotated[UnhealthyAction, Option(since=6)] = UnhealthyAction.STOP
 
 
 class ServiceMode(Spec, frozen=True):

@@ -261,10 +261,17 @@ class HealthState(IntEnum):
     UNHEALTHY = 3
 
 
+class UnhealthyAction(IntEnum):
+    """Whether an unhealthy task is stopped, or keeps running without traffic until its check passes again."""
+
+    STOP = 0
+    KEEP = 1
+
+
 class EndpointState(IntEnum):
     """Whether an endpoint gets traffic.
 
-    JOINING: the task is not running yet. ACTIVE: it gets new connections. DRAINING: the task will stop, so it
+    JOINING: the task is not healthy yet. ACTIVE: it gets new connections. DRAINING: the task will stop, so it
     gets no new connections, and open ones continue.
     """
 

@@ -38,6 +38,7 @@ class EndpointRow(Part, frozen=True):
     probed: bool = False
     closed: bool = False
     node_down: bool = False
+    keeps_connections: bool = False  # also if it goes back to JOINING, because it is unhealthy
 
 
 class ServiceRow(Part, frozen=True):

@@ -17,6 +17,7 @@ from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
 from covey.model.secret_variables import SECRET_ENV_LABEL
 from covey.model.specs import HttpRoute, PlacementRules, Schedule, ServiceSpec
+from covey.model.states import UnhealthyAction
 
 from .access import allow_list, login_name
 from .autoscale import autoscale
@@ -85,6 +86,17 @@ def _backup_command(text: str) -> str:
     return "" if text.strip().lower() == "none" else text.strip()
 
 
+def _unhealthy_action(text: str) -> UnhealthyAction:
+    try:
+        return UnhealthyAction[text.strip().upper()]
+    except KeyError:
+        raise InvalidArgument(f"invalid action for unhealthy tasks {text!r}: use stop or keep") from None
+
+
+def _put_unhealthy_action(spec: ServiceSpec, action: UnhealthyAction | None) -> ServiceSpec:
+    return replace(spec, task=replace(spec.task, unhealthy_action=action or UnhealthyAction.STOP))
+
+
 def _put_data_wait(spec: ServiceSpec, ns: int | None) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, placement=replace(spec.task.placement, data_wait_ns=ns)))
 
@@ -130,6 +142,7 @@ ROUTE: Final = LabelledOption("route", routes, _put_routes)
 TIME_LIMIT: Final = LabelledOption(
     "time-limit", _time_limit_ns, lambda spec, ns: replace(spec, time_limit_ns=ns or 0)
 )
+UNHEALTHY_ACTION: Final = LabelledOption("unhealthy-action", _unhealthy_action, _put_unhealthy_action)
 ALLOW_FROM: Final = LabelledOption("allow-from", allow_list, _put_allow_list)
 ROUTE_LOGIN: Final = LabelledOption("route-login", login_name, _put_login)
 BACKUP: Final = LabelledOption("backup", backup_policy, lambda spec, value: replace(spec, backup=value))
@@ -149,6 +162,7 @@ LABELLED_OPTIONS: Final = (
     PLACE,
     ROUTE,
     TIME_LIMIT,
+    UNHEALTHY_ACTION,
     ALLOW_FROM,
     ROUTE_LOGIN,
     BACKUP,
@@ -171,6 +185,7 @@ _BY_WORD: Final = {
     "route-auth": ROUTE_LOGIN,
     "routing": ROUTE,
     "scheduling": SCHEDULE,
+    "unhealthy": UNHEALTHY_ACTION,
 }
 """The names of the options, and other words that people take for them."""
 

@@ -13,7 +13,7 @@ from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
 from covey.model.dependencies import run_once
 from covey.model.history import AUTOMATIC
-from covey.model.missing_data import awaited_data, left_data, left_text, waiting_summary
+from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
@@ -80,7 +80,13 @@ class ServiceCheck:
             is_running = bool(runs) and runs[-1].state is RunState.RUNNING
             if not is_running:
                 return None if schedule.suspended else self._failed_run()
-            return self._awaits_data() or self._failing() or self._stuck() or self._failed_run()
+            return (
+                self._awaits_data()
+                or self._failing()
+                or self._stuck()
+                or self._unhealthy()
+                or self._failed_run()
+            )
         return self._awaits_data() or self._failing() or self._stuck() or self._restarting() or self._ended()
 
     def rolled_back(self) -> ClusterProblem | None:
@@ -256,6 +262,14 @@ class ServiceCheck:
         found = self._problem(kind, "degraded" if self._running else "pending", cause, _since(stuck))
         return replace(found, detail="" if unplaced else stuck[0].status.err, caused_by=self._outage(stuck))
 
+    def _unhealthy(self) -> ClusterProblem | None:
+        kept = [task for task in self._live if task.status.kept_unhealthy]
+        if not kept:
+            return None
+        cause = f"{counted(len(kept), 'task is', 'tasks are')} unhealthy, and kept running without traffic"
+        kind = ProblemKind.SERVICE_DEGRADED if self._running else ProblemKind.SERVICE_FAILING
+        return self._problem(kind, "unhealthy", cause, min(task.meta.updated_at_ns for task in kept), kept[0])
+
     def _restarting(self) -> ClusterProblem | None:
         """Find a slot whose tasks fail again and again, though each runs for a while."""
         after_ns = self._facts.now_ns - limits.problem_restarts_window_s * _SECOND_NS
@@ -327,7 +341,7 @@ class ServiceCheck:
 
     @cached_property
     def _running(self) -> int:
-        return sum(task.status.state is _RUNNING and not (task.silence or task.canary) for task in self._live)
+        return sum(counted_state(task) is _RUNNING and not task.canary for task in self._live)
 
     @cached_property
     def _late(self) -> list[Task]:

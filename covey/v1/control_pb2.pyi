@@ -973,7 +973,7 @@ class TaskExplanation(_message.Message):
     def __init__(self, task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., name: _Optional[str] = ..., node_name: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
 
 class ExplainServiceResponse(_message.Message):
-    __slots__ = ("service_id", "summary", "advice", "tasks", "ruled_out", "open", "nodes", "nodes_for", "notes", "scales_itself", "failed")
+    __slots__ = ("service_id", "summary", "advice", "tasks", "ruled_out", "open", "nodes", "nodes_for", "notes", "scales_itself", "failed", "deadlock")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     ADVICE_FIELD_NUMBER: _ClassVar[int]
@@ -985,6 +985,7 @@ class ExplainServiceResponse(_message.Message):
     NOTES_FIELD_NUMBER: _ClassVar[int]
     SCALES_ITSELF_FIELD_NUMBER: _ClassVar[int]
     FAILED_FIELD_NUMBER: _ClassVar[int]
+    DEADLOCK_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     summary: str
     advice: _containers.RepeatedScalarFieldContainer[str]
@@ -996,7 +997,8 @@ class ExplainServiceResponse(_message.Message):
     notes: _containers.RepeatedScalarFieldContainer[str]
     scales_itself: bool
     failed: TaskExplanation
-    def __init__(self, service_id: _Optional[str] = ..., summary: _Optional[str] = ..., advice: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[_Union[TaskExplanation, _Mapping]]] = ..., ruled_out: _Optional[_Iterable[_Union[RuledOut, _Mapping]]] = ..., open: _Optional[_Iterable[str]] = ..., nodes: _Optional[int] = ..., nodes_for: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., scales_itself: _Optional[bool] = ..., failed: _Optional[_Union[TaskExplanation, _Mapping]] = ...) -> None: ...
+    deadlock: str
+    def __init__(self, service_id: _Optional[str] = ..., summary: _Optional[str] = ..., advice: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[_Union[TaskExplanation, _Mapping]]] = ..., ruled_out: _Optional[_Iterable[_Union[RuledOut, _Mapping]]] = ..., open: _Optional[_Iterable[str]] = ..., nodes: _Optional[int] = ..., nodes_for: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., scales_itself: _Optional[bool] = ..., failed: _Optional[_Union[TaskExplanation, _Mapping]] = ..., deadlock: _Optional[str] = ...) -> None: ...
 
 class ExplainScalingRequest(_message.Message):
     __slots__ = ("service_id",)

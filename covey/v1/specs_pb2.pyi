@@ -382,7 +382,7 @@ class NetworkAttachmentSpec(_message.Message):
     def __init__(self, target: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., ipv4_address: _Optional[str] = ..., ipv6_address: _Optional[str] = ..., gw_priority: _Optional[int] = ...) -> None: ...
 
 class TaskSpec(_message.Message):
-    __slots__ = ("container", "resources", "restart", "placement", "networks", "force_update", "network_of")
+    __slots__ = ("container", "resources", "restart", "placement", "networks", "force_update", "network_of", "unhealthy_action")
     CONTAINER_FIELD_NUMBER: _ClassVar[int]
     RESOURCES_FIELD_NUMBER: _ClassVar[int]
     RESTART_FIELD_NUMBER: _ClassVar[int]
@@ -390,6 +390,7 @@ class TaskSpec(_message.Message):
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     FORCE_UPDATE_FIELD_NUMBER: _ClassVar[int]
     NETWORK_OF_FIELD_NUMBER: _ClassVar[int]
+    UNHEALTHY_ACTION_FIELD_NUMBER: _ClassVar[int]
     container: ContainerSpec
     resources: ResourceRequirements
     restart: RestartPolicy
@@ -397,7 +398,8 @@ class TaskSpec(_message.Message):
     networks: _containers.RepeatedCompositeFieldContainer[NetworkAttachmentSpec]
     force_update: int
     network_of: str
-    def __init__(self, container: _Optional[_Union[ContainerSpec, _Mapping]] = ..., resources: _Optional[_Union[ResourceRequirements, _Mapping]] = ..., restart: _Optional[_Union[RestartPolicy, _Mapping]] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachmentSpec, _Mapping]]] = ..., force_update: _Optional[int] = ..., network_of: _Optional[str] = ...) -> None: ...
+    unhealthy_action: _types_pb2.UnhealthyAction
+    def __init__(self, container: _Optional[_Union[ContainerSpec, _Mapping]] = ..., resources: _Optional[_Union[ResourceRequirements, _Mapping]] = ..., restart: _Optional[_Union[RestartPolicy, _Mapping]] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachmentSpec, _Mapping]]] = ..., force_update: _Optional[int] = ..., network_of: _Optional[str] = ..., unhealthy_action: _Optional[_Union[_types_pb2.UnhealthyAction, str]] = ...) -> None: ...
 
 class ServiceMode(_message.Message):
     __slots__ = ("kind", "replicas", "total_completions", "max_concurrent")

@@ -57,6 +57,11 @@ class RestartCondition(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     RESTART_CONDITION_ON_FAILURE: _ClassVar[RestartCondition]
     RESTART_CONDITION_NONE: _ClassVar[RestartCondition]
 
+class UnhealthyAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    UNHEALTHY_ACTION_STOP: _ClassVar[UnhealthyAction]
+    UNHEALTHY_ACTION_KEEP: _ClassVar[UnhealthyAction]
+
 class UpdateOrder(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     UPDATE_ORDER_STOP_FIRST: _ClassVar[UpdateOrder]
@@ -205,6 +210,8 @@ SERVICE_MODE_KIND_GLOBAL_JOB: ServiceModeKind
 RESTART_CONDITION_ANY: RestartCondition
 RESTART_CONDITION_ON_FAILURE: RestartCondition
 RESTART_CONDITION_NONE: RestartCondition
+UNHEALTHY_ACTION_STOP: UnhealthyAction
+UNHEALTHY_ACTION_KEEP: UnhealthyAction
 UPDATE_ORDER_STOP_FIRST: UpdateOrder
 UPDATE_ORDER_START_FIRST: UpdateOrder
 FAILURE_ACTION_PAUSE: FailureAction

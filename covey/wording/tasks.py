@@ -106,7 +106,7 @@ def rows(
 
 def state_word(task: Task) -> str:
     """Return the state of a task, such as `Running`."""
-    if counted_state(task) is not task.status.state:
+    if task.silence and counted_state(task) is not task.status.state:
         return "Waiting (its node is down)"
     return enum_text(task.status.state).capitalize()
 
@@ -118,11 +118,11 @@ def task_reason(task: Task) -> str:
 
 def state_text(task: Task, now_ns: int) -> str:
     """Return the state of a task, since when it has been in it, its health, and whether its stop was forced."""
-    if counted_state(task) is not task.status.state:
+    if task.silence and counted_state(task) is not task.status.state:
         return state_word(task)
     state = f"{state_word(task)} {ago(task.status.at_ns, now_ns)}".rstrip()
     known = task.status.health is not HealthState.NONE and task.status.state is TaskState.RUNNING
-    notes = ["canary"] * task.canary + [enum_text(task.status.health)] * known
+    notes = ["canary"] * task.canary + [enum_text(task.status.health)] * (known or task.status.kept_unhealthy)
     hit = limits_hit(task)
     notes += ["connections cut"] * bool(hit.drain_ms) + ["killed"] * bool(hit.grace_ms)
     return f"{state} ({', '.join(notes)})" if notes else state

@@ -119,6 +119,7 @@ class Allocator:
         if isinstance(before, Task):
             same = before.desired_state is after.desired_state and before.status.health is after.status.health
             same = same and before.silence is after.silence
+            same = same and before.status.kept_unhealthy == after.status.kept_unhealthy
             if same and (before.status.state is state or _PENDING <= state < _RUNNING):
                 return
         elif (

@@ -4,7 +4,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.serving import awaits_dump, is_healthy
+from covey.derived.serving import awaits_dump, is_given_up, is_healthy
 from covey.ids import new_id
 from covey.model import predefined
 from covey.model.addressing import addresses_of
@@ -79,7 +79,7 @@ def follow_networks(draft: Draft, addresses: AddressPools, task: Task, ingress_i
 def wanted_state(view: View, task: Task) -> EndpointState:
     """Return the `endpoint_state`, unless a dump has yet to be loaded into the task's slot."""
     state = endpoint_state(task)
-    may_get_traffic = state is EndpointState.ACTIVE or task.status.health is HealthState.STARTING
+    may_get_traffic = state is EndpointState.ACTIVE or task.status.health is not HealthState.NONE
     return EndpointState.DRAINING if may_get_traffic and awaits_dump(view, task) else state
 
 
@@ -88,7 +88,7 @@ def endpoint_state(task: Task) -> EndpointState:
 
     One that is cut off with its node gets none until the node is back.
     """
-    if not task.desired_state.wants_up or task.status.health is HealthState.UNHEALTHY or task.silence:
+    if not task.desired_state.wants_up or is_given_up(task) or task.silence:
         return EndpointState.DRAINING
     return EndpointState.ACTIVE if is_healthy(task) else EndpointState.JOINING
 

@@ -10,7 +10,7 @@ from covey.model import network_options
 from covey.model.access import access_revision_ids
 from covey.model.canaries import revision_ids_in_force, settings_revision_id
 from covey.model.objects import Cluster, Endpoint, Network, Node, Revision, Service, Task
-from covey.model.states import TaskState
+from covey.model.states import TaskState, UnhealthyAction
 from manager.dispatcher.network_table import awaits_health, is_down, is_probed
 from manager.store.revisions import access_in_force
 from manager.store.transaction import Change, Commit
@@ -84,7 +84,8 @@ class DirtySet:
             )
         before, after = change.before, change.after
         is_promoted = isinstance(before, Task) and isinstance(after, Task) and before.canary != after.canary
-        if is_promoted or (awaits_health(before) != awaits_health(after) and _has_hostname(view, change)):
+        is_namesake = awaits_health(before) != awaits_health(after) and _has_hostname(view, change)
+        if is_promoted or is_namesake or _begins_to_keep_connections(view, before, after):
             self._add_rows(view.find(Endpoint, BY_TASK, change.id))
 
     def _add_endpoint(self, change: Change) -> None:
@@ -134,6 +135,14 @@ def _is_own_report(change: Change) -> bool:
     if before.status.state < TaskState.ASSIGNED or after.status.state is TaskState.ORPHANED:
         return False
     return replace(before, status=after.status, timeline=after.timeline, meta=after.meta) == after
+
+
+def _begins_to_keep_connections(view: View, before: object, after: object) -> bool:
+    if not (isinstance(before, Task) and isinstance(after, Task)):
+        return False
+    has_started = before.status.state < TaskState.RUNNING <= after.status.state
+    revision = view.get(Revision, after.revision_id) if has_started else None
+    return revision is not None and revision.spec.task.unhealthy_action is UnhealthyAction.KEEP
 
 
 def _has_hostname(view: View, change: Change) -> bool:

@@ -15,7 +15,15 @@ from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node
 from covey.model.one_offs import follows_docker
 from covey.model.routes import route_settings
 from covey.model.specs import PortConfig, ServiceSpec
-from covey.model.states import EndpointMode, EndpointState, HealthState, NodeState, PublishMode, TaskState
+from covey.model.states import (
+    EndpointMode,
+    EndpointState,
+    HealthState,
+    NodeState,
+    PublishMode,
+    TaskState,
+    UnhealthyAction,
+)
 from covey.model.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.tunnels import tunnel_address
 from manager.store.lookup import find_cluster
@@ -119,10 +127,13 @@ class RowBuilder:
 
 
 def awaits_health(task: object) -> bool:
-    """Tell whether this is a task that has started, and has not passed its health check yet."""
+    """Tell whether this is a task that has started, and gets traffic once its health check passes."""
     if not isinstance(task, Task):
         return False
-    return task.status.state is TaskState.STARTING and task.status.health is HealthState.STARTING
+    status = task.status
+    return status.kept_unhealthy or (
+        status.state is TaskState.STARTING and status.health is HealthState.STARTING
+    )
 
 
 def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRow | None:
@@ -135,6 +146,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
     if node is None or not node.description.data_address:
         return None
     name = hostname = preview = ""
+    keeps_connections = False
     if endpoint.task_id:
         task = view.get(Task, endpoint.task_id)
         revision = view.get(Revision, task.revision_id) if task is not None else None
@@ -142,6 +154,11 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
             return None
         name = task_dns_name(revision.spec, task)
         preview = preview_name(revision.spec, task)
+        # Not by `kept_unhealthy`: after a recovery, the endpoint becomes active one commit later.
+        keeps_connections = (
+            revision.spec.task.unhealthy_action is UnhealthyAction.KEEP
+            and task.status.state >= TaskState.RUNNING
+        )
         hostname = preview or _hostname(revision.spec, task, node)
     return EndpointRow(
         endpoint_id=endpoint.id,
@@ -157,6 +174,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         keeps_client_address=node.description.networking.keeps_client_address,
         probed=is_probed(node),
         node_down=is_down(node),
+        keeps_connections=keeps_connections,
         closed=not endpoint.task_id and any(each.spec.closed_ingress for each in view.all(Cluster)),
     )
 

@@ -24,9 +24,10 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from covey.derived.serving import is_given_up
 from covey.model.lingering import desired_on_node
 from covey.model.objects import Endpoint, Node, Task
-from covey.model.states import EndpointState, HealthState, TaskState
+from covey.model.states import EndpointState, TaskState
 from manager.dispatcher.agent_session import SessionIdOf
 from manager.store.transaction import Commit
 from manager.store.view import BY_NODE, BY_TASK, View
@@ -72,7 +73,7 @@ def is_leaving(task: Task | None) -> bool:
         return False
     if task.status.state < TaskState.ASSIGNED:
         return False
-    return not desired_on_node(task).wants_up or task.status.health is HealthState.UNHEALTHY
+    return not desired_on_node(task).wants_up or is_given_up(task)
 
 
 @dataclass(slots=True)

@@ -112,6 +112,7 @@ def _run_canaries(ctx: ServiceContext, wanted: list[SlotKey]) -> None:
     # While the stable tasks are renewed or the update is paused, the canaries neither fail nor get promoted.
     is_monitored = not (trial.renews or ctx.service.update_status.state.paused)
     failed = [task for slot in slots for task in slot.unhandled if restart.ended_by_itself(task)]
+    failed += [task for slot in slots for task in slot.live if task.status.kept_unhealthy]
     if failed and is_monitored:
         why = failed[-1].status.err or f"exit code {failed[-1].status.exit_code}"
         if rollout_outcome.fail(ctx, failed[-1].id, why):

@@ -182,7 +182,12 @@ def describe_failed_task(plan: PlanContext, service: Service) -> str:
             slots[slot_key(kind, task)].append(task)
     paused = service.update_status.state.paused and not service.hold
     given_up = [tasks for _, tasks in sorted(slots.items()) if paused or _has_failed(revision, tasks)]
-    failed = [task for tasks in given_up for task in tasks if task.status.state in _FAILED]
+    failed = [
+        task
+        for tasks in given_up
+        for task in tasks
+        if task.status.state in _FAILED or task.status.kept_unhealthy
+    ]
     if not given_up or (len(given_up) < len(slots) and not kind.job):
         return ""
     logs = f"`covey service logs {service.name}` shows its output"
@@ -197,13 +202,13 @@ def describe_failed_task(plan: PlanContext, service: Service) -> str:
 
 
 def _has_failed(revision: Revision, tasks: Sequence[Task]) -> bool:
-    """Tell whether a slot has failed for good: its last task is not restarted, or it is in a crash loop."""
+    """Tell whether a slot has failed: its last task is not restarted, is in a crash loop, or stays unhealthy."""
     if any(task.status.state is TaskState.COMPLETE for task in tasks):
         return False
     last = max(tasks, key=age_key)
     if last.status.state in _FAILED and not any(task.desired_state.wants_up for task in tasks):
         return True
-    if last.quick_ends >= limits.converge_quick_ends:
+    if last.quick_ends >= limits.converge_quick_ends or last.status.kept_unhealthy:
         return True
     slow = sum(task.status.state in _FAILED and not task.quick_ends for task in tasks)
     return slow >= SLOW_FAILURES_MAX and not revision.spec.task.restart.max_attempts

@@ -3,7 +3,7 @@
 A new task has failed if one of these is true. Each counts once.
 
 * It ended within the monitor period after it was first seen running, or before it ran.
-* Its health check found it unhealthy within that period.
+* Its health check found it unhealthy within that period, or before it ran, even if it keeps running.
 * It did not run within the start deadline, whatever it waited for, or clients reach only the old task by then. Where
   the old task was given more than a minute to stop, the deadline counts from when it has stopped; where the service
   waited for others, from when it no longer did; where the old task lingered, from the end of that.
@@ -106,6 +106,9 @@ def _is_awaited(
     excluded_since = any(old.id == task.id for old in live.old)  # by constraints of a newer revision
     if excluded_since:
         return False
+    if task.status.kept_unhealthy:
+        rollout.failed.setdefault(task.id, task.status.err)
+        return False  # it goes on, like one that is too late
     runs = task.status.state is TaskState.RUNNING
     if runs and (is_open_to_clients(ctx.plan.draft, task) or not any(map(ctx.serves, live.old))):
         return bool(live.old) or lingering.has_lingering(slot)  # until the old one stops

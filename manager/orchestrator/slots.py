@@ -59,7 +59,9 @@ class Slot:
     @property
     def runs(self) -> bool:
         """Tell whether a task runs here that is meant to."""
-        return any(task.status.state is TaskState.RUNNING for task in self.live)
+        return any(
+            task.status.state is TaskState.RUNNING and not task.status.kept_unhealthy for task in self.live
+        )
 
 
 class LiveTasks(NamedTuple):

@@ -96,7 +96,8 @@ def _removal_order(ctx: ServiceContext) -> list[Slot]:
         starting = (task.node_id for task in slot.live if task.status.reason != TaskReason.AWAITS_MOUNT)
         node_id = running_on[slot.key] or next(filter(None, starting), "")
         rank = len(slots)
-        if node_id and node_id not in ctx.plan.drain_until_ms:
+        is_unhealthy = all(task.status.kept_unhealthy for task in slot.live)
+        if node_id and not is_unhealthy and node_id not in ctx.plan.drain_until_ms:
             tasks_on[node_id] += 1
             rank = tasks_on[node_id]
         ranked.append((rank, not running_on[slot.key], slot.key.number, slot))
@@ -112,7 +113,8 @@ def _runs_wanted(ctx: ServiceContext, task: Task) -> bool:
 
 def _running_on(slot: Slot) -> str:
     """Find the node on which a task of this slot runs; empty if none does."""
-    return next((task.node_id for task in slot.live if task.status.state is TaskState.RUNNING), "")
+    running = (task for task in slot.live if task.status.state is TaskState.RUNNING)
+    return next((task.node_id for task in running if not task.status.kept_unhealthy), "")
 
 
 def _free_numbers(ctx: ServiceContext) -> Iterator[int]:

@@ -7,11 +7,12 @@ its owner's task at once, so that its room is reserved and its image pulled. The
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from covey.derived.serving import is_given_up
 from covey.model.names import place_name
 from covey.model.objects import Revision, Service, Task
 from covey.model.one_offs import newest_task
 from covey.model.specs import JoinedTask, ServiceSpec
-from covey.model.states import DataState, HealthState, SilenceState, TaskState
+from covey.model.states import DataState, SilenceState, TaskState
 from manager.store.view import BY_NAME, BY_OWNER, BY_SERVICE, View
 from manager.volumes.service_volumes import volumes_of
 
@@ -87,8 +88,8 @@ def owner_tasks(view: View, spec: ServiceSpec) -> Sequence[Task]:
 
 
 def _goes_on(task: Task) -> bool:
-    is_given_up = task.status.health is HealthState.UNHEALTHY or task.silence is SilenceState.REPLACEABLE
-    return task.desired_state.wants_up and not task.status.state.terminal and not is_given_up
+    is_ending = is_given_up(task) or task.silence is SilenceState.REPLACEABLE
+    return task.desired_state.wants_up and not task.status.state.terminal and not is_ending
 
 
 def _has_place(view: View, task: Task, place: str) -> bool:

@@ -239,7 +239,7 @@ def _virtual_ip_edit(before: TableIndex, delta: NetworkTableDelta) -> _Edit[str]
 
 def is_joining(row: EndpointRow | None) -> bool:
     """Tell whether a row is of an endpoint to which no connection was sent yet."""
-    return row is not None and row.state is EndpointState.JOINING
+    return row is not None and row.state is EndpointState.JOINING and not row.keeps_connections
 
 
 def virtual_ips_of(row: ServiceRow | None) -> tuple[str, ...]:

@@ -102,6 +102,7 @@ class SlotProgress:
     """How many tasks in a row ended soon after they had started; 0 if too few to matter."""
     keeps_completing: bool = False
     """The command ends with exit code 0 soon after its start, and is started again each time."""
+    kept_unhealthy: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +131,31 @@ class Convergence:
     def running(self) -> int:
         """Count the slots that are done: their task is running, or has completed for a job."""
         return sum(slot.ok for slot in self.slots)
+
+
+class UnhealthyWatch:
+    """Ends the wait for tasks that are kept while unhealthy. They get a few more checks: a peer may just have come up."""
+
+    def __init__(self) -> None:
+        self._since_s: float | None = None
+
+    def failure(self, progress: Progress, state: Convergence, now_s: float) -> str:
+        """Return the error, once nothing else has been missing for long enough."""
+        missing = [slot for slot in state.slots if not slot.ok]
+        if not missing or not all(slot.kept_unhealthy for slot in missing):
+            self._since_s = None
+            return ""
+        if self._since_s is None:
+            self._since_s = now_s
+        spec = progress.detail.revision.spec
+        check = spec.task.container.health
+        interval_s = ((check.interval_ns if check else 0) or limits.health_interval_ns) / 1e9
+        if now_s - self._since_s < limits.converge_unhealthy_s + 2 * interval_s:
+            return ""
+        return (
+            f"task {spec.name}.{missing[0].name} is {missing[0].error}; it keeps running, and gets traffic when its "
+            "health check passes"
+        )
 
 
 def error_of(task: Task) -> str:

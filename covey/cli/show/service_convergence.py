@@ -325,6 +325,7 @@ def _slot(
         error_is_previous=previous,
         crash_loops=task.quick_ends if task.quick_ends >= limits.converge_quick_ends else 0,
         keeps_completing=keeps_completing,
+        kept_unhealthy=task.status.kept_unhealthy and only_revision in ("", task.revision_id),
     )
 
 

@@ -34,6 +34,7 @@ _OWN_RULES = (
     "drain_time",
     "linger",
     "time_limit",
+    "unhealthy_action",
     "backup_command",
     "backup_database",
     "allow_from",

@@ -7,5 +7,6 @@ more task. The rest is read from the tasks: their statuses have what planners an
 
 * `task_summary`: one task in a sentence: where it runs, what it waits for, how it ended, and what happened before it.
 * `service_summary`: a service in a sentence, and what to do about it.
+* `name_deadlock`: recognizes tasks that wait for each other to become healthy.
 * `explainer`: takes a copy of the store, and explains it in another thread while the manager goes on.
 """

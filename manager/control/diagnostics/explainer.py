@@ -22,11 +22,12 @@ from covey.wire.codec import to_message
 from manager.certificates.status import certificate_advice
 from manager.control.services.notes import lingering_advice, lingering_text, service_notes
 from manager.orchestrator.slots import is_live
-from manager.scheduler.feasibility import check_feasibility
+from manager.scheduler.feasibility import Feasibility, check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.data_notes import left_notes
 
+from .name_deadlock import deadlock_advice
 from .service_summary import advice, summarize_service
 from .task_summary import summarize_task, task_name, task_node_name
 
@@ -64,10 +65,13 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         for task in tasks if service.update_status.state.unfinished else ():
             summary = summary.replace(f"task {task.id}", f"task {task_name(view, service, task)}")
         summary = "; ".join(filter(None, (summary, lingering_text(view, revision.spec))))
+    deadlock = deadlock_advice(view, service, revision.spec)
     return ExplainServiceResponse(
         service_id=service.id,
         summary=summary,
+        deadlock=deadlock,
         advice=[
+            *filter(None, [deadlock]),
             *advice(service, revision.spec, shown if isinstance(target, Task) else tasks, feasibility),
             *lingering_advice(view, revision.spec),
             *certificate_advice(view, revision.spec),
@@ -75,15 +79,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
             *_conditions(view, [target] if isinstance(target, Task) else tasks),
         ],
         tasks=explained,
-        ruled_out=[
-            RuledOut(
-                filter=filter.name,
-                nodes=[info.name for info in nodes],
-                detail=filter.explain(nodes).detail,
-                remedy=filter.explain(nodes).remedy,
-            )
-            for filter, nodes in feasibility.ruled_out.items()
-        ],
+        ruled_out=_ruled_out(feasibility),
         open=[info.name for info in feasibility.feasible],
         nodes=len(feasibility.feasible) + sum(map(len, feasibility.ruled_out.values())),
         notes=[] if isinstance(target, Task) else service_notes(view, service, revision),
@@ -91,6 +87,18 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         nodes_for="" if waiting is None else task_name(view, service, waiting),
         failed=_explain_failed(view, service, revision, target, slots),
     )
+
+
+def _ruled_out(feasibility: Feasibility) -> list[RuledOut]:
+    return [
+        RuledOut(
+            filter=filter.name,
+            nodes=[info.name for info in nodes],
+            detail=filter.explain(nodes).detail,
+            remedy=filter.explain(nodes).remedy,
+        )
+        for filter, nodes in feasibility.ruled_out.items()
+    ]
 
 
 def _explain_failed(

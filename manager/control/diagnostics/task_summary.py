@@ -79,6 +79,8 @@ def _current_state(view: View, service: Service, task: Task) -> str:
         if task.desired_state < S.RUNNING and task.quick_ends:
             return status.message
         return status.err or "waits to be planned"
+    if status.kept_unhealthy:
+        return f"runs on {where} without traffic until its health check passes; {status.err}"
     if status.state is S.RUNNING:
         return _running(view, task, where)
     text = _NOT_RUNNING_YET[status.state].format(node=where or task.node_id)

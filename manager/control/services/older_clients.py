@@ -26,6 +26,7 @@ from covey.parse.labelled_options import (
     DRAIN_TIME,
     ROUTE_LOGIN,
     TIME_LIMIT,
+    UNHEALTHY_ACTION,
 )
 from manager.store.view import BY_NAME, View
 
@@ -35,7 +36,10 @@ _FIRST_TOLD_LEVEL = 4
 _NEW_LABELLED = {
     4: (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT),
     5: (BACKUP_DATABASE,),
-    6: (DRAIN_TIME,),
+    6: (
+        UNHEALTHY_ACTION,
+        DRAIN_TIME,
+    ),
 }
 """The options that have labels, by the level that brought them."""
 _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {

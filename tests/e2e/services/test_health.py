@@ -57,6 +57,38 @@ def test_a_task_runs_once_it_is_healthy_and_is_replaced_once_it_is_not(dev: DevC
     assert has_error(dev, "unhealthy: exit code 3: not well")
 
 
+def test_a_kept_task_loses_only_new_connections_until_it_recovers(dev: DevCluster) -> None:
+    dev.covey("network", "create", "net")
+    keep = ("--unhealthy-action", "keep", "--health-cmd", "test ! -e /sick", *QUICK, "--hostname", "member")
+    dev.create(
+        "web", "--network", "net", *keep, *HERE, "--init", dev.tools, "nc", "-ll", "-p", "7", "-e", "cat"
+    )
+    server = process(dev)
+    talks = "while sleep 0.2; do cat /say; done | nc web 7 > /heard"
+    elsewhere = ("--constraint", "node.hostname==m1", "--stop-grace-period", "0s")
+    dev.create("client", "--network", "net", *elsewhere, dev.tools, "sh", "-c", talks)
+    (client,) = traces.containers(dev.paths, "m1").values()
+
+    def connects(name: str) -> bool:
+        return "hi" in inside(client, "sh", "-c", f"echo hi | nc -w 2 {name} 7; true")
+
+    def echoes(word: str) -> None:
+        inside(client, "sh", "-c", f"echo {word} > /say")
+        dev.until(f"the open connection to echo {word}", lambda: word in inside(client, "cat", "/heard"))
+
+    echoes("before")
+    inside(server, "touch", "/sick")
+    dev.until("new connections to end", lambda: not connects("web"))
+    assert connects("member")
+    echoes("meanwhile")
+    assert "without traffic until its health check passes" in dev.covey("service", "why", "web")
+    assert "0/1" in dev.covey("service", "ls")
+    inside(server, "rm", "/sick")
+    dev.until("new connections to work again", lambda: connects("web"))
+    echoes("after")
+    assert server.lives
+
+
 @pytest.mark.campaign
 def test_a_check_that_hangs_leaves_nothing_in_the_container(dev: DevCluster) -> None:
     hangs = "[ -e /well ] || { trap '' TERM HUP; setsid sleep 1000 & sleep 1000; }"

@@ -1,5 +1,8 @@
 """A task with a health check runs once it is healthy, and fails once it is not."""
 
+import pytest
+from msgspec.structs import replace
+
 from agent.health.monitor import describe_failure
 from agent.images.images import ImageConfig, ImageHealthcheck, LocalImage
 from agent.runtime.runtime import ContainerState, ExecResult
@@ -18,7 +21,7 @@ from covey import limits
 from covey.model.objects import Revision, Task
 from covey.model.reasons import pending_check
 from covey.model.specs import HealthCheck
-from covey.model.states import HealthState, TaskState
+from covey.model.states import HealthState, TaskState, UnhealthyAction
 from covey.wording.tasks import error_text
 from tests.support.agents.task_host import TaskHost, full, revision, task
 
@@ -403,3 +406,34 @@ def test_the_reason_is_cleared_once_a_task_is_healthy() -> None:
         host.tick(10_000)
         host.answer("t1", code)
     assert len(host.reports) == before
+
+
+KEEPS = replace(
+    DRAINS, spec=replace(DRAINS.spec, task=replace(DRAINS.spec.task, unhealthy_action=UnhealthyAction.KEEP))
+)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize(("begin", "state"), [(started, S.STARTING), (healthy, S.RUNNING)])
+def test_a_task_that_is_kept_recovers_again_and_again(begin, state: TaskState, restarts: bool) -> None:
+    host = begin("t1", of=KEEPS)
+    for expected in (state, S.RUNNING):
+        sicken(host, "t1")
+        if restarts:
+            host = host.restart()
+        sicken(host, "t1")
+        host.run()
+        assert reported(host, "t1")[-1] == (expected, H.UNHEALTHY, "unhealthy: exit code 1: no answer")
+        assert host.reports[-1].status.kept_unhealthy
+        host.tick(10_000)
+        host.answer("t1")
+        assert reported(host, "t1")[-1] == (S.RUNNING, H.HEALTHY, "")
+        assert not host.reports[-1].status.kept_unhealthy
+
+
+def test_a_kept_task_is_given_up_if_its_monitor_ends() -> None:
+    host = healthy("t1", of=KEEPS)
+    sicken(host, "t1")
+    host.step(MonitorEnded("t1"))
+    status = host.reports[-1].status
+    assert (status.health, status.kept_unhealthy) == (H.UNHEALTHY, False)

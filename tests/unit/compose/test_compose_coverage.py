@@ -58,6 +58,7 @@ services:
     x-data-wait: forever
     x-drain-time: 40s
     x-linger: 30s
+    x-unhealthy-action: keep
     x-autoscale: {min: 2, max: 9, cpu: 1, memory: 1g, connections: 5, window: 1m, warmup: 1s}
     dns: [10.0.0.53]
     dns_search: [example.com]

@@ -10,6 +10,7 @@ from covey import limits
 from covey.errors import Conflict
 from covey.model.objects import Revision, Service, Task
 from covey.model.specs import (
+    Canary,
     ContainerSpec,
     EndpointSpec,
     Placement,
@@ -482,3 +483,50 @@ def test_one_before_it_that_does_not_stop_in_time() -> None:
     cluster.run(6)
     wanted = f"(not running within 5 s: the task before it, {old.id}, has not stopped)"
     assert wanted in message_of(cluster, service_id)
+
+
+def keep_unhealthy(cluster: PlannerCluster, task: Task, state: TaskState = TaskState.RUNNING) -> None:
+    status = replace(
+        task.status,
+        state=state,
+        health=HealthState.UNHEALTHY,
+        kept_unhealthy=True,
+        err="unhealthy: no answer",
+    )
+    cluster.write(lambda draft: draft.put(replace(task, status=status)))
+
+
+@pytest.mark.parametrize("canary", [None, Canary(count=1)])
+@pytest.mark.parametrize("order", UpdateOrder)
+@pytest.mark.parametrize("state", [TaskState.STARTING, TaskState.RUNNING])
+def test_a_task_that_is_kept_unhealthy_fails_the_update(
+    state: TaskState, order: UpdateOrder, canary: Canary | None
+) -> None:
+    cluster, service_id = started(3, order=order, failure_action=FailureAction.ROLLBACK)
+    cluster.update(service_id, lambda spec: replace(spec, canary=canary))
+    new_image(cluster, service_id)
+    hold(cluster, "web:2", TaskState.STARTING, lambda slot: True)
+    cluster.run(2)
+    keep_unhealthy(
+        cluster, next(t for t in cluster.live(service_id) if image_of(cluster, t) == "web:2"), state
+    )
+    cluster.run(20)
+    assert state_of(cluster, service_id) is UpdateState.ROLLBACK_COMPLETED
+    assert [image_of(cluster, t) for t in cluster.live(service_id)] == ["web:1"] * 3
+
+
+def test_an_update_replaces_the_unhealthy_task_before_those_that_serve() -> None:
+    cluster, service_id = started(3)
+    keep_unhealthy(cluster, next(t for t in cluster.live(service_id) if t.slot == 3))
+    new_image(cluster, service_id)
+    hold(cluster, "web:2", TaskState.STARTING, lambda slot: True)
+    cluster.run(2)
+    assert [t.slot for t in cluster.live(service_id) if image_of(cluster, t) == "web:2"] == [3]
+
+
+def test_scaling_down_removes_the_unhealthy_task() -> None:
+    cluster, service_id = started(3)
+    keep_unhealthy(cluster, next(t for t in cluster.live(service_id) if t.slot == 2))
+    cluster.scale(service_id, 2)
+    cluster.run(2)
+    assert sorted(t.slot for t in cluster.live(service_id)) == [1, 3]
