@@ -302,6 +302,7 @@ proxy_connections_max = 50_000  # of clients, to the proxy of one node; further 
 proxy_headers_timeout_s = 10  # for a client to send the headers of a request to a route
 proxy_headers_bytes = 31_744  # of all headers of a request to a route, or of an answer
 proxy_headers_max = 1_000  # how many headers these may be; by HTTP/2, each cookie counts as one
+proxy_streams_max = 1_000  # open requests on one HTTP/2 connection to the proxy; further ones wait
 proxy_unreachable_s = 15  # until the proxy gives up a quiet request at a node that it does not reach
 proxy_log_bytes = 524_288  # of the last requests, and of the last errors, that each proxy keeps in memory
 proxy_log_lines_per_s = 2_000  # that `covey route logs` gets from one node; more are only counted

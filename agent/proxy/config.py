@@ -49,6 +49,7 @@ _GLOBAL = f"""\
     hard-stop-after {limits.proxy_stop_s}s
     tune.bufsize {BUFFER_BYTES}
     tune.http.maxhdr {limits.proxy_headers_max}
+    tune.h2.max-concurrent-streams {limits.proxy_streams_max}
     tune.h2.initial-window-size {WINDOW_BYTES}
     # Its own HTTP client is not used, and would load all CA certificates of the host.
     httpclient.ssl.verify none

@@ -6,11 +6,13 @@ the protection outlives the cluster. Nor is the protected snapshot itself tagged
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from datetime import datetime, tzinfo
+from itertools import takewhile
 
 from msgspec.structs import replace
 
 from covey import limits
 from covey.model.backups import Backup, Protection
+from covey.model.objects import BackupFinding
 from covey.model.specs import Retention
 
 RESTORE, SHRINKING, DUMP_SHRINKING = "restore", "shrinking", "shrinking-of-its-dump"
@@ -18,6 +20,9 @@ RESTORE, SHRINKING, DUMP_SHRINKING = "restore", "shrinking", "shrinking-of-its-d
 
 _Period = Callable[[datetime], Hashable]
 _SECOND_NS = 10**9
+# Tags are an argument of restic, so their length is limited. Older protections stay in the tags of the protected
+# backups, which outlast them.
+_REPEATED_MAX = 200
 
 
 def in_order(backups: Iterable[Backup]) -> list[Backup]:
@@ -29,10 +34,13 @@ def _order(backup: Backup) -> int:
     return backup.order or backup.at_ns  # release 0.4.0 noted only the time
 
 
-def protections(backups: Iterable[Backup], now_ns: int) -> dict[str, Protection]:
-    """Return the protections that are in force now, by the id of the protected backup."""
+def protections(
+    backups: Iterable[Backup], now_ns: int, known: Iterable[Protection] = ()
+) -> dict[str, Protection]:
+    """Return the protections in force, by the id of the protected backup. `known` adds to those in the tags."""
     present = {each.id: each for each in backups}
-    stated = (each for backup in present.values() for each in backup.protects)
+    stated = [*known, *(each for backup in present.values() for each in backup.protects)]
+    stated.sort(key=lambda each: each.until_ns)  # the longest one of a backup wins
     return {each.id: each for each in stated if each.id in present and each.until_ns > now_ns}
 
 
@@ -43,6 +51,7 @@ def next_backup(
     guards_size: bool,
     was_replaced: bool = False,
     dump_has_shrunk: bool = False,
+    shrinking: BackupFinding | None = None,
 ) -> Backup:
     """Return the new backup `made` with its `order` and `protects` filled in, given the `earlier` ones of its series.
 
@@ -50,28 +59,34 @@ def next_backup(
     removed before the protection ends. It also protects the previous backup in these cases:
 
     - The data was restored since. `was_replaced` says so even though the generation of `made` does not show it yet.
-    - The data has shrunk, and `guards_size` is set. Only one backup of a series at a time is protected for this cause.
+    - The data has shrunk, and `guards_size` is set.
     - `dump_has_shrunk`: this is a volume whose files are saved beside a dump, and that dump has shrunk since the
       volume's previous backup. The protected dump needs the files of its time.
+
+    `shrinking` is the last one that the store knows. It keeps its protection if a user removes the smaller backup.
     """
     if not earlier:
         return replace(made, order=made.at_ns)
-    last, active = in_order(earlier)[-1], protections(earlier, made.at_ns)
-    until_ns = made.at_ns + limits.backup_protected_s * _SECOND_NS
-    if was_replaced or made.generation != last.generation:
-        active[last.id] = Protection(last.id, until_ns, RESTORE)
-    elif guards_size and _has_shrunk(made, last) and all(e.cause != SHRINKING for e in active.values()):
+    period_ns = limits.backup_protected_s * _SECOND_NS
+    known = [Protection(shrinking.backup_id, shrinking.at_ns + period_ns, SHRINKING)] if shrinking else []
+    last, active = in_order(earlier)[-1], protections(earlier, made.at_ns, known)
+    until_ns = made.at_ns + period_ns
+    if guards_size and _has_shrunk(made, last):
         active[last.id] = Protection(last.id, until_ns, SHRINKING)
+    elif was_replaced or made.generation != last.generation:
+        active[last.id] = Protection(last.id, until_ns, RESTORE)
     elif dump_has_shrunk:
         active[last.id] = Protection(last.id, until_ns, DUMP_SHRINKING)
-    return replace(made, order=max(made.at_ns, _order(last) + 1), protects=tuple(active.values()))
+    return replace(
+        made, order=max(made.at_ns, _order(last) + 1), protects=tuple(active.values())[-_REPEATED_MAX:]
+    )
 
 
 def shrunk_from(made: Backup, earlier: Sequence[Backup]) -> Backup | None:
-    """Return the backup that `next_backup` has newly protected because `made` is much smaller, or None."""
+    """Return the backup that `next_backup` has protected because `made` is much smaller, or None."""
     last = [each for each in in_order(earlier)[-1:] if _has_shrunk(made, each)]
     protected = {each.id for each in made.protects if each.cause == SHRINKING}
-    return next((each for each in last if each.id in protected - set(protections(earlier, made.at_ns))), None)
+    return next((each for each in last if each.id in protected), None)
 
 
 def _has_shrunk(made: Backup, last: Backup) -> bool:
@@ -83,13 +98,17 @@ def expired(backups: Iterable[Backup], keep: Retention, zone: tzinfo, newest_id:
 
     The rules apply separately to scheduled backups and to those made by hand. The backup `newest_id` has just been
     made. It always stays, and its time is used as the current time.
+
+    If the data ends with its task (`Backup.task_id`), the backups of earlier tasks stay, like those of an ended series.
     """
     if keep == Retention():
         return []
     ordered = in_order(backups)[::-1]
     now_ns = next(each.at_ns for each in ordered if each.id == newest_id)
-    by_hand = [each for each in ordered if each.by_hand]
     kept = {newest_id, *protections(ordered, now_ns)}
+    task_id = ordered[0].task_id
+    ordered = list(takewhile(lambda each: each.task_id == task_id, ordered))
+    by_hand = [each for each in ordered if each.by_hand]
     kept.update(_kept_by_rules([each for each in ordered if not each.by_hand], keep, zone))
     kept.update(_kept_by_rules(by_hand, keep, zone))
     # A rule for periods, such as keep-daily, keeps only the last backup of each period. A backup made by hand just

@@ -5,12 +5,14 @@ to. So a tag is never trusted to be well-formed, and never contains a command to
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from itertools import islice
 from urllib.parse import quote, unquote
 
 from covey.model.backups import Backup, Protection
 
 WHOLE = "whole"
+_WARNINGS_MAX, _WARNING_CHARS_MAX = 20, 400
 _NUMBER = re.compile(r"[0-9]{1,19}")
 _PROTECTION = re.compile(r"([0-9a-f]+):([0-9]{1,10}):([a-z-]+)")
 
@@ -24,6 +26,8 @@ def tags_of(backup: Backup) -> list[str]:
         ("generation", backup.generation),
         ("database", backup.database),
         ("path", backup.path),
+        ("task", backup.task_id),
+        *(("warning", each) for each in backup.warnings),
         *(("covers", each) for each in backup.covers),
         *(("beside", each) for each in backup.beside),
         *(("protects", f"{each.id}:{each.until_ns // 10**9}:{each.cause}") for each in backup.protects),
@@ -53,7 +57,15 @@ def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> 
         beside=tuple(value for key, value in pairs if key == "beside"),
         repository=repository,
         covers=tuple(value for key, value in pairs if key == "covers"),
+        warnings=bounded_warnings(value for key, value in pairs if key == "warning"),
+        task_id=facts.get("task", ""),
     )
+
+
+def bounded_warnings(warnings: Iterable[str]) -> tuple[str, ...]:
+    """Cut warnings down to what fits into tags, and make each a single line that is safe to print."""
+    kept = (each[:_WARNING_CHARS_MAX] for each in islice(warnings, _WARNINGS_MAX))
+    return tuple("".join(char if char.isprintable() else " " for char in each) for each in kept)
 
 
 def _number(text: str) -> int:

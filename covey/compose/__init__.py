@@ -15,7 +15,7 @@ files) → `read_service` and its neighbours (`stack`, the typed form) → `merg
 `docker stack deploy` would create them), or `write` (a stack file again).
 
 `manager_checks` runs the managers' validation early, and finds the key for what it refuses.
-`stray_limits` warns of allow lists and logins in places where they have no effect.
+`stray_limits` warns of allow lists, logins and backups in places where they have no effect.
 For `covey compose`, `project` finds the files, and `load_project` reads them by Compose's rules where these differ;
 `links` and `literal_variables` are only for projects.
 

@@ -20,6 +20,7 @@ from covey.parse.labelled_options import ALLOW_FROM, ROUTE_LOGIN, option_like
 from .problems import Path, Place, Problems
 from .scalars import as_text
 from .stack import Bytes, FileMode, Nanoseconds
+from .stray_limits import CHECKED_EVERYWHERE
 from .tree import YamlNode
 from .variable_sources import VariableSources
 
@@ -124,7 +125,7 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
             remedy = f"did you mean {close[0]}?" if close else "check its name and its indentation"
             item.problems.error(place, entry.path, f"there is no such key; {remedy}")
         elif item.path[:1] == ("services",) and (option := option_like(key.removeprefix("x-"))):
-            if option in (ALLOW_FROM, ROUTE_LOGIN):
+            if option in CHECKED_EVERYWHERE:
                 continue  # `stray_limits` looks for these everywhere
             item.problems.warn(
                 place, entry.path, f"this has no effect; {_own_key_remedy(key, option.key, known)}"

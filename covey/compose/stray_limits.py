@@ -1,4 +1,4 @@
-"""Warns of keys that look like an allow list or a login, and have no effect. Nothing else shows that a service is open.
+"""Warns of keys that look like an allow list, a login or a backup, and have no effect. Nothing else would show that.
 
 Readers skip extensions, and take any key for a label. So this goes through the whole tree of a file before they do.
 """
@@ -7,12 +7,13 @@ import re
 from collections.abc import Container, Iterator
 from typing import NamedTuple
 
-from covey.parse.labelled_options import ALLOW_FROM, ROUTE_LOGIN, LabelledOption, option_like
+from covey.parse.labelled_options import ALLOW_FROM, BACKUP_OPTIONS, ROUTE_LOGIN, LabelledOption, option_like
 
 from .problems import Path, Place, Problems
 from .tree import YamlNode
 
 _PREFIX = re.compile(r"x-|covey[.-]", re.IGNORECASE)
+CHECKED_EVERYWHERE = (ALLOW_FROM, ROUTE_LOGIN, *BACKUP_OPTIONS)
 _BY_NAME = {each.name: each for each in (ALLOW_FROM, ROUTE_LOGIN)}
 _LISTS_OF_PAIRS = ("labels", "environment", "annotations")
 _SERVICE_LABELS = (("labels",), ("deploy", "labels"))
@@ -72,7 +73,7 @@ def _meant(path: Path) -> LabelledOption | None:
         is_free = any(each == "labels" or each.startswith("x-") for each in path)
         return _BY_NAME.get(key.replace("_", "-")) if is_free else None
     option = option_like(key[prefix.end() :])
-    if option is None or option.name not in _BY_NAME or (in_service == () and key == option.key):
+    if option is None or option not in CHECKED_EVERYWHERE or (in_service == () and key == option.key):
         return None
     is_checked_later = in_service in _SERVICE_LABELS and key.lower().startswith(("covey", "x-covey"))
     return None if is_checked_later else option

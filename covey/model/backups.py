@@ -29,6 +29,11 @@ VOLUME_FILE, DUMP_FILE, STATE_FILE, IMAGES_FILE = "volume.tar", "dump", "state",
 STATE, IMAGES = BackupSource(place="state"), BackupSource(place="images")
 """The sources of the cluster's own series."""
 
+ONLY_SERVICES = (
+    "single containers are not backed up; run it as a service, with `covey service create --backup`, or with x-backup "
+    "and `covey compose up`"
+)
+
 _VOLUME_CHARS = 64  # of a volume's name that go into the name of a series, which is also a directory name
 _PLAIN_WORDS = re.compile(r"[\w./-]+( +[\w@%+=:,./-]+)*")
 
@@ -60,6 +65,8 @@ class Backup(Struct, frozen=True):
     - `database`: the value of `--backup-database`; empty if `--backup-command` made the dump.
     - `beside`: the series of the volumes that were saved as files, together with the dump.
     - `covers`: the value of `dump-covers`.
+    - `warnings`: what the dump leaves out.
+    - `task_id`: the task that was dumped, if its data ends with it, as in an anonymous volume.
 
     Only for a volume:
 
@@ -80,6 +87,8 @@ class Backup(Struct, frozen=True):
     beside: tuple[str, ...] = ()
     repository: int = 0
     covers: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    task_id: str = ""
 
 
 class SeriesEntry(Struct, frozen=True):

@@ -1040,6 +1040,8 @@ class BackupSeries(Part, frozen=True):
     shrinking: Annotated[BackupFinding | None, Option(since=5)] = None
     restore_error: Annotated[str, Option(since=5)] = ""
     """Damage that a restore has met in its present repository, which it has yet to leave."""
+    warnings: Annotated[BackupFinding | None, Option(since=6)] = None
+    """The warnings of the last good backup, one a line, and since when they have been the same."""
 
 
 class SentProblem(Part, frozen=True):

@@ -54,6 +54,7 @@ class ProblemKind(StrEnum):
     BACKUP_DAMAGED = "backup-damaged"
     BACKUP_OVERDUE = "backup-overdue"
     BACKUP_SHRUNK = "backup-shrunk"
+    BACKUP_INCOMPLETE = "backup-incomplete"
     BACKUP_UNCHECKED = "backup-unchecked"
     BACKUP_RETENTION = "backup-retention"
     ROOT_EXPIRING = "root-expiring"

@@ -152,6 +152,7 @@ BACKUP_COMMAND: Final = LabelledOption(
 BACKUP_DATABASE: Final = LabelledOption(
     "backup-database", database_setting, lambda spec, text: replace(spec, backup_database=text or "")
 )
+BACKUP_OPTIONS: Final = (BACKUP, BACKUP_COMMAND, BACKUP_DATABASE)
 LABELLED_OPTIONS: Final = (
     DATA_WAIT,
     DRAIN_TIME,
@@ -165,9 +166,7 @@ LABELLED_OPTIONS: Final = (
     UNHEALTHY_ACTION,
     ALLOW_FROM,
     ROUTE_LOGIN,
-    BACKUP,
-    BACKUP_COMMAND,
-    BACKUP_DATABASE,
+    *BACKUP_OPTIONS,
 )
 
 

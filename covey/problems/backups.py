@@ -69,7 +69,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 
 
 def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the series that are damaged, have shrunk, or cannot be checked."""
+    """Find the series that are damaged, have shrunk, leave something out, or cannot be checked."""
     since_ns = facts.now_ns - limits.problem_event_shown_s * 10**9
     for series in facts.view.all(BackupSeries):
         what, name = source_text(series.source), series.id
@@ -97,6 +97,7 @@ def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 remedy="if data was lost, restore that one; if this is usual, add shrink-guard=off to --backup",
                 began_at_ns=found.at_ns,
             )
+        yield from _omissions(series, since_ns)
         unchecked_ns = (series.checked_ns or series.meta.created_at_ns) + limits.backup_unchecked_s * 10**9
         if series.check_error and unchecked_ns <= facts.now_ns and not facts.cluster.is_paused:
             yield problem(
@@ -106,6 +107,21 @@ def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 cause=series.check_error,
                 began_at_ns=unchecked_ns,
             )
+
+
+def _omissions(series: BackupSeries, since_ns: int) -> Iterator[ClusterProblem]:
+    if (found := series.warnings) and found.at_ns > since_ns:
+        yield ClusterProblem(
+            f"{ProblemKind.BACKUP_INCOMPLETE}:{series.id}",
+            ProblemKind.BACKUP_INCOMPLETE,
+            ProblemSeverity.WARNING,
+            f"The backup of {source_text(series.source)} has warnings",
+            "a restore may not bring back everything",
+            f"to see the warnings: covey backup ls {series.source.service}",
+            found.text.replace("\n", ". "),
+            found.at_ns,
+            service=series.source.service,
+        )
 
 
 def without_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from covey.v1 import objects_pb2 as covey_dot_v1_dot_objects__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x63ovey/v1/backups.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\"?\n\x0e\x42\x61\x63kupProgress\x12\x0e\n\x06result\x18\x01 \x01(\t\x12\x0c\n\x04note\x18\x02 \x01(\t\x12\x0f\n\x07warning\x18\x03 \x01(\t\"\x19\n\x17ListBackupSeriesRequest\"B\n\x18ListBackupSeriesResponse\x12&\n\x06series\x18\x01 \x03(\x0b\x32\x16.covey.v1.BackupSeries\"-\n\x1bSetBackupDestinationRequest\x12\x0e\n\x06secret\x18\x01 \x01(\t\"/\n\x1b\x43hangeBackupPasswordRequest\x12\x10\n\x08password\x18\x01 \x01(\t\"#\n\x12ListBackupsRequest\x12\r\n\x05names\x18\x01 \x03(\t\"<\n\x13ListBackupsResponse\x12%\n\x06series\x18\x01 \x01(\x0b\x32\x15.covey.v1.SeriesEntry\"\xa6\x01\n\x0bSeriesEntry\x12\x0c\n\x04name\x18\x01 \x01(\t\x12&\n\x06source\x18\x02 \x01(\x0b\x32\x16.covey.v1.BackupSource\x12\x0c\n\x04node\x18\x03 \x01(\t\x12!\n\x07\x62\x61\x63kups\x18\x04 \x03(\x0b\x32\x10.covey.v1.Backup\x12\x1c\n\x14\x64\x61maged_repositories\x18\x05 \x01(\x03\x12\x12\n\nunreadable\x18\x06 \x01(\t\"\xf8\x01\n\x06\x42\x61\x63kup\x12\n\n\x02id\x18\x01 \x01(\t\x12\r\n\x05\x61t_ns\x18\x02 \x01(\x03\x12\x12\n\nsize_bytes\x18\x03 \x01(\x03\x12\x0f\n\x07\x62y_hand\x18\x04 \x01(\x08\x12\r\n\x05order\x18\x05 \x01(\x03\x12\x12\n\ngeneration\x18\x06 \x01(\t\x12&\n\x08protects\x18\x07 \x03(\x0b\x32\x14.covey.v1.Protection\x12\x10\n\x08\x64\x61tabase\x18\x08 \x01(\t\x12\x0c\n\x04path\x18\t \x01(\t\x12\x0f\n\x07partial\x18\n \x01(\x08\x12\x0e\n\x06\x62\x65side\x18\x0b \x03(\t\x12\x12\n\nrepository\x18\x0c \x01(\x03\x12\x0e\n\x06\x63overs\x18\r \x03(\t\"9\n\nProtection\x12\n\n\x02id\x18\x01 \x01(\t\x12\x10\n\x08until_ns\x18\x02 \x01(\x03\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"5\n\x11RunBackupsRequest\x12\x0f\n\x07service\x18\x01 \x01(\t\x12\x0f\n\x07\x63luster\x18\x02 \x01(\x08\"<\n\x12RunBackupsResponse\x12&\n\x06series\x18\x01 \x03(\x0b\x32\x16.covey.v1.BackupSeries\"s\n\x15RestoreBackupsRequest\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\r\n\x05\x66orce\x18\x03 \x01(\x08\x12\x0f\n\x07\x63ommand\x18\x04 \x01(\t\x12\x0c\n\x04into\x18\x05 \x01(\t\x12\x0f\n\x07no_keep\x18\x06 \x01(\x08\"%\n\x14RemoveBackupsRequest\x12\r\n\x05names\x18\x01 \x03(\t\"\xbd\x01\n\nRepository\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\x12\x10\n\x08password\x18\x02 \x01(\t\x12*\n\x03\x65nv\x18\x03 \x03(\x0b\x32\x1d.covey.v1.Repository.EnvEntry\x12\x0e\n\x06\x63\x61_pem\x18\x04 \x01(\t\x12\x0f\n\x07ssh_key\x18\x05 \x01(\t\x12\x13\n\x0bknown_hosts\x18\x06 \x01(\t\x1a*\n\x08\x45nvEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x89\x01\n\nSaveBackup\x12(\n\nrepository\x18\x01 \x01(\x0b\x32\x14.covey.v1.Repository\x12\x0e\n\x06volume\x18\x02 \x01(\t\x12\x0f\n\x07\x63ommand\x18\x03 \x01(\t\x12\r\n\x05\x61t_ns\x18\x04 \x01(\x03\x12\x10\n\x08\x64\x61tabase\x18\x05 \x01(\t\x12\x0f\n\x07without\x18\x06 \x03(\t\"6\n\x0bSavedBackup\x12\x13\n\x0bsnapshot_id\x18\x01 \x01(\t\x12\x12\n\nsize_bytes\x18\x02 \x01(\x03\"\xb6\x01\n\nLoadBackup\x12(\n\nrepository\x18\x01 \x01(\x0b\x32\x14.covey.v1.Repository\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\t\x12\x0e\n\x06volume\x18\x03 \x01(\t\x12\x11\n\toverwrite\x18\x04 \x01(\x08\x12\x0f\n\x07\x63ommand\x18\x05 \x01(\t\x12\x12\n\nonly_empty\x18\x06 \x01(\x08\x12\x10\n\x08\x64\x61tabase\x18\x07 \x01(\t\x12\x0f\n\x07no_keep\x18\x08 \x01(\x08\x32\xcf\x04\n\x07\x42\x61\x63kups\x12[\n\x10ListBackupSeries\x12!.covey.v1.ListBackupSeriesRequest\x1a\".covey.v1.ListBackupSeriesResponse0\x01\x12Y\n\x14SetBackupDestination\x12%.covey.v1.SetBackupDestinationRequest\x1a\x18.covey.v1.BackupProgress0\x01\x12Y\n\x14\x43hangeBackupPassword\x12%.covey.v1.ChangeBackupPasswordRequest\x1a\x18.covey.v1.BackupProgress0\x01\x12L\n\x0bListBackups\x12\x1c.covey.v1.ListBackupsRequest\x1a\x1d.covey.v1.ListBackupsResponse0\x01\x12G\n\nRunBackups\x12\x1b.covey.v1.RunBackupsRequest\x1a\x1c.covey.v1.RunBackupsResponse\x12M\n\x0eRestoreBackups\x12\x1f.covey.v1.RestoreBackupsRequest\x1a\x18.covey.v1.BackupProgress0\x01\x12K\n\rRemoveBackups\x12\x1e.covey.v1.RemoveBackupsRequest\x1a\x18.covey.v1.BackupProgress0\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x63ovey/v1/backups.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\"?\n\x0e\x42\x61\x63kupProgress\x12\x0e\n\x06result\x18\x01 \x01(\t\x12\x0c\n\x04note\x18\x02 \x01(\t\x12\x0f\n\x07warning\x18\x03 \x01(\t\"\x19\n\x17ListBackupSeriesRequest\"B\n\x18ListBackupSeriesResponse\x12&\n\x06series\x18\x01 \x03(\x0b\x32\x16.covey.v1.BackupSeries\"-\n\x1bSetBackupDestinationRequest\x12\x0e\n\x06secret\x18\x01 \x01(\t\"/\n\x1b\x43hangeBackupPasswordRequest\x12\x10\n\x08password\x18\x01 \x01(\t\"#\n\x12ListBackupsRequest\x12\r\n\x05names\x18\x01 \x03(\t\"<\n\x13ListBackupsResponse\x12%\n\x06series\x18\x01 \x01(\x0b\x32\x15.covey.v1.SeriesEntry\"\xa6\x01\n\x0bSeriesEntry\x12\x0c\n\x04name\x18\x01 \x01(\t\x12&\n\x06source\x18\x02 \x01(\x0b\x32\x16.covey.v1.BackupSource\x12\x0c\n\x04node\x18\x03 \x01(\t\x12!\n\x07\x62\x61\x63kups\x18\x04 \x03(\x0b\x32\x10.covey.v1.Backup\x12\x1c\n\x14\x64\x61maged_repositories\x18\x05 \x01(\x03\x12\x12\n\nunreadable\x18\x06 \x01(\t\"\x9b\x02\n\x06\x42\x61\x63kup\x12\n\n\x02id\x18\x01 \x01(\t\x12\r\n\x05\x61t_ns\x18\x02 \x01(\x03\x12\x12\n\nsize_bytes\x18\x03 \x01(\x03\x12\x0f\n\x07\x62y_hand\x18\x04 \x01(\x08\x12\r\n\x05order\x18\x05 \x01(\x03\x12\x12\n\ngeneration\x18\x06 \x01(\t\x12&\n\x08protects\x18\x07 \x03(\x0b\x32\x14.covey.v1.Protection\x12\x10\n\x08\x64\x61tabase\x18\x08 \x01(\t\x12\x0c\n\x04path\x18\t \x01(\t\x12\x0f\n\x07partial\x18\n \x01(\x08\x12\x0e\n\x06\x62\x65side\x18\x0b \x03(\t\x12\x12\n\nrepository\x18\x0c \x01(\x03\x12\x0e\n\x06\x63overs\x18\r \x03(\t\x12\x10\n\x08warnings\x18\x0e \x03(\t\x12\x0f\n\x07task_id\x18\x0f \x01(\t\"9\n\nProtection\x12\n\n\x02id\x18\x01 \x01(\t\x12\x10\n\x08until_ns\x18\x02 \x01(\x03\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"5\n\x11RunBackupsRequest\x12\x0f\n\x07service\x18\x01 \x01(\t\x12\x0f\n\x07\x63luster\x18\x02 \x01(\x08\"<\n\x12RunBackupsResponse\x12&\n\x06series\x18\x01 \x03(\x0b\x32\x16.covey.v1.BackupSeries\"s\n\x15RestoreBackupsRequest\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\r\n\x05\x66orce\x18\x03 \x01(\x08\x12\x0f\n\x07\x63ommand\x18\x04 \x01(\t\x12\x0c\n\x04into\x18\x05 \x01(\t\x12\x0f\n\x07no_keep\x18\x06 \x01(\x08\"%\n\x14RemoveBackupsRequest\x12\r\n\x05names\x18\x01 \x03(\t\"\xbd\x01\n\nRepository\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\x12\x10\n\x08password\x18\x02 \x01(\t\x12*\n\x03\x65nv\x18\x03 \x03(\x0b\x32\x1d.covey.v1.Repository.EnvEntry\x12\x0e\n\x06\x63\x61_pem\x18\x04 \x01(\t\x12\x0f\n\x07ssh_key\x18\x05 \x01(\t\x12\x13\n\x0bknown_hosts\x18\x06 \x01(\t\x1a*\n\x08\x45nvEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x89\x01\n\nSaveBackup\x12(\n\nrepository\x18\x01 \x01(\x0b\x32\x14.covey.v1.Repository\x12\x0e\n\x06volume\x18\x02 \x01(\t\x12\x0f\n\x07\x63ommand\x18\x03 \x01(\t\x12\r\n\x05\x61t_ns\x18\x04 \x01(\x03\x12\x10\n\x08\x64\x61tabase\x18\x05 \x01(\t\x12\x0f\n\x07without\x18\x06 \x03(\t\"a\n\x0bSavedBackup\x12\x13\n\x0bsnapshot_id\x18\x01 \x01(\t\x12\x12\n\nsize_bytes\x18\x02 \x01(\x03\x12\x10\n\x08warnings\x18\x03 \x03(\t\x12\x17\n\x0f\x65phemeral_paths\x18\x04 \x03(\t\"\xce\x01\n\nLoadBackup\x12(\n\nrepository\x18\x01 \x01(\x0b\x32\x14.covey.v1.Repository\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\t\x12\x0e\n\x06volume\x18\x03 \x01(\t\x12\x11\n\toverwrite\x18\x04 \x01(\x08\x12\x0f\n\x07\x63ommand\x18\x05 \x01(\t\x12\x12\n\nonly_empty\x18\x06 \x01(\x08\x12\x10\n\x08\x64\x61tabase\x18\x07 \x01(\t\x12\x0f\n\x07no_keep\x18\x08 \x01(\x08\x12\x16\n\x0erestored_paths\x18\x0f \x03(\t2\xcf\x04\n\x07\x42\x61\x63kups\x12[\n\x10ListBackupSeries\x12!.covey.v1.ListBackupSeriesRequest\x1a\".covey.v1.ListBackupSeriesResponse0\x01\x12Y\n\x14SetBackupDestination\x12%.covey.v1.SetBackupDestinationRequest\x1a\x18.covey.v1.BackupProgress0\x01\x12Y\n\x14\x43hangeBackupPassword\x12%.covey.v1.ChangeBackupPasswordRequest\x1a\x18.covey.v1.BackupProgress0\x01\x12L\n\x0bListBackups\x12\x1c.covey.v1.ListBackupsRequest\x1a\x1d.covey.v1.ListBackupsResponse0\x01\x12G\n\nRunBackups\x12\x1b.covey.v1.RunBackupsRequest\x1a\x1c.covey.v1.RunBackupsResponse\x12M\n\x0eRestoreBackups\x12\x1f.covey.v1.RestoreBackupsRequest\x1a\x18.covey.v1.BackupProgress0\x01\x12K\n\rRemoveBackups\x12\x1e.covey.v1.RemoveBackupsRequest\x1a\x18.covey.v1.BackupProgress0\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -51,27 +51,27 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SERIESENTRY']._serialized_start=416
   _globals['_SERIESENTRY']._serialized_end=582
   _globals['_BACKUP']._serialized_start=585
-  _globals['_BACKUP']._serialized_end=833
-  _globals['_PROTECTION']._serialized_start=835
-  _globals['_PROTECTION']._serialized_end=892
-  _globals['_RUNBACKUPSREQUEST']._serialized_start=894
-  _globals['_RUNBACKUPSREQUEST']._serialized_end=947
-  _globals['_RUNBACKUPSRESPONSE']._serialized_start=949
-  _globals['_RUNBACKUPSRESPONSE']._serialized_end=1009
-  _globals['_RESTOREBACKUPSREQUEST']._serialized_start=1011
-  _globals['_RESTOREBACKUPSREQUEST']._serialized_end=1126
-  _globals['_REMOVEBACKUPSREQUEST']._serialized_start=1128
-  _globals['_REMOVEBACKUPSREQUEST']._serialized_end=1165
-  _globals['_REPOSITORY']._serialized_start=1168
-  _globals['_REPOSITORY']._serialized_end=1357
-  _globals['_REPOSITORY_ENVENTRY']._serialized_start=1315
-  _globals['_REPOSITORY_ENVENTRY']._serialized_end=1357
-  _globals['_SAVEBACKUP']._serialized_start=1360
-  _globals['_SAVEBACKUP']._serialized_end=1497
-  _globals['_SAVEDBACKUP']._serialized_start=1499
-  _globals['_SAVEDBACKUP']._serialized_end=1553
-  _globals['_LOADBACKUP']._serialized_start=1556
-  _globals['_LOADBACKUP']._serialized_end=1738
-  _globals['_BACKUPS']._serialized_start=1741
-  _globals['_BACKUPS']._serialized_end=2332
+  _globals['_BACKUP']._serialized_end=868
+  _globals['_PROTECTION']._serialized_start=870
+  _globals['_PROTECTION']._serialized_end=927
+  _globals['_RUNBACKUPSREQUEST']._serialized_start=929
+  _globals['_RUNBACKUPSREQUEST']._serialized_end=982
+  _globals['_RUNBACKUPSRESPONSE']._serialized_start=984
+  _globals['_RUNBACKUPSRESPONSE']._serialized_end=1044
+  _globals['_RESTOREBACKUPSREQUEST']._serialized_start=1046
+  _globals['_RESTOREBACKUPSREQUEST']._serialized_end=1161
+  _globals['_REMOVEBACKUPSREQUEST']._serialized_start=1163
+  _globals['_REMOVEBACKUPSREQUEST']._serialized_end=1200
+  _globals['_REPOSITORY']._serialized_start=1203
+  _globals['_REPOSITORY']._serialized_end=1392
+  _globals['_REPOSITORY_ENVENTRY']._serialized_start=1350
+  _globals['_REPOSITORY_ENVENTRY']._serialized_end=1392
+  _globals['_SAVEBACKUP']._serialized_start=1395
+  _globals['_SAVEBACKUP']._serialized_end=1532
+  _globals['_SAVEDBACKUP']._serialized_start=1534
+  _globals['_SAVEDBACKUP']._serialized_end=1631
+  _globals['_LOADBACKUP']._serialized_start=1634
+  _globals['_LOADBACKUP']._serialized_end=1840
+  _globals['_BACKUPS']._serialized_start=1843
+  _globals['_BACKUPS']._serialized_end=2434
 # @@protoc_insertion_point(module_scope)

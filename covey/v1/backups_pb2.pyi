@@ -68,7 +68,7 @@ class SeriesEntry(_message.Message):
     def __init__(self, name: _Optional[str] = ..., source: _Optional[_Union[_objects_pb2.BackupSource, _Mapping]] = ..., node: _Optional[str] = ..., backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., damaged_repositories: _Optional[int] = ..., unreadable: _Optional[str] = ...) -> None: ...
 
 class Backup(_message.Message):
-    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers")
+    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     AT_NS_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -82,6 +82,8 @@ class Backup(_message.Message):
     BESIDE_FIELD_NUMBER: _ClassVar[int]
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     COVERS_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     at_ns: int
     size_bytes: int
@@ -95,7 +97,9 @@ class Backup(_message.Message):
     beside: _containers.RepeatedScalarFieldContainer[str]
     repository: int
     covers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    task_id: str
+    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ...) -> None: ...
 
 class Protection(_message.Message):
     __slots__ = ("id", "until_ns", "cause")
@@ -183,15 +187,19 @@ class SaveBackup(_message.Message):
     def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SavedBackup(_message.Message):
-    __slots__ = ("snapshot_id", "size_bytes")
+    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths")
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    EPHEMERAL_PATHS_FIELD_NUMBER: _ClassVar[int]
     snapshot_id: str
     size_bytes: int
-    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    ephemeral_paths: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
-    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep")
+    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
@@ -200,6 +208,7 @@ class LoadBackup(_message.Message):
     ONLY_EMPTY_FIELD_NUMBER: _ClassVar[int]
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     NO_KEEP_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_PATHS_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     snapshot_id: str
     volume: str
@@ -208,4 +217,5 @@ class LoadBackup(_message.Message):
     only_empty: bool
     database: str
     no_keep: bool
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ...) -> None: ...
+    restored_paths: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ...) -> None: ...

@@ -59,6 +59,7 @@ def _notes(series: SeriesEntry, backup: Backup, now_ns: int) -> str:
         f"last before a {kept.cause.replace('-', ' ')}, kept for {age((kept.until_ns - now_ns) / 1e9).lower()}"
         if kept
         else "",
+        "of an earlier task, kept" if backup.task_id != series.backups[-1].task_id else "",
         "may be damaged" if backup.repository < series.damaged_repositories else "",
         "made while a clock was ahead" if backup.at_ns > now_ns + _CLOCKS_DIFFER_NS else "",
     )

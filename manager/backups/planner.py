@@ -13,7 +13,15 @@ from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
 from covey.feature_level import BACKUP_CHECKS, BACKUPS, DATABASES
 from covey.ids import new_id
-from covey.model.backups import Backup, attempt_limit_ns, has_dump, series_name, slot_name, unloaded_text
+from covey.model.backups import (
+    ONLY_SERVICES,
+    Backup,
+    attempt_limit_ns,
+    has_dump,
+    series_name,
+    slot_name,
+    unloaded_text,
+)
 from covey.model.names import node_name
 from covey.model.objects import (
     BackupFinding,
@@ -361,6 +369,8 @@ def record_success(
     """Record a whole backup. Due times that have passed during the attempt are skipped, as those of jobs are."""
     if (series := _current_series(draft, attempt)) is not None:
         good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
+        if (text := "\n".join(made.warnings)) != (series.warnings or BackupFinding()).text:
+            good = replace(good, warnings=BackupFinding(made.at_ns, text) if text else None)
         draft.put(replace(good, owed_ns=0, failures=0, shrinking=shrinking or series.shrinking))
 
 
@@ -415,9 +425,11 @@ def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
 
 def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) -> list[BackupSeries]:
     """Ask for a new attempt of each series of a service, and return the series. The service may be stopped."""
+    spec, cluster = stable_revision(draft, service).spec, get_cluster(draft)
+    if spec.one_off is not None:
+        raise FailedPrecondition(f"cannot back up {service.name}: {ONLY_SERVICES}")
     destination_secret(draft)
     check_not_paused(draft, "making backups")
-    spec, cluster = stable_revision(draft, service).spec, get_cluster(draft)
     if spec.backup is None:
         raise FailedPrecondition(
             f"service {service.name} has no backups; add them: covey service update --backup '@daily keep-daily=7' "

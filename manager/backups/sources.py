@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from covey.backups.dumped_files import ALL_FILES, dumped_files, dumped_mounts, saved_mounts
@@ -9,7 +10,7 @@ from covey.derived.serving import is_healthy, serves
 from covey.derived.slot_key import slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.model.backups import IMAGES, STATE, has_dump, series_name
-from covey.model.names import place_name
+from covey.model.names import listed, place_name
 from covey.model.objects import (
     BackupSeries,
     BackupSource,
@@ -178,6 +179,25 @@ def lacks_its_dump(view: View, item: BackupItem) -> bool:
     """
     dump = dump_series(view, item)
     return bool(item.without) if dump is None else bool(dump.failures) or not dump.good_id
+
+
+def ephemeral_data_warnings(item: BackupItem, paths: Sequence[str]) -> list[str]:
+    """Warn if a dump's series follows named volumes, while its data is in `paths`, which end with the task.
+
+    Only the node sees that, because an image can declare an anonymous volume inside a named one.
+    """
+    spec = item.spec
+    if spec.backup is None or spec.backup.external_data or not item.copies:
+        return []
+    if spec.backup_command and (covers := spec.backup.dump_covers):
+        paths = [path for path in paths if any(map(PurePosixPath(path).is_relative_to, covers))]
+    if not paths:
+        return []
+    return [
+        f"{listed(paths)} is not in a named volume, so each new task starts without that data, and the dumps of "
+        "earlier tasks stay until `covey backup rm`; mount a named volume at exactly that path"
+        + (", or name the database's path with dump-covers=PATH" if spec.backup_command else "")
+    ]
 
 
 def _has_lineage(copy: VolumeLocation) -> bool:

@@ -95,6 +95,7 @@ class RecordMissing(Struct, frozen=True):
     """A name server lacks the record. After a removal: none has it, but the provider has reported an error."""
 
     detail: str
+    only_unreachable: bool = False  # some servers have the record, and the others do not answer
 
 
 class HintReceived(Struct, frozen=True):

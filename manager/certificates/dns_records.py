@@ -65,11 +65,13 @@ def after_record_step(
         if isinstance(call, AddRecord) and call.is_first and answer.wrote_nothing:
             put_record(draft, record, is_gone=True)
         return answer
+    has_timed_out = now_ns - record.added_at_ns > call.zone.timeout_ns
     if isinstance(call, AddRecord):
         put_record(draft, replace(record, added_at_ns=now_ns))
-    elif not isinstance(answer, RecordMissing):
+    elif not isinstance(answer, RecordMissing) or (has_timed_out and answer.only_unreachable):
+        # The CA needs only one server. But it may reach one that the leader does not, so that one gets all its time.
         put_record(draft, replace(record, was_seen=True, due_at_ns=now_ns + call.zone.delay_ns, detail=""))
-    elif now_ns - record.added_at_ns > call.zone.timeout_ns:
+    elif has_timed_out:
         return CallFailed(problems.DNS_NOT_SERVED, answer.detail)
     else:
         put_record(draft, replace(record, detail=problems.one_line(answer.detail)))

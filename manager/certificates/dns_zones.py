@@ -105,7 +105,7 @@ def _zone(header: str, keys: dict[str, str]) -> DnsZone:
         provider = keys.pop("provider", "").lower()
         servers = tuple(keys.pop("name_servers", "").replace(",", " ").split())
         # Many providers refuse a short TTL, and answer from many places under one address.
-        ttl_s = _seconds(keys, "ttl", 60 if provider == RFC_2136 else 600, 86_400)
+        ttl_s = _seconds(keys, "ttl", {RFC_2136: 60, "desec": 3_600}.get(provider, 600), 86_400)
         delay_s = _seconds(keys, "delay", 0 if provider == RFC_2136 else 30, DELAY_S_MAX)
         timeout_s = _seconds(keys, "timeout", TIMEOUT_S, TIMEOUT_S_MAX)
         _check_provider(provider, keys)

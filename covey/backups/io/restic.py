@@ -4,7 +4,7 @@ restic's errors are raised as `Unauthenticated` (wrong password), `NotFound` (no
 `Corrupt` (damage) or `Unavailable`. Version 0.14 has the same exit code for all of these, so they are told apart by the
 text on its standard error.
 
-That text is read after exit code 0 too. All versions exit with 0 when they could not list a snapshot, and some versions
+That text is read after exit code 0 too. Versions up to 0.19 exit with 0 when they could not list a snapshot, and some versions
 when they could not remove a snapshot.
 """
 
@@ -55,6 +55,7 @@ _SERVER_TROUBLE = re.compile(
     re.IGNORECASE,
 )
 _NOT_LISTED = re.compile(r"^(could not load snapshot|Ignoring ).*", re.MULTILINE)
+_NOT_LOADED = re.compile(r"snapshot[ /]([0-9a-f]{8}).*")
 _NOT_REMOVED = re.compile(r"^unable to remove .*", re.MULTILINE)
 _STDERR_BYTES_MAX = 1024 * 1024
 _PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
@@ -121,7 +122,7 @@ class Restic:
 
     async def snapshots(self) -> SnapshotList:
         """List all snapshots. It takes no lock, so it writes nothing and disturbs nobody."""
-        text, errors = await self._run("snapshots", "--json", "--no-lock")
+        text, errors = await self._readable_snapshots()
         damage = ""
         for line in (each[0] for each in _NOT_LISTED.finditer(errors)):
             if _DAMAGE.search(line):
@@ -132,6 +133,26 @@ class Restic:
                 raise self._unavailable(line)
         found = msgspec.json.decode(text, type=list[ResticSnapshot] | None) or ()
         return SnapshotList(sorted(found, key=lambda each: each.time), damage)
+
+    async def _readable_snapshots(self) -> _Printed:
+        """Run `snapshots`. If it fails at one snapshot, as versions after 0.19 may, ask for the others by their ids."""
+        ids, skipped = list[str](), ""
+        while True:
+            try:
+                text, errors = await self._run("snapshots", "--json", "--no-lock", *ids)
+                return _Printed(text, skipped + errors)
+            except (Corrupt, Unavailable) as error:
+                bad = _NOT_LOADED.search(str(error))
+                if (
+                    bad is None
+                    or bad[1] in skipped
+                    or not (isinstance(error, Corrupt) or _MISSING.search(bad[0]))
+                ):
+                    raise
+            skipped += f"could not load {bad[0].removesuffix(')')}\n"
+            ids = ids or (await self._run("list", "snapshots", "--no-lock")).output.decode().split()
+            if not (ids := [each for each in ids if not each.startswith(bad[1])]):
+                return _Printed(b"[]", skipped)
 
     async def check(self, read_bytes: int = 0) -> None:
         """Check the structure of the repository, and read `read_bytes` of its data. Raises `Corrupt`.

@@ -146,6 +146,9 @@ def list_(host: Host, names: tuple[str, ...], form: str, destination: Destinatio
     print_warnings(
         f"{each.name} may lack its newest backup: {each.unreadable}" for each in listed if each.unreadable
     )
+    print_warnings(
+        f"{each.name}: {text}" for each in listed for last in each.backups[-1:] for text in last.warnings
+    )
     if form == "json":
         echo(json_array(listed))
         return
@@ -229,6 +232,8 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
         yield f"{now.damage.text}; this backup is whole, but earlier ones may not restore"
     if now.shrinking is not None and now.shrinking != before.shrinking:
         yield f"it has shrunk {now.shrinking.text}, so {now.id}:{now.shrinking.backup_id} is kept for a while"
+    if now.warnings is not None:
+        yield from now.warnings.text.splitlines()
     if now.check_error:
         yield f"series {now.id} could not be checked: {now.check_error}"
 
@@ -290,5 +295,5 @@ def restore(
 @click.argument("names", nargs=-1, required=True, metavar="SERIES[:BACKUP]...")
 @click.pass_obj
 def remove(host: Host, names: tuple[str, ...]) -> None:
-    """Remove single backups, or all of a series, for good."""
+    """Remove single backups, or all of a series. This cannot be undone."""
     _follow(host, lambda client: client.remove(names))

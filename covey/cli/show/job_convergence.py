@@ -110,5 +110,6 @@ def _problem(
     why = f" ({failed[0].error})" if failed[0].error else ""
     return (
         f"{len(failed)} of {wanted} tasks failed, and the restart policy prevents a restart: "
-        f"{name}.{failed[0].name}{why}; `covey service update --force {name}` runs the job again"
+        f"{name}.{failed[0].name}{why}; a new image runs the job again, and an operator can repeat it with "
+        f"`covey service update --force {name}`"
     )

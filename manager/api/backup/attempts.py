@@ -19,6 +19,7 @@ from covey import limits
 from covey.backups.io.catalog import SeriesContents
 from covey.backups.io.restic import Restic
 from covey.backups.retention import expired, next_backup, shrunk_from
+from covey.backups.tags import bounded_warnings
 from covey.errors import (
     Conflict,
     Corrupt,
@@ -48,7 +49,7 @@ from manager.backups.planner import (
     record_end,
     record_success,
 )
-from manager.backups.sources import dump_series, lacks_its_dump, was_replaced
+from manager.backups.sources import dump_series, ephemeral_data_warnings, lacks_its_dump, was_replaced
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, name_of_node
 from manager.store.store import Store
@@ -213,13 +214,14 @@ class Attempts:
             await self._check(attempt.series, attempt.policy, series)
         dump = dump_series(self._store, attempt.item)
         planned = next_backup(
-            self._described(attempt, Backup(saved.snapshot_id, at_ns, saved.size_bytes)),
+            self._described(attempt, saved, at_ns),
             series.backups,
             guards_size=not attempt.policy.no_shrink_guard and series.source != IMAGES,
             was_replaced=was_replaced(self._store, attempt.item, attempt.generation),
             dump_has_shrunk=bool(
                 dump and dump.shrinking and dump.shrinking.at_ns > attempt.series.good_at_ns
             ),
+            shrinking=attempt.series.shrinking,
         )
         made, contents = await catalog.commit(series, planned)
         shrinking = None
@@ -229,11 +231,16 @@ class Attempts:
         await self._store.update(partial(note, made=made, shrinking=shrinking))
         return made, contents
 
-    def _described(self, attempt: BackupAttempt, made: Backup) -> Backup:
-        """Add to a new backup what restores and the retention need to know about it."""
+    def _described(self, attempt: BackupAttempt, saved: pb.SavedBackup, at_ns: int) -> Backup:
+        """Describe a new snapshot with what restores and the retention need to know about it."""
         item = attempt.item
-        return replace(
-            made,
+        ephemeral = ephemeral_data_warnings(item, saved.ephemeral_paths)
+        return Backup(
+            saved.snapshot_id,
+            at_ns,
+            saved.size_bytes,
+            warnings=bounded_warnings([*ephemeral, *saved.warnings]),
+            task_id=item.slot.task.id if ephemeral and item.slot.task else "",
             by_hand=attempt.by_hand,
             generation=attempt.generation,
             database="" if item.source.volume else item.spec.backup_database,

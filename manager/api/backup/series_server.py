@@ -215,6 +215,8 @@ class SeriesServer:
                 async for step in own_steps:
                     yield step
             return
+        for warning in chosen[0].backup.warnings:
+            yield pb.BackupProgress(warning=f"when this backup was made: {warning}")
         force, keep, into = request.force, not request.no_keep, request.into
         try:
             plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)
@@ -263,7 +265,12 @@ class SeriesServer:
         if not request.names:
             raise InvalidArgument("name the series or the backups to remove")
         check_not_paused(self._store, "removing backups")
-        for series, ids in choose_removals(await self._access.listed(request.names), request.names):
+        removals = choose_removals(await self._access.listed(request.names), request.names)
+        count = counted(sum(len(set(ids) or series.backups) for series, ids in removals), "backup")
+        yield pb.BackupProgress(
+            note=f"permanently deleting {count} from the destination; this cannot be undone"
+        )
+        for series, ids in removals:
             left = [each for each in series.backups if ids and each.id not in ids]
             async with self._access.as_owner, self._access.holding([series.name]):
                 await self._access.catalog().remove(series, ids)

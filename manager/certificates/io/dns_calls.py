@@ -51,9 +51,9 @@ async def make_call(call: DnsCall) -> CaAnswer:
             problems.DNS_PROVIDER, "its zone is no longer in the secret; remove the record by hand"
         )
     if isinstance(call, CheckRecord):
-        _, lacking, silent = await _look(call.zone, record)
+        having, lacking, silent = await _look(call.zone, record)
         faults = [*(f"{each} does not have {record.name}" for each in lacking), *silent]
-        return RecordMissing(faults[0]) if faults else RecordDone()
+        return RecordMissing(faults[0], bool(having) and not lacking) if faults else RecordDone()
     error, wrote_nothing = await _change(
         call.zone, "add" if isinstance(call, AddRecord) else "remove", record.name, record.value
     )
@@ -73,7 +73,9 @@ async def make_call(call: DnsCall) -> CaAnswer:
 async def check_zone(zone: DnsZone) -> CallFailed | None:
     """Ask the servers of a zone, and log in at its provider. Nothing is changed."""
     try:
-        for server, answer in (await name_servers.ask_all(zone, zone.name, "SOA")).items():
+        answers = await name_servers.ask_all(zone, zone.name, "SOA")
+        reached = {server: each for server, each in answers.items() if isinstance(each, list)}
+        for server, answer in (reached or answers).items():
             if isinstance(answer, Unavailable) or not answer:
                 return CallFailed(
                     problems.DNS_ZONE, str(answer or f"{server} has no zone {zone.name}, only one above it")

@@ -39,7 +39,8 @@ def _serve(request: dict[str, Any], logged_in: threading.Event) -> str:
     if is_usable is None:
         return f"dns-lexicon has no provider {name}"
     if not is_usable:
-        return f"on all managers, run {sys.executable} -m pip install 'dns-lexicon[{name}]'"
+        # The environment of the Debian package has no pip of its own.
+        return f"on all managers, install python3-pip and run: pip --python {sys.executable} install 'dns-lexicon[{name}]'"
     kind = discovery.load_provider_module(name).Provider
     settings = {
         "provider_name": name,

@@ -5,11 +5,12 @@ from collections.abc import Iterable, Iterator
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
 from covey.errors import FailedPrecondition
 from covey.feature_level import DATABASES
-from covey.model.backups import has_dump, policy_text
+from covey.model.backups import ONLY_SERVICES, has_dump, policy_text
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
+from covey.parse.labelled_options import BACKUP_OPTIONS, misspelled_labels
 from manager.backups.destination import settings_of
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_VOLUME, View
@@ -33,6 +34,21 @@ def backup_warnings(
             "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
         )
     return warnings
+
+
+def backup_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn of new labels that ask for backups, but are on containers, where they have no effect."""
+    labels, known = spec.task.container.labels, before.task.container.labels if before is not None else {}
+    meant = dict(misspelled_labels(labels))
+    values = (spec.backup, spec.backup_command, spec.backup_database)
+    unset = {each.label: each for each, value in zip(BACKUP_OPTIONS, values, strict=True) if not value}
+    return [
+        f"label {label} has no effect: {ONLY_SERVICES}"
+        if spec.one_off
+        else f"label {label} has no effect on containers; use --{option.name}, or make it a label of the service"
+        for label in labels
+        if label not in known and (option := unset.get(meant.get(label, label)))
+    ]
 
 
 def require_able_nodes(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> None:
@@ -88,8 +104,8 @@ def _of_dumps(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> It
         )
     elif spec.backup_command and (targets := anonymous_targets(spec, image_volumes)):
         yield (
-            f"each new task starts without the files in {listed(targets)}, and its dumps push out the older ones; if "
-            "its data is in those files, mount a named volume there"
+            f"each new task starts without the files in {listed(targets)}; if its data is in those files, mount a "
+            "named volume there"
         )
 
 

@@ -9,7 +9,7 @@ from manager.control.files.references import variable_warnings
 from manager.store.view import View
 
 from .access_notes import access_warnings, misplaced_label_warnings
-from .backup_notes import backup_warnings
+from .backup_notes import backup_label_warnings, backup_warnings
 from .notes import dependency_warnings, volume_warnings
 from .route_notes import route_warnings
 from .sidecars import joining_warnings, sidecar_warnings
@@ -48,7 +48,7 @@ def _spec_warnings(
     warnings += variable_warnings(view, spec, before) + sidecar_warnings(view, spec, before)
     known_doubts = [] if before is None else doubts_about(before)
     warnings += [": ".join(each) for each in doubts_about(spec) if each not in known_doubts]
-    warnings += backup_warnings(view, spec, own, image_volumes)
+    warnings += backup_warnings(view, spec, own, image_volumes) + backup_label_warnings(spec, own)
     new_labels = (label for label in spec.labels if before is None or label not in before.labels)
     warnings += [
         f"label {label} has no effect; did you mean {meant}?"

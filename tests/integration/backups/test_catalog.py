@@ -193,3 +193,22 @@ def test_a_repository_is_created_although_ssh_ends_without_an_exit_status(
     )
     catalog = Catalog(Repository(f"sftp:user@storage.invalid:{tmp_path}/root", PASSWORD))
     assert [asyncio.run(catalog.open(create=True)) for _ in range(2)] == [False, True]
+
+
+async def test_a_restic_that_fails_at_one_snapshot_lists_the_others(
+    prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder, strict = shutil.copytree(prepared / "catalog", tmp_path / "catalog"), tmp_path / "restic"
+    bad, good = (folder / "snapshots").iterdir()
+    strict.write_text(f"""#!/bin/sh
+        case "$*" in *{bad.name}* | "snapshots --json --no-lock --"*)
+            echo 'failed to load snapshot {bad.name[:8]}: LoadRaw(<snapshot/{bad.name[:10]}>): invalid data returned' >&2
+            exit 1
+        esac
+        exec restic "$@"
+    """)
+    strict.chmod(0o755)
+    monkeypatch.setattr("covey.backups.io.restic._find_restic", lambda: str(strict))
+    found, damage = await Restic(Repository(str(folder), PASSWORD)).snapshots()
+    assert [each.id for each in found] == [good.name]
+    assert bad.name[:8] in damage

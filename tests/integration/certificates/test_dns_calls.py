@@ -69,6 +69,10 @@ def test_all_name_servers_count(server: NameServer, tmp_path_factory: pytest.Tem
         late.add(NAME, "TXT", '"-ours_"')
         assert ask(CheckRecord, zone) == RecordDone()
         assert ask(RemoveRecord, zone) == CallFailed("dns-provider", f"{late.address} still has it")
+    assert asyncio.run(check_zones(zones(zone))) is None, "one server of two is enough"
+    assert ask(CheckRecord, zone) == RecordMissing(f"{server.address} does not have {NAME}")
+    ask(AddRecord, zone)
+    assert getattr(ask(CheckRecord, zone), "only_unreachable", False)
 
 
 @pytest.mark.parametrize(

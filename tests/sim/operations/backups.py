@@ -47,23 +47,17 @@ class RulesCountApart(Promise):
 class TheLastGoodBackupStays(Promise):
     """The last backup before a restore, a start on other data, or a shrinking to less than half stays for 30 days.
 
-    A shrinking protects one backup of a series at a time, and none below 1 MB. No run lasts until the first one's end.
+    A shrinking protects no backup below 1 MB. No run lasts until the first one's end.
     """
 
     def __init__(self, world) -> None:
         super().__init__(world)
         self._protected: dict[Snapshot, str] = {}
-        self._has_shrunk: set[str] = set()
 
     def on_retention(self, name: str, keep: Retention, removed: Sequence[Snapshot]) -> None:
         *earlier, new = self.world.destination.made[name]
         for last in earlier[-1:]:
-            if (
-                last.size_bytes >= _MB
-                and 2 * new.size_bytes < last.size_bytes
-                and name not in self._has_shrunk
-            ):
-                self._has_shrunk.add(name)
+            if last.size_bytes >= _MB and 2 * new.size_bytes < last.size_bytes:
                 self._protected[last] = "a shrinking"
             if new.origin != last.origin:
                 self._protected[last] = "a restore or a start on other data"

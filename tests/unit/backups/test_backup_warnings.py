@@ -7,13 +7,14 @@ from msgspec.structs import replace
 
 from covey.images.registry import ResolvedImage
 from covey.model.objects import BackupSettings, Cluster, Service, VolumeLocation, location_id
-from covey.model.specs import ServiceSpec
+from covey.model.specs import OneOff, ServiceSpec
 from covey.model.stacks import StackMaker
 from covey.parse.backup import backup_policy
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
+from manager.control.services.change_warnings import update_warnings
 from manager.control.services.service_server import ServiceServer
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog
@@ -57,7 +58,7 @@ def test_a_deploy_says_that_there_is_no_destination() -> None:
 
 def test_dumps_of_data_that_goes_with_its_task_are_warned_of(project: Project) -> None:
     dumped = replace(SAVED, backup_command="dump")
-    assert "without the files in /data, and its dumps push out the older ones" in deployed(project, dumped)
+    assert "without the files in /data; if its data" in deployed(project, dumped)
     assert deployed(project, with_mounts(dumped, replace(mount("files"), target="/data"))) == ""
     external = replace(with_mounts(dumped), backup=backup_policy("@daily keep-last=1 data=external"))
     assert "data=external" not in deployed(project, external)
@@ -100,3 +101,16 @@ async def test_an_update_names_the_volumes_of_the_image_and_a_rollback_the_end_o
     back = pb.RollBackServiceRequest(service_id=id, version=version())
     assert list((await server._roll_back_service(back, caller)).warnings) == [ENDED]
     await store.close()
+
+
+@pytest.mark.parametrize("label", ["covey.backup", "covey.backups", "covey.backup-database"])
+def test_a_label_on_containers_is_warned_of(project: Project, label: str) -> None:
+    def warned(spec: ServiceSpec, before: ServiceSpec | None = None) -> str:
+        return "".join(each for each in update_warnings(project.tables, spec, before, ()) if label in each)
+
+    spec = replace(
+        PLAIN, task=replace(PLAIN.task, container=replace(PLAIN.task.container, labels={label: "x"}))
+    )
+    assert "has no effect on containers; use --backup" in warned(spec)
+    assert warned(spec, spec) == ""
+    assert "single containers are not backed up" in warned(replace(spec, one_off=OneOff()))

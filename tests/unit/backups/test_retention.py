@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from covey.backups.retention import expired, in_order, next_backup, shrunk_from
 from covey.backups.tags import backup_of, tags_of
 from covey.model.backups import Backup, Protection
+from covey.model.objects import BackupFinding
 from covey.model.specs import Retention
 
 HOUR_NS, MB = 3_600 * 10**9, 1_000_000
@@ -63,14 +64,41 @@ def test_a_restore_that_shows_only_during_a_backup_protects_both_that_may_be_the
     assert [each.id for each in after.protects] == ["a", "b"]
 
 
-def test_a_shrinking_protects_one_backup_at_a_time() -> None:
+def test_each_shrinking_is_reported_and_protects_its_predecessor_for_30_days() -> None:
     series = Series(LAST)
     series.add("a", size=100 * MB)
     assert series.add("b", size=50 * MB) == "b", "half is not less than half"
     assert series.add("c", size=20 * MB) == "bc"
-    assert series.add("d", size=2 * MB) == "bd"
-    del series.backups[0]  # by `backup rm`
-    assert (series.add("e", size=1), series.shrinkings) == ("de", ["b", "d"])
+    assert series.add("d", size=2 * MB, hours=20 * 24) == "bcd"
+    assert series.add("e", size=1, generation="restored") == "bcde"
+    assert series.add("f", size=1, generation="restored", hours=10 * 24) == "cdf"
+    assert series.shrinkings == ["b", "c", "d"]
+
+
+def test_protections_outlast_the_limit_on_tags(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("covey.backups.retention._REPEATED_MAX", 2)
+    series = Series(LAST)
+    for id in "abcdef":
+        series.add(id)
+        series.add("0", size=1)
+    assert series.add("1", size=1) == "abcdef1"
+    assert len(series.backups[-1].protects) == 2
+
+
+def test_a_protection_outlasts_the_removal_of_the_backup_that_recorded_it() -> None:
+    good, found = Backup("a", 1, 9 * MB), BackupFinding(2, backup_id="a")
+    made = next_backup(Backup("c", 3, 8 * MB), [good], guards_size=True, shrinking=found)
+    assert (expired([good, made], LAST, UTC, "c"), shrunk_from(made, [good])) == ([], None)
+
+
+def test_the_dumps_of_a_task_that_started_empty_push_out_only_each_other() -> None:
+    series = Series(LAST)
+    series.add("a")  # of release 0.5.0
+    series.add("b", task_id="t1")
+    assert series.add("c", task_id="t1") == "ac"
+    assert series.add("d", task_id="t2", hours=90 * 24) == "acd"
+    series.add("e")  # the volume is at the right path now
+    assert series.add("f") == "acdf"
 
 
 def test_files_are_protected_with_their_dump_without_a_notice_of_their_own() -> None:

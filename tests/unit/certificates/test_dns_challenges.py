@@ -240,3 +240,13 @@ def test_a_refused_record_is_forgotten_unless_another_leader_may_have_added_it(e
     cluster.route(WILDCARD)
     cluster.run(10, elect=elect)
     assert bool(challenge_records(cluster.tables)) == elect
+
+
+def test_the_ca_is_asked_at_the_timeout_if_only_an_unreachable_server_lacks_the_record() -> None:
+    cluster = DnsCluster()
+    cluster.faults[CheckRecord] = RecordMissing("ns2: no answer in time", only_unreachable=True)
+    cluster.route(WILDCARD)
+    cluster.run(290)
+    assert cluster.of(WILDCARD).issuer is CertificateIssuer.CLUSTER
+    cluster.run(130)
+    assert (cluster.of(WILDCARD).issuer, cluster.ordered) == (CertificateIssuer.ACME, [WILDCARD])

@@ -87,7 +87,7 @@ def test_an_incomplete_job_says_how_to_run_it_again() -> None:
     spent = task(2, FAILED, SHUTDOWN, err="exit code 1")
     assert assess_service(moment(*places, spent), ConvergeGoal.TASKS).failure == (
         "1 of 3 tasks failed, and the restart policy prevents a restart: web.2 (exit code 1); "
-        "`covey service update --force web` runs the job again"
+        "a new image runs the job again, and an operator can repeat it with `covey service update --force web`"
     )
     assert not assess_service(moment(places[0], spent, task(1)), ConvergeGoal.TASKS).failure, (
         "one is still at work"

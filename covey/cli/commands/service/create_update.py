@@ -227,7 +227,7 @@ async def _update(
     echo(service)
     image = image_of(after) if "image" in chosen else ""
     if after.revision.number == before.revision.number:
-        return dataclasses.replace(_unchanged(before), image=image)
+        return dataclasses.replace(_unchanged(before, only_image), image=image)
     restarts = after.revision.restart_generation != before.revision.restart_generation
     goal = ConvergeGoal.UPDATE if restarts else ConvergeGoal.TASKS
     return WaitTarget(
@@ -235,7 +235,7 @@ async def _update(
     )
 
 
-def _unchanged(before: ServiceDetail) -> WaitTarget:
+def _unchanged(before: ServiceDetail, only_image: bool) -> WaitTarget:
     """Return a message that nothing changed, and what happens then."""
     name = before.service.name
     if before.service.hold:
@@ -251,6 +251,8 @@ def _unchanged(before: ServiceDetail) -> WaitTarget:
             return WaitTarget(before.service.id, name, ConvergeGoal.ROLLBACK)
         case _:
             again = f"`covey service update --force {name}` restarts its tasks anyway"
+            if only_image:
+                again = "a pipeline can restart its tasks only with a new image"
             echo(f"No changes: {name} already has these settings; {again}.", err=True)
             return WaitTarget(before.service.id, name, revision_before=before.revision.number)
 
