@@ -436,9 +436,8 @@ def _metric_row(name: str, kind: str, labels: Iterable[str], meaning: str) -> st
 
 _DIFFERENCES_INTRO = """\
 These differences of [single containers](../how-to/use-docker-clients.md#run-single-containers) are intentional.
-`tests/clients/test_like_dockerd.py` sends the same calls to Docker 20.10 and to Covey, and fails at any other difference
-in status codes, inspections, lists, logs or files. It does not compare times, addresses or the wording of errors. For
-options that Covey refuses, see [the fields of a new container](docker-api.md#fields-of-a-new-container).
+`tests/clients/test_like_dockerd.py` sends the same calls to Docker 26 and to Covey, and fails at any other difference
+in status codes, inspections, lists, logs or files. It does not compare times, addresses or the wording of errors.
 """
 
 
@@ -446,16 +445,14 @@ def container_differences_page() -> str:
     """The list by which the comparison with dockerd excuses differences."""
     from tests.support.docker_api.meant_differences import meant_differences
 
-    def table(docker: str, *, old: bool) -> list[str]:
-        rows = (each for each in meant_differences() if each.old_docker is old)
-        head = [f"| Covey | {docker} | Why |", "|---|---|---|"]
-        return [*head, *(f"| {each.covey} | {each.docker} | {each.reason} |" for each in rows)]
-
     note = _NOTE.format(source="tests/support/docker_api/meant_differences.toml")
     lines = ["# Where single containers differ from Docker's", "", note, "", _DIFFERENCES_INTRO]
-    lines += [*table("Docker", old=False), "", "## Differences from Docker 20.10 only", ""]
-    lines += ["Docker 20.10 has version 1.41 of the API, and Covey 1.50.", ""]
-    return "\n".join([*lines, *table("Docker 20.10", old=True)]) + "\n"
+    listed = meant_differences()
+    for section in sorted({each.section for each in listed}):
+        rows = (each for each in listed if each.section == section)
+        lines += [f"## {section}", "", "| Covey | Docker | Why |", "|---|---|---|"]
+        lines += [*(f"| {each.covey} | {each.docker} | {each.reason} |" for each in rows), ""]
+    return "\n".join(lines)
 
 
 # --- performance -----------------------------------------------------------------------------------

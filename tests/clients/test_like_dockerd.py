@@ -1,4 +1,4 @@
-"""Single containers behave as in Docker: the same calls go to Debian's dockerd and to Covey.
+"""Single containers behave as in Docker: the same calls go to dockerd 26 of Debian 13 and to Covey.
 
 `tests/support/docker_api/meant_differences.toml` lists what may differ. `COVEY_E2E_SEED` repeats the random sequences.
 """
@@ -17,7 +17,7 @@ from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.fabric import Fabric
 from devcluster.paths import OUTSIDE, ClusterPaths
-from tests.bench.docker_packages import unpacked
+from tests.bench.docker_packages import current
 from tests.bench.docker_swarm import docker_hosts
 from tests.support.clusters.dev_cluster import DevCluster, remove_cluster
 from tests.support.docker_api.compared_daemon import ComparedDaemon
@@ -50,7 +50,7 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
-SEQUENCES, CALLS = 4, 40
+SEQUENCES, CALLS = int(os.environ.get("COVEY_COMPARED_SEQUENCES", "4")), 40
 ONE_HOST = DevClusterConfig(managers=1, workers=0)
 Host = tuple[ClusterPaths, Path]  # with the socket of Docker's API
 
@@ -59,11 +59,11 @@ Host = tuple[ClusterPaths, Path]  # with the socket of Docker's API
 def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Host]]:
     """One with dockerd and one with Covey, both with the images."""
     try:
-        unpacked()
+        current()
     except (OSError, subprocess.CalledProcessError):
         pytest.skip("this machine has no dockerd, and cannot download Debian's")
     paths = ClusterPaths(f"l{os.getpid()}")
-    with docker_hosts(ONE_HOST, unpacked()) as docker, ExitStack() as stack:
+    with docker_hosts(ONE_HOST, current()) as docker, ExitStack() as stack:
         Fabric(docker.paths).plug(OUTSIDE)
         Fabric(docker.paths).publish(ONE_HOST.publish)
         stack.callback(remove_cluster, paths)

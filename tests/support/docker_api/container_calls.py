@@ -135,8 +135,9 @@ def listing(**filters: str) -> Call:
 
 
 def prune_volumes() -> Call:
-    """The filter spares the named volume, as Docker does by itself since API 1.42."""
-    return Call("prune", "", "POST", _url("/volumes/prune", filters=json.dumps({"label!": [VOLUME_LABEL]})))
+    """Spares the labelled volume. Without `all`, Docker 26 would also spare the anonymous volumes of `--mount`."""
+    filters = {"all": ["true"], "label!": [VOLUME_LABEL]}
+    return Call("prune", "", "POST", _url("/volumes/prune", filters=json.dumps(filters)))
 
 
 def fetch(port: int, awaited: str = "run") -> Call:

@@ -39,7 +39,7 @@ class MeantDifference(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     covey: str
     docker: str
     reason: str
-    old_docker: bool = False
+    section: str = "Behaviour"
     excuses: tuple[Excuse, ...] = ()
 
 

@@ -110,8 +110,15 @@ def _connect(container: str, inspected: Mapping[str, Any], network: str, *aliase
     """Connect, or disconnect where the networks are meant to differ after a connection."""
     present = inspected["NetworkSettings"]["Networks"]
     if "none" in present or (network in present and not inspected["State"]["Running"]):
-        return calls.disconnect(container, network)
+        return _disconnect(container, inspected, network)
     return calls.connect(container, network, *aliases)
+
+
+def _disconnect(container: str, inspected: Mapping[str, Any], network: str) -> Call:
+    """A container with published ports keeps its last network: without one, only Covey's would hold the ports."""
+    if inspected["HostConfig"]["PortBindings"] and set(inspected["NetworkSettings"]["Networks"]) == {network}:
+        return calls.listing(network=network)
+    return calls.disconnect(container, network)
 
 
 def _choices(random: Random, container: str, inspected: Mapping[str, Any]) -> dict[str, Callable[[], Call]]:
@@ -140,7 +147,7 @@ def _choices(random: Random, container: str, inspected: Mapping[str, Any]) -> di
         "rename": lambda: calls.post("rename", container, name=pick(_NAMES)),
         "update": lambda: calls.post("update", container, pick((*_POLICIES, *_LIMITS))),
         "connect": lambda: _connect(container, inspected, pick(NETWORKS), *pick(((), (word,)))),
-        "disconnect": lambda: calls.disconnect(container, pick((*NETWORKS, "bridge"))),
+        "disconnect": lambda: _disconnect(container, inspected, pick((*NETWORKS, "bridge"))),
         "exec": lambda: calls.execute(container, pick(scripts)),
         "put": lambda: calls.put(container, pick(_FOLDERS), **{pick(("first", "copied")): word}),
         "get": lambda: calls.read("archive", container, path=pick(_FOLDERS) + pick(("", "/first"))),
