@@ -97,7 +97,10 @@ class BackupOperations:
         request = call.request.load_backup
         if request.command or request.database:
             async with aclosing(_read(request, DUMP_FILE)) as dump:
-                warnings = await load_dump(self._node, call, self._volumes.with_room(dump))
+                loaded = await load_dump(self._node, call, self._volumes.with_room(dump))
+            if loaded.failure_count:
+                raise FailedPrecondition("\n".join(["the dump was loaded with errors", *loaded.failures]))
+            warnings = [*loaded.warnings, *loaded.notes]
         else:
             warnings = await self._load_volume(request)
         yield NodeCallResponse(volumes=VolumeList(warnings=warnings))

@@ -15,6 +15,7 @@ from covey.backups.databases import DATABASES, DUMP_EDGE_BYTES, DatabaseKind, Sc
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.waiting import cancel_and_wait
 from covey.model.backups import command_argv
+from covey.v1.backups_pb2 import LoadedDump
 from covey.v1.exec_pb2 import Exec
 
 from .exec_operations import command_in, known_task_id
@@ -45,13 +46,13 @@ async def make_dump(node: NodeParts, call: ReceivedCall) -> AsyncGenerator[bytes
             yield piece
 
 
-async def load_dump(node: NodeParts, call: ReceivedCall, dump: AsyncGenerator[bytes, None]) -> list[str]:
-    """Load a dump as a `LoadBackup` asks, and close it. Returns warnings."""
+async def load_dump(node: NodeParts, call: ReceivedCall, dump: AsyncGenerator[bytes, None]) -> LoadedDump:
+    """Load a dump as a `LoadBackup` asks, and close it."""
     async with aclosing(dump):
         request, task_id = call.request.load_backup, known_task_id(node, call)
         if request.database:
-            return await _load_database(node, task_id, request.database, dump)
-        return await _load_by_command(node, task_id, request.command, dump)
+            return LoadedDump(warnings=await _load_database(node, task_id, request.database, dump))
+        return LoadedDump(warnings=await _load_by_command(node, task_id, request.command, dump))
 
 
 class _Stderr:
@@ -166,7 +167,7 @@ async def _load_database(
 ) -> list[str]:
     database, _ = database_of(setting)
     stderr = _Stderr(database)
-    async with aclosing(_verified(database, dump)) as pieces:
+    async with aclosing(verified_dump(database, dump)) as pieces:
         # Check the beginning before the script starts, so that a dump of the wrong kind changes nothing.
         first = await anext(pieces)
         async with _script(node, task_id, setting, "load") as session:
@@ -180,7 +181,7 @@ async def _load_database(
     return [f"{database.title} has loaded the dump{stderr.quoted}"] if stderr.quoted else []
 
 
-async def _verified(database: DatabaseKind, dump: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def verified_dump(database: DatabaseKind, dump: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
     """Yield the pieces of a dump, but none before its beginning has been checked.
 
     Raises `FailedPrecondition` if the beginning is wrong, or at the end if the dump is not whole.

@@ -510,6 +510,8 @@ class Service(Part, frozen=True):
     ended: Annotated[bool, Option(since=5)] = False
     """It is a one-off task whose command has ended, and runs again only if somebody starts it."""
     last_deploy: Annotated[LastDeploy | None, Option(since=6)] = None
+    unchecked: Annotated[tuple[str, ...], Option(since=6)] = ()
+    """The `unloaded` slots whose health checks begin only after the load."""
 
 
 class Scaling(Part, frozen=True):
@@ -667,6 +669,10 @@ class Task(Part, frozen=True):
     """Of a one-off task that has moved: the name of the node that has the files of its last run."""
     owner_id: Annotated[str, Option(since=5)] = ""
     """Of a sidecar that has a node: the task in whose network it runs (`covey.model.sidecars`)."""
+    unloaded: Annotated[bool, Option(since=6)] = False
+    """Only in assignments: its slot awaits a dump. Its network is closed, and its checks pause once it is healthy."""
+    unchecked: Annotated[bool, Option(since=6)] = False
+    """Only in assignments: it is `unloaded`, and gets no health checks at all."""
 
 
 class Subnet(Part, frozen=True):
@@ -768,6 +774,18 @@ class VolumeMove(Part, frozen=True):
     renewals: int = 0
 
 
+class UnfinishedRestore(Part, frozen=True):
+    """Marks a copy that a restore of several volumes has begun to replace. No task starts on it.
+
+    `finish` is the command that repeats the restore. `undo` brings back the earlier files; it is empty if they are in
+    place, or were not kept. `pending_undo` becomes `undo` when the node next reports that the files were replaced.
+    """
+
+    finish: str = ""
+    undo: str = ""
+    pending_undo: str = ""
+
+
 class VolumeLocation(Part, frozen=True):
     """A *copy*: a named volume on one node. Its id is `location_id(node_id, name)`; `name` has no templates any more.
 
@@ -811,6 +829,7 @@ class VolumeLocation(Part, frozen=True):
     """When its files were last found to have vanished."""
     lost: Annotated[bool, Option(since=6)] = False
     """Its files have vanished from the node, and nobody has given them up yet. Its tasks wait."""
+    unfinished_restore: Annotated[UnfinishedRestore | None, Option(since=6)] = None
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -199,7 +199,7 @@ class SavedBackup(_message.Message):
     def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
-    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths")
+    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "detailed", "dump_file")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
@@ -209,6 +209,8 @@ class LoadBackup(_message.Message):
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     NO_KEEP_FIELD_NUMBER: _ClassVar[int]
     RESTORED_PATHS_FIELD_NUMBER: _ClassVar[int]
+    DETAILED_FIELD_NUMBER: _ClassVar[int]
+    DUMP_FILE_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     snapshot_id: str
     volume: str
@@ -218,4 +220,28 @@ class LoadBackup(_message.Message):
     database: str
     no_keep: bool
     restored_paths: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ...) -> None: ...
+    detailed: bool
+    dump_file: DumpFile
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ...) -> None: ...
+
+class DumpFile(_message.Message):
+    __slots__ = ("repository", "snapshot_id", "database")
+    REPOSITORY_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    repository: Repository
+    snapshot_id: str
+    database: str
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., database: _Optional[str] = ...) -> None: ...
+
+class LoadedDump(_message.Message):
+    __slots__ = ("warnings", "notes", "failures", "failure_count")
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    FAILURES_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    failures: _containers.RepeatedScalarFieldContainer[str]
+    failure_count: int
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., failures: _Optional[_Iterable[str]] = ..., failure_count: _Optional[int] = ...) -> None: ...

@@ -144,7 +144,7 @@ class EndOfInput(_message.Message):
     def __init__(self) -> None: ...
 
 class NodeCallResponse(_message.Message):
-    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "file_changes", "containers", "log_lines", "container_event", "usage", "held_start", "volumes", "removed", "volume_digest", "host_paths", "saved_backup", "images", "pull_progress", "disk_usage", "missing_blobs", "push_progress", "route_traffic", "route_log")
+    __slots__ = ("call_id", "data", "error_data", "end", "exec_started", "exited", "processes", "port_status", "path_status", "archive_written", "file_changes", "containers", "log_lines", "container_event", "usage", "held_start", "volumes", "removed", "volume_digest", "host_paths", "saved_backup", "loaded_dump", "images", "pull_progress", "disk_usage", "missing_blobs", "push_progress", "route_traffic", "route_log")
     CALL_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     ERROR_DATA_FIELD_NUMBER: _ClassVar[int]
@@ -166,6 +166,7 @@ class NodeCallResponse(_message.Message):
     VOLUME_DIGEST_FIELD_NUMBER: _ClassVar[int]
     HOST_PATHS_FIELD_NUMBER: _ClassVar[int]
     SAVED_BACKUP_FIELD_NUMBER: _ClassVar[int]
+    LOADED_DUMP_FIELD_NUMBER: _ClassVar[int]
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     PULL_PROGRESS_FIELD_NUMBER: _ClassVar[int]
     DISK_USAGE_FIELD_NUMBER: _ClassVar[int]
@@ -194,6 +195,7 @@ class NodeCallResponse(_message.Message):
     volume_digest: _volumes_pb2.VolumeDigest
     host_paths: _volumes_pb2.HostPaths
     saved_backup: _backups_pb2.SavedBackup
+    loaded_dump: _backups_pb2.LoadedDump
     images: _images_pb2.ImageList
     pull_progress: _images_pb2.PullProgress
     disk_usage: _images_pb2.DiskUsage
@@ -201,7 +203,7 @@ class NodeCallResponse(_message.Message):
     push_progress: _images_pb2.PushProgress
     route_traffic: _route_traffic_pb2.RouteTrafficList
     route_log: _route_traffic_pb2.RouteLog
-    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., file_changes: _Optional[_Union[_containers_pb2.FileChangeList, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., held_start: _Optional[_Union[_containers_pb2.HeldStart, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., saved_backup: _Optional[_Union[_backups_pb2.SavedBackup, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ..., push_progress: _Optional[_Union[_images_pb2.PushProgress, _Mapping]] = ..., route_traffic: _Optional[_Union[_route_traffic_pb2.RouteTrafficList, _Mapping]] = ..., route_log: _Optional[_Union[_route_traffic_pb2.RouteLog, _Mapping]] = ...) -> None: ...
+    def __init__(self, call_id: _Optional[str] = ..., data: _Optional[bytes] = ..., error_data: _Optional[bytes] = ..., end: _Optional[_Union[CallEnd, _Mapping]] = ..., exec_started: _Optional[_Union[_exec_pb2.ExecStarted, _Mapping]] = ..., exited: _Optional[_Union[_exec_pb2.Exited, _Mapping]] = ..., processes: _Optional[_Union[_exec_pb2.ProcessList, _Mapping]] = ..., port_status: _Optional[_Union[_port_forwarding_pb2.PortStatus, _Mapping]] = ..., path_status: _Optional[_Union[_archives_pb2.PathStatus, _Mapping]] = ..., archive_written: _Optional[_Union[_archives_pb2.ArchiveWritten, _Mapping]] = ..., file_changes: _Optional[_Union[_containers_pb2.FileChangeList, _Mapping]] = ..., containers: _Optional[_Union[_containers_pb2.ContainerList, _Mapping]] = ..., log_lines: _Optional[_Union[_containers_pb2.LogLines, _Mapping]] = ..., container_event: _Optional[_Union[_containers_pb2.ContainerEvent, _Mapping]] = ..., usage: _Optional[_Union[_usage_pb2.UsageSamples, _Mapping]] = ..., held_start: _Optional[_Union[_containers_pb2.HeldStart, _Mapping]] = ..., volumes: _Optional[_Union[_volumes_pb2.VolumeList, _Mapping]] = ..., removed: _Optional[_Union[_volumes_pb2.Removed, _Mapping]] = ..., volume_digest: _Optional[_Union[_volumes_pb2.VolumeDigest, _Mapping]] = ..., host_paths: _Optional[_Union[_volumes_pb2.HostPaths, _Mapping]] = ..., saved_backup: _Optional[_Union[_backups_pb2.SavedBackup, _Mapping]] = ..., loaded_dump: _Optional[_Union[_backups_pb2.LoadedDump, _Mapping]] = ..., images: _Optional[_Union[_images_pb2.ImageList, _Mapping]] = ..., pull_progress: _Optional[_Union[_images_pb2.PullProgress, _Mapping]] = ..., disk_usage: _Optional[_Union[_images_pb2.DiskUsage, _Mapping]] = ..., missing_blobs: _Optional[_Union[_images_pb2.BlobList, _Mapping]] = ..., push_progress: _Optional[_Union[_images_pb2.PushProgress, _Mapping]] = ..., route_traffic: _Optional[_Union[_route_traffic_pb2.RouteTrafficList, _Mapping]] = ..., route_log: _Optional[_Union[_route_traffic_pb2.RouteLog, _Mapping]] = ...) -> None: ...
 
 class CallEnd(_message.Message):
     __slots__ = ("error", "message")

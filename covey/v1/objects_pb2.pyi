@@ -409,7 +409,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "unchecked")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -435,6 +435,7 @@ class Service(_message.Message):
     DUMPS_LOADED_FIELD_NUMBER: _ClassVar[int]
     ENDED_FIELD_NUMBER: _ClassVar[int]
     LAST_DEPLOY_FIELD_NUMBER: _ClassVar[int]
+    UNCHECKED_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -460,7 +461,8 @@ class Service(_message.Message):
     dumps_loaded: int
     ended: bool
     last_deploy: LastDeploy
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ...) -> None: ...
+    unchecked: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., unchecked: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LastDeploy(_message.Message):
     __slots__ = ("number", "changed", "revision_before", "rolled_back", "pruned", "failed_before")
@@ -664,7 +666,7 @@ class MissingData(_message.Message):
     def __init__(self, volume: _Optional[str] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.DataState, str]] = ..., is_restored: _Optional[bool] = ..., is_lost: _Optional[bool] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move", "restarts", "files_left_on", "owner_id")
+    __slots__ = ("id", "meta", "service_id", "revision_id", "slot", "node_id", "desired_state", "status", "generic", "quick_ends", "timeline", "missing_data", "silence", "lingers", "run", "canary", "move", "awaited_move", "restarts", "files_left_on", "owner_id", "unloaded", "unchecked")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -686,6 +688,8 @@ class Task(_message.Message):
     RESTARTS_FIELD_NUMBER: _ClassVar[int]
     FILES_LEFT_ON_FIELD_NUMBER: _ClassVar[int]
     OWNER_ID_FIELD_NUMBER: _ClassVar[int]
+    UNLOADED_FIELD_NUMBER: _ClassVar[int]
+    UNCHECKED_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -707,7 +711,9 @@ class Task(_message.Message):
     restarts: int
     files_left_on: str
     owner_id: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ..., awaited_move: _Optional[bool] = ..., restarts: _Optional[int] = ..., files_left_on: _Optional[str] = ..., owner_id: _Optional[str] = ...) -> None: ...
+    unloaded: bool
+    unchecked: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., revision_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., desired_state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., generic: _Optional[_Iterable[_Union[_specs_pb2.GenericResource, _Mapping]]] = ..., quick_ends: _Optional[int] = ..., timeline: _Optional[_Union[Timeline, _Mapping]] = ..., missing_data: _Optional[_Union[MissingData, _Mapping]] = ..., silence: _Optional[_Union[_types_pb2.SilenceState, str]] = ..., lingers: _Optional[bool] = ..., run: _Optional[int] = ..., canary: _Optional[bool] = ..., move: _Optional[_Union[TaskMove, _Mapping]] = ..., awaited_move: _Optional[bool] = ..., restarts: _Optional[int] = ..., files_left_on: _Optional[str] = ..., owner_id: _Optional[str] = ..., unloaded: _Optional[bool] = ..., unchecked: _Optional[bool] = ...) -> None: ...
 
 class TaskMove(_message.Message):
     __slots__ = ("task_id", "from_node", "to_node", "ended", "error")
@@ -843,7 +849,7 @@ class VolumeMove(_message.Message):
     def __init__(self, id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., renewals: _Optional[int] = ...) -> None: ...
 
 class VolumeLocation(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump")
+    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -868,6 +874,7 @@ class VolumeLocation(_message.Message):
     EMPTIED_NS_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     AWAITS_DUMP_FIELD_NUMBER: _ClassVar[int]
+    UNFINISHED_RESTORE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -892,7 +899,18 @@ class VolumeLocation(_message.Message):
     emptied_ns: int
     lost: bool
     awaits_dump: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ...) -> None: ...
+    unfinished_restore: UnfinishedRestore
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ...) -> None: ...
+
+class UnfinishedRestore(_message.Message):
+    __slots__ = ("finish", "undo", "pending_undo")
+    FINISH_FIELD_NUMBER: _ClassVar[int]
+    UNDO_FIELD_NUMBER: _ClassVar[int]
+    PENDING_UNDO_FIELD_NUMBER: _ClassVar[int]
+    finish: str
+    undo: str
+    pending_undo: str
+    def __init__(self, finish: _Optional[str] = ..., undo: _Optional[str] = ..., pending_undo: _Optional[str] = ...) -> None: ...
 
 class ImageBlob(_message.Message):
     __slots__ = ("digest", "size_bytes")

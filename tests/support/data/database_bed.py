@@ -129,9 +129,10 @@ class DatabaseBed:
                 yield dump[at : at + _PIECE_BYTES]
 
         request = LoadBackup(database=setting or self.sample.setting)
-        return await load_dump(
+        loaded = await load_dump(
             self._node, _call(NodeCallRequest(task_id=_TASK, load_backup=request)), pieces()
         )
+        return list(loaded.warnings)
 
     async def leftovers(self) -> list[str]:
         return (await self.shell(f"find /tmp {self.sample.data} -name '*covey*'")).split()
