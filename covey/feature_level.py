@@ -20,6 +20,7 @@ field, member of an enumeration, kind of object, or format of the log:
 """
 
 from collections.abc import Iterable, Sequence
+from enum import Flag, auto
 from typing import NamedTuple, TypeVar
 
 from msgspec import Struct
@@ -66,15 +67,25 @@ KINDS_SINCE: dict[type[Struct], int] = {
 """The levels of the kinds of objects that the first release did not have."""
 
 
+class Scope(Flag):
+    """Who must be upgraded for a feature. NODE is the one that acts on it. `covey.version_gate` checks that."""
+
+    MANAGERS = auto()
+    ALL_NODES = auto()
+    NODE = auto()
+
+
 class Feature(NamedTuple):
-    """Something that needs a feature level, and its name in messages."""
+    """Something that needs a feature level, its name in messages, and what users can do `instead`."""
 
     level: int
     name: str
+    scope: Scope = Scope.MANAGERS
+    instead: str = ""
 
 
-def _feature(kind: type[Struct], field: str, name: str) -> Feature:
-    return Feature(option_of(kind, field).since, name)
+def _feature(kind: type[Struct], field: str, name: str, also: Scope = Scope.MANAGERS) -> Feature:
+    return Feature(option_of(kind, field).since, name, Scope.MANAGERS | also)
 
 
 BASELINE = Feature(1, "")
@@ -85,7 +96,7 @@ CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certifica
 VIEWERS = _feature(ClientCertificate, "role", "client certificates with the role viewer")
 PIPELINES = _feature(ClientCertificate, "stack", "--deploys")
 REGISTRY_LOGINS = _feature(Cluster, "registry_logins", "logins at registries")
-ROOT_ROTATION = _feature(Cluster, "root_rotation", "rotation of the root certificate")
+ROOT_ROTATION = _feature(Cluster, "root_rotation", "rotation of the root certificate", Scope.ALL_NODES)
 HOLDS = _feature(Service, "hold", "the order of a deploy's updates")
 CERTIFICATE_ENDS = _feature(Node, "certificate_expires_at_ns", "when the certificates of nodes expire")
 TIMELINES = _feature(Task, "timeline", "time lines")
@@ -95,14 +106,14 @@ DRAIN_TIME_LABEL = Feature(6, "x-drain-time or the label covey.drain-time")  # e
 DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
-SINGLE_CONTAINERS = _feature(Service, "ended", "changes of one-off tasks")
+SINGLE_CONTAINERS = _feature(Service, "ended", "changes of one-off tasks", Scope.NODE)
 SIDECARS = _feature(Task, "owner_id", "a task in the network of another")
 CONTAINER_NAMES = Feature(5, "a name that no service can have, such as one with dots")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")
 CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress network")
-COMPOSE = Feature(3, "covey compose")
-COMPOSE_CLIENT = Feature(SINGLE_CONTAINERS.level, "docker compose")
+COMPOSE = Feature(3, "covey compose", instead="use `covey stack deploy`")
+COMPOSE_CLIENT = Feature(SINGLE_CONTAINERS.level, "docker compose", instead="use `covey compose up`")
 EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program
 SERVICE_INPUT = Feature(4, "open-stdin for services")  # earlier managers refuse each update of such a service
 WILDCARD_HOSTS = Feature(4, "a wildcard host")
@@ -110,17 +121,20 @@ CREATED_STOPPED = Feature(4, "a service that is created stopped")
 PROJECT_DATA = Feature(4, "anonymous volumes and folders that stay with the services of a project")
 PROBLEMS = Feature(4, "the list of problems")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
+VOLUME_MOVES = Feature(VOLUME_LOCATIONS.level, "moves of volumes", Scope.MANAGERS | Scope.NODE)
 RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
-BACKUPS = Feature(KINDS_SINCE[BackupSeries], "scheduled backups")
+BACKUPS = Feature(KINDS_SINCE[BackupSeries], "scheduled backups", Scope.MANAGERS | Scope.NODE)
 BACKUP_CHECKS = _feature(BackupSeries, "checked_ns", "checks of backups")
-DATABASES = _feature(ServiceSpec, "backup_database", "backups of databases")
+DATABASES = _feature(ServiceSpec, "backup_database", "backups of databases", Scope.ALL_NODES)
 RESTORE_INTO = Feature(5, "a restore into another service")
 GUARDED_RESTORES = _feature(Service, "unchecked", "restores that close networks and hold back tasks")
 SET_ASIDE = Feature(5, "files that are set aside")
 EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files have vanished")
 LOST_VOLUMES = _feature(VolumeLocation, "lost", "the wait for volumes whose files have vanished")
-CLUSTER_IMAGES = Feature(KINDS_SINCE[ClusterImage], "images that the cluster keeps")
-FIXED_ADDRESSES = _feature(Endpoint, "standby", "fixed addresses and gateway priorities")
+CLUSTER_IMAGES = Feature(
+    KINDS_SINCE[ClusterImage], "images that the cluster keeps", Scope.MANAGERS | Scope.NODE
+)
+FIXED_ADDRESSES = _feature(Endpoint, "standby", "fixed addresses and gateway priorities", Scope.ALL_NODES)
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
 DNS_CHALLENGES = _feature(Cluster, "dns_secret_id", "--dns")
 STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")

@@ -15,14 +15,14 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition
-from covey.feature_level import FEATURE_LEVEL, WILDCARD_HOSTS
+from covey.feature_level import FEATURE_LEVEL, WILDCARD_HOSTS, Feature, Scope
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.routes import is_wildcard
 from covey.model.specs import EndpointSpec, HttpRoute, PortConfig
 from covey.model.tables import ServiceRow
 from covey.option import Option, fields_of
+from covey.version_gate import refusal
 
 Exposed = EndpointSpec | ServiceRow
 """What has the routes and ports of a service."""
@@ -78,10 +78,7 @@ def require_upgraded_nodes(nodes: Iterable[Node], wanted: EndpointSpec, before: 
             options.update(each.option for each in added)
             names += older
     if names:
-        raise FailedPrecondition(
-            f"{' and '.join(sorted(options))} can be used once all nodes have connected with this release, also those "
-            f"that are down; upgrade or remove {listed(sorted(names), 20)} first"
-        )
+        raise refusal(Feature(FEATURE_LEVEL, " and ".join(sorted(options))), names, Scope.ALL_NODES)
 
 
 def without_withheld(rows: Sequence[ServiceRow], level: int) -> tuple[ServiceRow, ...]:

@@ -144,14 +144,14 @@ class _Manager:
         self._planner: Planner | None = None  # while this manager leads, once it has read the store
         self._audit = ClusterAuditServer(store, lambda: self._dispatcher, self._allocator, self._rng)
         self._features = FeatureLevels(store, config.node_id, self._describe_managers, self._ask_status)
-        self._files = FileServer(store, self._rng, self._features.require, config.node_id)
-        specs = SpecChecker(store, self._resolve_image, self._features.require)
-        self._one_offs = OneOffServer(store, self._rng, specs, config.node_id, self._features.require)
-        self._remote_access = RemoteAccessServer(store, self._features.require, config.node_id)
-        self._rotation = RotationServer(store, self._features.require, self._rng)
+        self._files = FileServer(store, self._rng, config.node_id)
+        specs = SpecChecker(store, self._resolve_image)
+        self._one_offs = OneOffServer(store, self._rng, specs, config.node_id)
+        self._remote_access = RemoteAccessServer(store, config.node_id)
+        self._rotation = RotationServer(store, self._rng)
         self._tag_digests = TagDigests(config.registries)
         self._images = ImageLookups(self._ask_registry, self._tag_digests.get)
-        self._logins = LoginServer(store, self._check_login, self._features.require, config.node_id)
+        self._logins = LoginServer(store, self._check_login, config.node_id)
         self._feed = FeedServer(store)
         self._key_reporter = KeyReporter(store, config.daemon_socket)
         self._traces = open_traces(config.otlp_endpoint)
@@ -159,11 +159,9 @@ class _Manager:
         self._node_calls = NodeCallServer(
             store, config.node_id, self._own_address, self._send_to_node, self._forwarding, self._rng
         )
-        self._cluster_images = ImageServer(
-            store, self._node_calls, self._features.require, config.node_id, self._rng
-        )
+        self._cluster_images = ImageServer(store, self._node_calls, config.node_id, self._rng)
         self._backups = SeriesServer(
-            store, self._node_calls.call_for_manager, self._cluster_images, self._features.require, self._rng
+            store, self._node_calls.call_for_manager, self._cluster_images, self._rng
         )
         self._status = self._status_server()
         self._notifications = Notifications(
@@ -209,7 +207,6 @@ class _Manager:
             self._backend.group,
             self._config.node_id,
             lambda network_id: self._dispatcher.applied_versions(network_id) if self._dispatcher else None,
-            self._features.require,
             DeclaredVolumes(self._store, self._config.registries, self._cluster_images.relay.read_config).of,
         )
         bindings = [*control.bindings(), *self._one_offs.bindings(), *self._cluster_images.bindings()]
@@ -217,7 +214,7 @@ class _Manager:
         bindings += [*self._status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
         bindings += [*self._logins.bindings(), *self._rotation.bindings(), *self._backups.bindings()]
-        bindings += CertificateServer(self._store, self._features.require, self._config.node_id).bindings()
+        bindings += CertificateServer(self._store, self._config.node_id).bindings()
         bindings += autoscaling_bindings(
             lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
         )

@@ -9,14 +9,12 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import Message
 from msgspec.structs import replace
 
-from covey.errors import FailedPrecondition
 from covey.feature_level import FIXED_ADDRESSES
 from covey.model.fixed_addresses import not_upgraded_text, with_plain_networks
-from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.stacks import StackSpecs
-from covey.model.states import NodeRole
 from covey.v1 import control_pb2 as pb
+from covey.version_gate import older_managers, refusal
 from covey.wire.codec import from_message
 from covey.wire.request_features import needed_by_request
 from covey.wire.services import ControlService
@@ -38,10 +36,7 @@ async def require_known_options(channel: "Channel", request: Message) -> None:
         return
     async with aclosing(channel.stream(ControlService.list_nodes, pb.ListNodesRequest())) as pages:
         nodes = [from_message(each, Node) async for page in pages for each in page.nodes]
-    managers = (each for each in nodes if NodeRole.MANAGER in (each.role, each.spec.role))
-    older = sorted(node_name(each) for each in managers if each.description.feature_level < needed.level)
-    remedy = f"upgrade {listed(older, 20)} first" if older else "try again in a few seconds"
-    raise FailedPrecondition(f"{needed.name} can be used once all managers run this release; {remedy}")
+    raise refusal(needed, older_managers(needed, nodes))
 
 
 async def without_unknown_keys(channel: "Channel", specs: StackSpecs) -> tuple[StackSpecs, list[str]]:

@@ -9,7 +9,6 @@ from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, Unavailable
 from covey.feature_level import SINGLE_CONTAINERS
 from covey.io.waiting import Poll
-from covey.model.names import node_name
 from covey.model.objects import Revision
 from covey.model.one_offs import OneOffState, connected, disconnected
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec
@@ -17,6 +16,7 @@ from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.v1.containers_pb2 import PauseContainer
 from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.version_gate import require_nodes
 from covey.wire.codec import to_message
 from covey.wire.services import ControlService
 
@@ -135,10 +135,7 @@ class OneOffChanges:
         if found.state not in (OneOffState.RUNNING, OneOffState.PAUSED) or not found.task.node_id:
             raise FailedPrecondition(f"{found.name} is not running; `covey ps --all` shows its state")
         node = await self._cluster.get_node(found.task.node_id)
-        if node.description.feature_level < SINGLE_CONTAINERS.level:
-            raise FailedPrecondition(
-                f"{found.name} can be paused once its node runs this release; upgrade {node_name(node)} first"
-            )
+        require_nodes(SINGLE_CONTAINERS._replace(name="pause"), node)
         request = NodeCallRequest(task_id=found.task.id, pause_container=PauseContainer(paused=paused))
         async with call_node(self._cluster.channel, request) as call:
             async for _ in call.responses:

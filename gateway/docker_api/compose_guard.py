@@ -15,6 +15,7 @@ from covey.model.names import listed
 from covey.model.objects import VolumeLocation
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.stacks import StackMaker, maker_of, stack_of
+from covey.version_gate import refusal
 
 from ..read_model import StateTables
 
@@ -29,10 +30,7 @@ def is_compose(headers: Mapping[str, str]) -> bool:
 def check_project(tables: StateTables, project: str) -> None:
     """Raise `FailedPrecondition` if nothing may be created for a project."""
     if cluster_level(tables.cluster.values()) < COMPOSE_CLIENT.level:
-        raise FailedPrecondition(
-            f"{COMPOSE_CLIENT.name} works once all managers are upgraded; until then, `covey compose up` runs the "
-            "same files"
-        )
+        raise refusal(COMPOSE_CLIENT)
     networks = (each.spec.labels for each in tables.network.values() if not each.pending_delete)
     for labels in (*(each.labels for each in _services(tables)), *networks):
         if stack_of(labels) == project:

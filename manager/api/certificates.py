@@ -22,6 +22,7 @@ from covey.model.route_certificates import AcmeRegistration, minute_text, proble
 from covey.model.states import FileKind
 from covey.v1 import objects_pb2
 from covey.v1 import route_certificates_pb2 as pb
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import RouteCertificatesService as Calls
@@ -53,7 +54,6 @@ from manager.certificates.planner import CertificatePlanner
 from manager.certificates.status import statuses
 from manager.control.files.changes import check_unused
 from manager.control.services.details import author_of
-from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, name_of_any
 from manager.store.store import Store
@@ -151,9 +151,8 @@ class IssuingLoop:
 class CertificateServer:
     """Answers people. `node_id` is this manager's."""
 
-    def __init__(self, store: Store, require_feature: RequireFeature, node_id: str) -> None:
+    def __init__(self, store: Store, node_id: str) -> None:
         self._store = store
-        self._require_feature = require_feature
         self._node_id = node_id
 
     def bindings(self) -> list[Binding]:
@@ -181,7 +180,7 @@ class CertificateServer:
     async def _create_root(
         self, request: pb.CreateRouteRootRequest, caller: Caller
     ) -> pb.CreateRouteRootResponse:
-        self._require_feature(*ROUTE_CERTIFICATES)
+        require(self._store, ROUTE_CERTIFICATES)
         authority = await self._store.update(lambda draft: ensure_authority(draft, KEYS, time.time_ns()))
         return pb.CreateRouteRootResponse(certificate_pem=authority.root.certificate_pem)
 
@@ -198,7 +197,7 @@ class CertificateServer:
         return pb.GetAcmeResponse(settings=settings, account_url=account.url, dns=dns)
 
     async def _enable_acme(self, request: pb.EnableAcmeRequest, caller: Caller) -> pb.EnableAcmeResponse:
-        self._require_feature(*ROUTE_CERTIFICATES)
+        require(self._store, ROUTE_CERTIFICATES)
         wanted, present = (
             checked_registration(from_message(request, AcmeRegistration)),
             find_account(self._store),
@@ -206,7 +205,7 @@ class CertificateServer:
         is_same = present is not None and present.settings.directory_url == wanted.directory_url
         key_pem = present.key_pem if present is not None and is_same else KEYS.new_key()
         if wanted.dns_secret:
-            self._require_feature(*DNS_CHALLENGES)
+            require(self._store, DNS_CHALLENGES)
         secret = _dns_secret(self._store, wanted)
         if secret and (fault := await check_zones(zones_in(self._store, secret.id))):
             raise self._unchanged(fault)

@@ -17,16 +17,15 @@ from typing import TypeVar
 from covey import errors, limits
 from covey.errors import (
     CoveyError,
-    FailedPrecondition,
     InvalidArgument,
     NotFound,
     PeerFault,
     ResourceExhausted,
     Unavailable,
 )
+from covey.feature_level import CLUSTER_IMAGES
 from covey.ids import new_id
 from covey.io.waiting import cancel_and_wait
-from covey.model.image_copies import knows_images
 from covey.model.objects import Node, Task
 from covey.model.reference import parse
 from covey.model.states import NodeState
@@ -43,6 +42,7 @@ from covey.v1.node_calls_pb2 import (
     WatchCallRequest,
     WatchCallResponse,
 )
+from covey.version_gate import require
 from covey.wire.codec import to_message
 from covey.wire.method import RESTRICTED, Binding, Caller, Role, bind
 from covey.wire.services import NodeCallBrokerService, NodeCallsService
@@ -163,10 +163,7 @@ class NodeCallServer:
         if image is None:
             self._add_login(pull)
             return
-        if (node := self._store.get(Node, node_id)) is not None and not knows_images(node):
-            raise FailedPrecondition(
-                f"{self._name(node_id)} runs an older release, which cannot get the cluster's images; upgrade it"
-            )
+        require(self._store, CLUSTER_IMAGES, self._store.get(Node, node_id))
         pull.reference = f"{pull.reference.partition('@')[0]}@{image.id}"
 
     def _add_login(self, pull: PullImage | PushImage) -> None:

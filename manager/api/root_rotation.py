@@ -14,18 +14,18 @@ from random import Random
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Refused, Unavailable
-from covey.feature_level import ROOT_ROTATION, needed_by_managers
+from covey.feature_level import ROOT_ROTATION, Scope, needed_by_managers
 from covey.io.waiting import aligned_s
 from covey.model.objects import Node
 from covey.model.root_rotation import progress_text
 from covey.model.specs import ClusterSpec
 from covey.v1 import control_pb2 as pb
+from covey.version_gate import require
 from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.ca.rotation import advance_rotation, begin_rotation, choose_root, is_step_complete
 from manager.control.clusters import update_cluster
-from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
@@ -40,9 +40,8 @@ log = logging.getLogger(__name__)
 class RotationServer:
     """Rotates the root. `rng` must be cryptographically secure, because it makes the join secrets."""
 
-    def __init__(self, store: Store, require_feature: RequireFeature, rng: Random) -> None:
+    def __init__(self, store: Store, rng: Random) -> None:
         self._store = store
-        self._require_feature = require_feature
         self._rng = rng
 
     def bindings(self) -> list[Binding]:
@@ -50,7 +49,7 @@ class RotationServer:
         return [bind(ControlService.rotate_root, self._rotate)]
 
     async def _rotate(self, request: pb.RotateRootRequest, caller: Caller) -> pb.RotateRootResponse:
-        self._require_feature(*ROOT_ROTATION)
+        require(self._store, ROOT_ROTATION._replace(scope=Scope.MANAGERS))  # `rotation` checks the nodes
         if caller.serial:
             raise FailedPrecondition(
                 f"a new root would end the client certificate {caller.certificate}, which made this request; run "
@@ -58,7 +57,7 @@ class RotationServer:
             )
         spec = from_message(request.spec, ClusterSpec) if request.HasField("spec") else None
         if spec is not None:
-            self._require_feature(*needed_by_managers(spec))
+            require(self._store, needed_by_managers(spec))
         now_ns = time.time_ns()
         root = await asyncio.to_thread(  # checking a large RSA key takes seconds
             choose_root, get_cluster(self._store), request.certificate_pem, request.key_pem, now_ns

@@ -37,6 +37,7 @@ from covey.model.specs import BackupPolicy, ServiceSpec
 from covey.model.states import NodeState
 from covey.model.volume_doubts import copies_in_doubt
 from covey.statemachine.backoff import doubled
+from covey.version_gate import node_refusal
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, get_cluster
 from manager.store.view import BY_NAME, BY_VOLUME, View
@@ -325,11 +326,9 @@ def _obstacle(view: View, item: BackupItem) -> str:
     if node is None or node.status.state is NodeState.DOWN:
         name = item.node_id if node is None else node_name(node)
         return f"node {name} is down; start it, or go on from the last backup: covey backup restore {service}"
-    if node.description.feature_level < BACKUPS.level:
-        return f"node {node_name(node)} runs an older release, which makes no backups; upgrade it"
     needs_newer = item.without or (item.spec.backup_database and not item.source.volume)
-    if needs_newer and node.description.feature_level < DATABASES.level:
-        return f"node {node_name(node)} runs an older release, which lacks this kind of backup; upgrade it"
+    if too_old := node_refusal(DATABASES if needs_newer else BACKUPS, node):
+        return too_old
     if moving := next((each for each in item.slot.copies if each.move), None):
         return f"volume {moving.name} is being moved; a backup has to wait for that"
     if doubted := next((each for each in item.slot.copies if _is_in_doubt(view, each)), None):

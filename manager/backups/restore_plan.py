@@ -18,7 +18,7 @@ from covey.backups.selection import ChosenBackup
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE
+from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE, Scope
 from covey.model.backups import has_dump, time_text
 from covey.model.missing_data import awaits_lost_data
 from covey.model.names import listed, node_name
@@ -26,6 +26,7 @@ from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeLocati
 from covey.model.quantity import plural
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
+from covey.version_gate import require_nodes
 from manager.store.draft import Draft
 from manager.store.lookup import find_node
 from manager.store.view import BY_VOLUME, View
@@ -341,8 +342,7 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
     there, level = f"node {node_name(node)}", node.description.feature_level
     if node.status.state is not NodeState.READY:
         raise FailedPrecondition(f"{there} is not ready; choose another one with --node")
-    if level < (DATABASES if plan.database else BACKUPS).level:
-        raise FailedPrecondition(f"{there} runs an older release, which restores no such backups; upgrade it")
+    require_nodes((DATABASES if plan.database else BACKUPS)._replace(scope=Scope.NODE), node)
     for name in names:
         if any(each.move for each in view.find(VolumeLocation, BY_VOLUME, name)):
             raise FailedPrecondition(f"volume {name} is being moved; restore it afterwards")

@@ -15,7 +15,8 @@ from covey.identity import RootAuthority, create_root, root_digest
 from covey.identity.supplied_root import read_root, read_root_certificate, read_root_key
 from covey.ids import new_id
 from covey.model.objects import Cluster, JoinSecrets, Node, RootCa
-from covey.model.root_rotation import is_awaited, node_names, target_root, trusted_roots
+from covey.model.root_rotation import is_awaited, target_root, trusted_roots
+from covey.version_gate import require_nodes
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import View
@@ -56,19 +57,11 @@ def begin_rotation(draft: Draft, root: RootCa, rng: Random, now_ns: int, *, revo
         # The cancelled root has signed nothing, so nobody must wait until all nodes have dropped it.
         rotation = replace(rotation, next_root=None, in_progress=bool(rotation.former_roots))
     else:
-        _require_nodes_can_follow(draft)
+        require_nodes(ROOT_ROTATION, *draft.all(Node))
         if not revoke_clients:
             _require_no_clients(cluster, now_ns)
         rotation = replace(rotation, next_root=root, in_progress=True)
     draft.put(replace(cluster, root_rotation=replace(rotation, step=new_id(rng))))
-
-
-def _require_nodes_can_follow(view: View) -> None:
-    if old := [node for node in view.all(Node) if node.description.feature_level < ROOT_ROTATION.level]:
-        raise FailedPrecondition(
-            f"the root cannot be rotated until all nodes have connected with this release; upgrade or remove "
-            f"{node_names(old)} first"
-        )
 
 
 def _require_no_clients(cluster: Cluster, now_ns: int) -> None:

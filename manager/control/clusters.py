@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, Unavailable
-from covey.feature_level import needed_by_agents
+from covey.feature_level import Feature, Scope, needed_by_agents
 from covey.identity.unlock_keys import new_unlock_key
 from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
@@ -14,6 +14,7 @@ from covey.model.routes import proxy_protocol_subnets
 from covey.model.specs import ClusterSpec, RouteSettings
 from covey.validation.errors import check_bounds, check_labels, invalid
 from covey.validation.routes import check_route_settings
+from covey.version_gate import require_nodes
 from manager.allocator.routes import check_proxy_ports
 from manager.backups.destination import with_backup_setting
 from manager.group.bootstrap.epoch import next_epoch
@@ -97,12 +98,8 @@ def _route_settings(
     if asked.proxy_protocol is None:
         return replace(asked, proxy_protocol=present.proxy_protocol if present else None)
     if set(asked.proxy_protocol.subnets) - set(proxy_protocol_subnets(present)):
-        level, serving = needed_by_agents(asked).level, filter(should_serve_routes, draft.all(Node))
-        if older := [node_name(node) for node in serving if node.description.feature_level < level]:
-            raise FailedPrecondition(
-                f"these nodes would refuse connections with the PROXY protocol: {', '.join(sorted(older))}; "
-                "upgrade them first"
-            )
+        feature = Feature(needed_by_agents(asked).level, "the PROXY protocol", Scope.ALL_NODES)
+        require_nodes(feature, *filter(should_serve_routes, draft.all(Node)))
     return asked if asked.proxy_protocol.subnets else replace(asked, proxy_protocol=None)
 
 

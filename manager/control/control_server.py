@@ -17,6 +17,7 @@ from covey.model.states import NodeRole
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.validation import validate
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -26,7 +27,7 @@ from manager.control.networks.network_server import GetAppliedVersions, NetworkS
 from manager.control.paging import split_pages
 from manager.control.services.details import task_message
 from manager.control.services.service_server import ServiceServer
-from manager.control.services.spec_checker import FindImageVolumes, RequireFeature, ResolveImage, SpecChecker
+from manager.control.services.spec_checker import FindImageVolumes, ResolveImage, SpecChecker
 from manager.control.stacks.stack_server import StackServer
 from manager.control.volumes.volume_server import VolumeServer
 from manager.group.roles.raft_group import RaftGroup, group_state
@@ -49,7 +50,7 @@ class ControlServer:
     `resolve_image` asks a registry for a digest. `join_token` returns a join token, and can replace it first. `group` is
     the Raft group, which says whether a manager can be demoted; None if the state is in etcd. `node_id` is this
     manager's, for services' histories. `applied_versions` says which nodes have which version of a network's table.
-    `require_feature` refuses what not all managers know yet. `image_volumes` says which volumes an image declares.
+    `image_volumes` says which volumes an image declares.
     """
 
     def __init__(
@@ -61,20 +62,18 @@ class ControlServer:
         group: RaftGroup | None = None,
         node_id: str = "",
         applied_versions: GetAppliedVersions = lambda _: None,
-        require_feature: RequireFeature = lambda _level, _what: None,
         image_volumes: FindImageVolumes | None = None,
     ) -> None:
         self._store = store
         self._rng = rng
-        self._services = ServiceServer(store, rng, resolve_image, node_id, require_feature, image_volumes)
-        specs = SpecChecker(store, resolve_image, require_feature)
-        self._stacks = StackServer(store, rng, specs, node_id, require_feature, image_volumes)
-        self._networks = NetworkServer(store, rng, applied_versions, require_feature)
-        self._volumes = VolumeServer(store, rng, require_feature)
+        self._services = ServiceServer(store, rng, resolve_image, node_id, image_volumes)
+        specs = SpecChecker(store, resolve_image)
+        self._stacks = StackServer(store, rng, specs, node_id, image_volumes)
+        self._networks = NetworkServer(store, rng, applied_versions)
+        self._volumes = VolumeServer(store, rng)
         self._copy_worker = StoreCopyWorker(store)
         self._join_token = join_token
         self._group = group
-        self._require_feature = require_feature
 
     def bindings(self) -> list[Binding]:
         """List the methods this serves."""
@@ -107,7 +106,7 @@ class ControlServer:
         self, request: pb.UpdateClusterRequest, caller: Caller
     ) -> pb.UpdateClusterResponse:
         spec = from_message(request.spec, ClusterSpec)
-        self._require_feature(*needed_by_managers(spec))
+        require(self._store, needed_by_managers(spec))
         await self._store.update(lambda draft: clusters.update_cluster(draft, request.version, spec))
         return pb.UpdateClusterResponse()
 
@@ -121,7 +120,7 @@ class ControlServer:
         return pb.ResumeClusterResponse(resumed=await self._store.update(clusters.resume))
 
     async def _rebalance(self, request: pb.RebalanceRequest, caller: Caller) -> pb.RebalanceResponse:
-        self._require_feature(*REBALANCING)
+        require(self._store, REBALANCING)
         if request.plan:
             rng, now_ns = Random(self._rng.getrandbits(64)), time.time_ns()  # noqa: S311  of ids that nobody keeps
             run = await self._copy_worker.run(
@@ -157,7 +156,7 @@ class ControlServer:
         """Check a request, and return the change that it asks for."""
         spec = from_message(request.spec, NodeSpec)
         validate.check_node(spec)
-        self._require_feature(*needed_by_managers(spec))
+        require(self._store, needed_by_managers(spec))
         group = group_state(self._group) if self._group is not None else None
         return lambda draft: nodes.update_node(draft, request.node_id, request.version, spec, group)
 

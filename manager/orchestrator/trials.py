@@ -19,8 +19,7 @@ from msgspec.structs import replace
 
 from covey.derived.serving import is_healthy
 from covey.derived.stable_revision import MergedRevision, current_revision, stable_revision, with_spec
-from covey.errors import FailedPrecondition
-from covey.feature_level import cluster_level, storable
+from covey.feature_level import Feature, cluster_level, storable
 from covey.model.autoscaling import scales_itself, with_replicas
 from covey.model.canaries import settings_revision_id
 from covey.model.objects import Cluster, FileContent, Revision, Service, Task, Trial, UpdateStatus, content_id
@@ -28,6 +27,7 @@ from covey.model.specs import ServiceSpec, files_of
 from covey.model.states import UpdateState
 from covey.model.task_changes import needs_new_tasks
 from covey.validation.trials import check_beside
+from covey.version_gate import refusal
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 
@@ -129,10 +129,8 @@ def _check_without_settings(stable: ServiceSpec, spec: ServiceSpec, replicas: in
     before, after = stable.endpoint, spec.endpoint
     keeps = {*before.ports, *before.routes} <= {*after.ports, *after.routes}
     if not keeps or spec.mode.replicas < replicas:
-        raise FailedPrecondition(
-            f"update-canary: the old tasks of {spec.name} cannot keep their {'number' if keeps else 'ports and routes'} "
-            f"until all managers are upgraded; upgrade them first, or update with --update-canary 0"
-        )
+        what = f"canaries with fewer {'replicas' if keeps else 'ports or routes'} than {spec.name} has"
+        raise refusal(Feature(4, what, instead="update with --update-canary 0"))
 
 
 def _majority_revision(view: View, service: Service) -> Revision | None:

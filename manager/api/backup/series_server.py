@@ -21,6 +21,7 @@ from covey.model.quantity import counted
 from covey.model.states import FileKind
 from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
+from covey.version_gate import require
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import BackupsService
@@ -39,7 +40,6 @@ from manager.backups.planner import record_removal, request_backups, request_clu
 from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.control.files.changes import check_unused, update_file
 from manager.control.paging import split_pages
-from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_service, get_cluster
 from manager.store.store import Store
@@ -60,12 +60,10 @@ class SeriesServer:
         store: Store,
         call_node: CallNode,
         images: ImageServer,
-        require_feature: RequireFeature,
         rng: Random,
     ) -> None:
         self._store = store
         self._call_node = call_node
-        self._require_feature = require_feature
         self._rng = rng
         self._access = DestinationAccess(store)
         self._own = ClusterSeries(store, images)
@@ -99,7 +97,7 @@ class SeriesServer:
     async def _set_destination(
         self, request: pb.SetBackupDestinationRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
-        self._require_feature(*BACKUPS)
+        require(self._store, BACKUPS)
         if not request.secret:
             await self._store.update(clear_destination)
             yield pb.BackupProgress(note="the cluster has no destination now; the backups there are kept")
@@ -204,7 +202,7 @@ class SeriesServer:
         self, request: pb.RestoreBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
         if request.into:
-            self._require_feature(*RESTORE_INTO)
+            require(self._store, RESTORE_INTO)
         catalog, names = self._access.catalog(), list(request.names)
         found = with_losses(self._store, await catalog.listed(names, beside=True), names)
         if catalog.damage:

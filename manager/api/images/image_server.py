@@ -16,11 +16,11 @@ from covey.model.cluster_images import image_name
 from covey.model.objects import ClusterImage
 from covey.v1 import cluster_images_pb2 as pb
 from covey.v1 import objects_pb2
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ClusterImagesService
 from manager.api.node_calls import NodeCallServer
-from manager.control.services.spec_checker import RequireFeature
 from manager.images import catalog, changes
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -41,13 +41,11 @@ class ImageServer:
         self,
         store: Store,
         node_calls: NodeCallServer,
-        require_feature: RequireFeature,
         node_id: str,
         rng: Random,
     ) -> None:
         self._store = store
         self._node_calls = node_calls
-        self._require_feature = require_feature
         self.relay = BlobRelay(store, node_calls, node_id, rng)
         self._copier: ImageCopier | None = None
         self._naming = asyncio.Lock()
@@ -100,7 +98,7 @@ class ImageServer:
     async def _begin_load(
         self, request: pb.BeginImageLoadRequest, caller: Caller
     ) -> pb.BeginImageLoadResponse:
-        self._require_feature(*CLUSTER_IMAGES)
+        require(self._store, CLUSTER_IMAGES)
         image, copier = from_message(request.image, ClusterImage), self._leading_copier()
         node_id = await self._store.update(
             lambda draft: changes.begin_load(draft, image, request.avoid, request.node_id)

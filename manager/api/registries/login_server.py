@@ -13,11 +13,11 @@ from covey.model.registries import registry_name
 from covey.model.specs import RegistryAuth
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, specs_pb2
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, DispatcherService
 from manager.control.services.details import author_of
-from manager.control.services.spec_checker import RequireFeature
 from manager.store.store import Store
 
 from .logins import check_credentials, log_in, log_out, login_for_task
@@ -33,12 +33,9 @@ class LoginServer:
     `node_id` is this manager's.
     """
 
-    def __init__(
-        self, store: Store, check_login: CheckLogin, require_feature: RequireFeature, node_id: str
-    ) -> None:
+    def __init__(self, store: Store, check_login: CheckLogin, node_id: str) -> None:
         self._store = store
         self._check_login = check_login
-        self._require_feature = require_feature
         self._node_id = node_id
 
     def bindings(self) -> list[Binding]:
@@ -53,7 +50,7 @@ class LoginServer:
         return [bind(DispatcherService.fetch_registry_login, self._fetch)]
 
     async def _log_in(self, request: pb.LogInToRegistryRequest, caller: Caller) -> pb.LogInToRegistryResponse:
-        self._require_feature(*REGISTRY_LOGINS)
+        require(self._store, REGISTRY_LOGINS)
         registry, auth = registry_name(request.registry), from_message(request.auth, RegistryAuth)
         check_credentials(registry, auth)
         await self._check_login(registry, auth)

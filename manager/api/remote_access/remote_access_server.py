@@ -12,11 +12,11 @@ from covey.identity.remote_certificates import find_operator, read_operator, sig
 from covey.model.objects import ClientCertificate, Cluster
 from covey.model.states import ClientRole
 from covey.v1 import control_pb2 as pb
+from covey.version_gate import require
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.ca.rotation import require_lasting_root
 from manager.control.services.details import author_of
-from manager.control.services.spec_checker import RequireFeature
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.store import Store
@@ -35,9 +35,8 @@ _DAY_NS = 24 * 3_600 * 1_000_000_000
 class RemoteAccessServer:
     """Serves the methods of `covey.v1.Control` that are about certificates. `node_id` is this manager's."""
 
-    def __init__(self, store: Store, require_feature: RequireFeature, node_id: str) -> None:
+    def __init__(self, store: Store, node_id: str) -> None:
         self._store = store
-        self._require_feature = require_feature
         self._node_id = node_id
 
     def bindings(self) -> list[Binding]:
@@ -57,20 +56,20 @@ class RemoteAccessServer:
     async def _issue_client(
         self, request: pb.IssueClientCertificateRequest, caller: Caller
     ) -> pb.IssueClientCertificateResponse:
-        self._require_feature(*CLIENT_CERTIFICATES)
+        require(self._store, CLIENT_CERTIFICATES)
         return await self._issue(request, caller, ClientRole.OPERATOR)
 
     async def _issue_viewer(
         self, request: pb.IssueViewerCertificateRequest, caller: Caller
     ) -> pb.IssueViewerCertificateResponse:
-        self._require_feature(*VIEWERS)
+        require(self._store, VIEWERS)
         issued = await self._issue(request.certificate, caller, ClientRole.VIEWER)
         return pb.IssueViewerCertificateResponse(certificate=issued)
 
     async def _issue_pipeline(
         self, request: pb.IssuePipelineCertificateRequest, caller: Caller
     ) -> pb.IssuePipelineCertificateResponse:
-        self._require_feature(*PIPELINES)
+        require(self._store, PIPELINES)
         check_stack(self._store, request.stack)
         issued = await self._issue(request.certificate, caller, ClientRole.VIEWER, request.stack)
         return pb.IssuePipelineCertificateResponse(certificate=issued)

@@ -4,19 +4,20 @@
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from functools import partial
 
 from google.protobuf.message import Message
 from msgspec.structs import replace
 
-from covey.errors import CoveyError, FailedPrecondition
+from covey.errors import CoveyError
 from covey.feature_level import (
     FEATURE_LEVEL,
     cluster_level,
 )
 from covey.model.objects import Cluster
 from covey.problems.manager_facts import ManagerInfo
+from covey.version_gate import refusal
 from covey.wire.request_features import needed_by_request
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
@@ -39,20 +40,9 @@ class FeatureLevels:
         self._node_id = node_id
         self._managers = managers
         self._ask = ask
-        self._levels: Sequence[tuple[int, str]] = ()  # of the other managers, with their names
-
-    def require(self, level: int, what: str) -> None:
-        """Raise `FailedPrecondition` if `what` needs a higher level than the cluster has. The hosts are named."""
-        if level <= cluster_level(self._store.all(Cluster)):
-            return
-        if outdated := [name for has, name in self._levels if has < level]:
-            remedy = f"upgrade {', '.join(outdated)} first"
-        else:
-            remedy = "the managers are being asked for their releases; try again in a few seconds"
-        raise FailedPrecondition(f"{what} can be used once all managers run this release; {remedy}")
 
     async def check_forwarded(self, request: Message) -> None:
-        """Do as `require` for a request that goes to the leader, which may be too old to refuse it.
+        """Refuse a request for the leader that not all managers know, and ask them which ones are too old.
 
         An older leader drops the fields that it does not know, and would create a service without them.
         """
@@ -60,24 +50,22 @@ class FeatureLevels:
             return
         needed = needed_by_request(request)
         if needed.level > level:
-            await self._find_lowest()
-            self.require(*needed)
+            raise refusal(needed, (name for has, name in await self._levels() if has < needed.level))
 
     async def run(self) -> None:
         """Raise the level as soon as all managers allow it, then return. For the leader."""
         while get_cluster(self._store).feature_level < FEATURE_LEVEL:
-            lowest = await self._find_lowest()
+            lowest = min((FEATURE_LEVEL, *(level for level, _ in await self._levels())))
             if lowest > get_cluster(self._store).feature_level:
                 await self._store.update(partial(_raise_level, level=lowest))
                 log.info("the cluster's feature level is %d now", lowest)
             if lowest < FEATURE_LEVEL:
                 await asyncio.sleep(FEATURE_LEVEL_CHECK_S)
 
-    async def _find_lowest(self) -> int:
-        """Ask all managers for their levels, and remember them."""
+    async def _levels(self) -> list[tuple[int, str]]:
+        """Ask the other managers for their levels."""
         others = [manager for manager in self._managers() if manager.node_id != self._node_id]
-        self._levels = await asyncio.gather(*(self._level_of(manager) for manager in others))
-        return min((FEATURE_LEVEL, *(level for level, _ in self._levels)))
+        return await asyncio.gather(*(self._level_of(manager) for manager in others))
 
     async def _level_of(self, manager: ManagerInfo) -> tuple[int, str]:
         """Give a manager's level, and its name for people. One that does not answer may have any release."""

@@ -17,13 +17,13 @@ from covey.model.specs import StoredFileSpec
 from covey.model.states import FileKind
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, objects_pb2
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService, DispatcherService
 from manager.backups.destination import destination_in, is_destination, is_paused, secret_data
 from manager.control.paging import split_pages
 from manager.control.services.details import author_of
-from manager.control.services.spec_checker import RequireFeature
 from manager.control.stacks.makers import check_member
 from manager.store.draft import Draft
 from manager.store.lookup import find_file
@@ -38,10 +38,9 @@ log = logging.getLogger(__name__)
 class FileServer:
     """Serves the methods of `covey.v1.Control` that are about secrets and configs. `node_id` is this manager's."""
 
-    def __init__(self, store: Store, rng: Random, require_feature: RequireFeature, node_id: str) -> None:
+    def __init__(self, store: Store, rng: Random, node_id: str) -> None:
         self._store = store
         self._rng = rng
-        self._require_feature = require_feature
         self._node_id = node_id
 
     def bindings(self) -> list[Binding]:
@@ -59,9 +58,9 @@ class FileServer:
         return [bind(DispatcherService.fetch_file, self._fetch_file)]
 
     async def _create_file(self, request: pb.CreateFileRequest, caller: Caller) -> pb.CreateFileResponse:
-        self._require_feature(*FILES)
+        require(self._store, FILES)
         spec = from_message(request.spec, StoredFileSpec)
-        self._require_feature(*needed_by_managers(spec))
+        require(self._store, needed_by_managers(spec))
         check_file(spec, request.data)
         check_member(self._store, spec.labels)
         file = await self._store.update(
@@ -91,7 +90,7 @@ class FileServer:
 
     async def _update_file(self, request: pb.UpdateFileRequest, caller: Caller) -> pb.UpdateFileResponse:
         spec = from_message(request.spec, StoredFileSpec)
-        self._require_feature(*needed_by_managers(spec))
+        require(self._store, needed_by_managers(spec))
         data = request.data if request.HasField("data") else None
         check_file(spec, data)
         checked = await self._check_destination(request.file_id, data, create=not request.plan)

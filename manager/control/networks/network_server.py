@@ -15,11 +15,11 @@ from covey.model.specs import NetworkSpec
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.validation.networks import check_network
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
-from manager.control.services.spec_checker import RequireFeature
 from manager.control.stacks.makers import check_member
 from manager.dispatcher.applied_versions import AppliedVersions
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
@@ -38,13 +38,10 @@ GetAppliedVersions = Callable[[str], AppliedVersions | None]
 class NetworkServer:
     """Serves the methods of `covey.v1.Control` that are about networks."""
 
-    def __init__(
-        self, store: Store, rng: Random, applied_versions: GetAppliedVersions, require_feature: RequireFeature
-    ) -> None:
+    def __init__(self, store: Store, rng: Random, applied_versions: GetAppliedVersions) -> None:
         self._store = store
         self._rng = rng
         self._applied_versions = applied_versions
-        self._require_feature = require_feature
         self._copy_worker = StoreCopyWorker(store)
 
     def bindings(self) -> list[Binding]:
@@ -63,7 +60,7 @@ class NetworkServer:
         spec = from_message(request.spec, NetworkSpec)
         check_network(spec)
         check_settings(spec)
-        self._require_feature(*needed_by_managers(spec))
+        require(self._store, needed_by_managers(spec))
         check_member(self._store, spec.labels)
         network = await self._store.update(lambda draft: create_network(draft, spec, self._rng))
         return pb.CreateNetworkResponse(network_id=network.id)

@@ -16,12 +16,13 @@ from covey.model.objects import Service
 from covey.model.one_offs import mode_for
 from covey.model.specs import ServiceSpec
 from covey.v1 import control_pb2 as pb
+from covey.version_gate import require
 from covey.wire.codec import from_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.services.changes import remove_service
 from manager.control.services.details import author_of
-from manager.control.services.spec_checker import RequireFeature, SpecChecker
+from manager.control.services.spec_checker import SpecChecker
 from manager.store.draft import Draft
 from manager.store.store import Store
 
@@ -36,14 +37,11 @@ log = logging.getLogger(__name__)
 class OneOffServer:
     """Serves the methods of `covey.v1.Control` that are about one-off tasks. `node_id` is this manager's."""
 
-    def __init__(
-        self, store: Store, rng: Random, specs: SpecChecker, node_id: str, require_feature: RequireFeature
-    ) -> None:
+    def __init__(self, store: Store, rng: Random, specs: SpecChecker, node_id: str) -> None:
         self._store = store
         self._rng = rng
         self._specs = specs
         self._node_id = node_id
-        self._require_feature = require_feature
         self._leases = Leases()
 
     def bindings(self) -> list[Binding]:
@@ -57,7 +55,7 @@ class OneOffServer:
         ]
 
     async def _create(self, request: pb.CreateOneOffRequest, caller: Caller) -> pb.CreateOneOffResponse:
-        self._require_feature(*ONE_OFFS)
+        require(self._store, ONE_OFFS)
         spec, warnings = await self._specs.checked(
             request.spec, request.resolve_image, request.like_service_id
         )
@@ -94,7 +92,7 @@ class OneOffServer:
         return pb.LeaseOneOffResponse()
 
     async def _change(self, request: pb.ChangeOneOffRequest, caller: Caller) -> pb.ChangeOneOffResponse:
-        self._require_feature(*SINGLE_CONTAINERS)
+        require(self._store, SINGLE_CONTAINERS)
         spec = from_message(request.spec, ServiceSpec)
         self._specs.check(replace(spec, mode=mode_for(spec.task.restart)))
         await self._store.update(

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
 from covey.feature_level import SINGLE_CONTAINERS
 from covey.model import predefined
-from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Task, VolumeLocation
 from covey.model.one_offs import deciding_task, is_over, starts_once
 from covey.model.specs import ServiceSpec
+from covey.version_gate import require
 from manager.allocator.address_claims import claim_addresses
 from manager.control.services.changes import with_networks, with_wording
 from manager.store.draft import Draft
@@ -51,7 +51,8 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
         raise InvalidArgument(
             f"{service.name} cannot join or leave the network host; run it again with another --network"
         )
-    _require_upgraded_node(draft, service.name, deciding_task(tasks))
+    last = deciding_task(tasks)
+    require(draft, SINGLE_CONTAINERS, draft.get(Node, last.node_id) if last else None)
     if (
         starts_once(before)
         and not starts_once(spec)
@@ -72,11 +73,3 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
     for location in draft.find(VolumeLocation, BY_SERVICE, service.name):
         claims = (replace(c, service=spec.name) if c.service == service.name else c for c in location.claims)
         draft.put(replace(location, claims=tuple(dict.fromkeys(claims))))
-
-
-def _require_upgraded_node(draft: Draft, name: str, task: Task | None) -> None:
-    node = draft.get(Node, task.node_id) if task is not None and task.node_id else None
-    if node is not None and node.description.feature_level < SINGLE_CONTAINERS.level:
-        raise FailedPrecondition(
-            f"{name} can be changed once its node runs this release; upgrade {node_name(node)} first"
-        )

@@ -3,14 +3,14 @@
 from collections.abc import Iterable, Iterator
 
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
-from covey.errors import FailedPrecondition
 from covey.feature_level import DATABASES
 from covey.model.backups import ONLY_SERVICES, has_dump, policy_text
-from covey.model.names import listed, node_name
+from covey.model.names import listed
 from covey.model.objects import Node, VolumeLocation
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
 from covey.parse.labelled_options import BACKUP_OPTIONS, misspelled_labels
+from covey.version_gate import require_nodes
 from manager.backups.destination import settings_of
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_VOLUME, View
@@ -58,12 +58,8 @@ def require_able_nodes(view: View, spec: ServiceSpec, before: ServiceSpec | None
         return each is not None and bool(each.backup_database or (each.backup and each.backup.dump_covers))
 
     if is_new_kind(spec) and not is_new_kind(before):
-        older = (each for each in view.all(Node) if 0 < each.description.feature_level < DATABASES.level)
-        if names := sorted(map(node_name, older)):
-            raise FailedPrecondition(
-                f"{'backup-database' if spec.backup_database else 'dump-covers'} can be used once all nodes have "
-                f"connected with this release, also those that are down; upgrade or remove {listed(names, 20)} first"
-            )
+        feature = DATABASES._replace(name="backup-database" if spec.backup_database else "dump-covers")
+        require_nodes(feature, *(each for each in view.all(Node) if each.description.feature_level))
 
 
 def ended_backups_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:

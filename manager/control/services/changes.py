@@ -30,6 +30,7 @@ from covey.older_nodes import require_upgraded_nodes
 from covey.validation.errors import invalid
 from covey.validation.macvlan import check_macvlan_ports
 from covey.validation.networks import check_predefined
+from covey.version_gate import require_nodes
 from manager.allocator.address_claims import check_in_network, claim_addresses, older_nodes
 from manager.allocator.ports import claimed_ports, services_naming
 from manager.allocator.routes import claim_routes
@@ -435,10 +436,8 @@ def claim_endpoint(
     """Refuse new ports, addresses, routes and backups that a service cannot have because of others or older nodes."""
     require_upgraded_nodes(draft.all(Node), spec.endpoint, (before or ServiceSpec()).endpoint)
     require_able_nodes(draft, spec, before)
-    if older := older_nodes(draft, spec, before):
-        raise FailedPrecondition(
-            f"{FIXED_ADDRESSES.name} can be used once all nodes run this release; upgrade or remove {older} first"
-        )
+    if older_nodes(draft, spec, before):
+        require_nodes(FIXED_ADDRESSES, *draft.all(Node))
     check_pair(draft, spec, before, together)
     if not follows_docker(spec):  # such a container may be created while another still has these
         check_ports(draft, spec, before, together)

@@ -36,7 +36,7 @@ from . import changes, details
 from .change_warnings import rollback_warnings
 from .notes import kept_replicas_warnings, port_warnings
 from .route_notes import route_warnings
-from .spec_checker import FindImageVolumes, RequireFeature, ResolveImage, SpecChecker
+from .spec_checker import FindImageVolumes, ResolveImage, SpecChecker
 
 WATCH_BATCH_MS = 50
 WATCH_ONE_OFF_SHARE = 0.03  # of the time that a one-off task has been watched, if that is the shorter pause
@@ -55,10 +55,9 @@ class ServiceServer:
         rng: Random,
         resolve_image: ResolveImage,
         node_id: str,
-        require_feature: RequireFeature = lambda _level, _what: None,
         image_volumes: FindImageVolumes | None = None,
     ) -> None:
-        self._specs = SpecChecker(store, resolve_image, require_feature, image_volumes)
+        self._specs = SpecChecker(store, resolve_image, image_volumes)
         self._store = store
         self._rng = rng
         self._node_id = node_id

@@ -20,6 +20,7 @@ from covey.model.objects import Cluster, Service
 from covey.model.specs import ContainerSpec, RegistryAuth, ServiceSpec
 from covey.v1 import specs_pb2
 from covey.validation import validate
+from covey.version_gate import require
 from covey.wire.codec import from_message
 from manager.images.catalog import image_meant_by, image_with_digest, image_with_name
 from manager.store.store import Store
@@ -29,9 +30,6 @@ from .backup_notes import has_new_backups
 from .change_warnings import update_warnings
 from .last_image import last_image
 from .older_clients import with_unknown_fields
-
-RequireFeature = Callable[[int, str], None]
-"""Refuse something (named by the text) that needs a feature level which the cluster does not have yet."""
 
 ResolveImage = Callable[[reference.Reference, RegistryAuth | None], Awaitable[ResolvedImage]]
 
@@ -48,13 +46,11 @@ class SpecChecker:
         self,
         store: Store,
         resolve_image: ResolveImage,
-        require_feature: RequireFeature,
         image_volumes: FindImageVolumes | None = None,
     ) -> None:
         self._image_volumes = image_volumes
         self._store = store
         self._resolve_image = resolve_image
-        self._require_feature = require_feature
 
     def asking_once(self) -> "SpecChecker":
         """Return a checker that looks up each image only once, for services that are changed together."""
@@ -65,14 +61,14 @@ class SpecChecker:
                 asked[image, login] = asyncio.ensure_future(self._resolve_image(image, login))
             return await asked[image, login]
 
-        return SpecChecker(self._store, resolve, self._require_feature, self._image_volumes)
+        return SpecChecker(self._store, resolve, self._image_volumes)
 
     def check(self, spec: ServiceSpec) -> None:
         """Check a spec, except for what depends on other objects."""
         vxlan_ports = (cluster.spec.vxlan_port for cluster in self._store.all(Cluster))
         control_port = port_of(self._store.leader_status.address) or limits.control_port
         validate.check_service(spec, next(vxlan_ports, limits.vxlan_port), control_port)
-        self._require_feature(*needed_by_managers(spec))
+        require(self._store, needed_by_managers(spec))
 
     async def checked(
         self,

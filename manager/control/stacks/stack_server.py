@@ -21,6 +21,7 @@ from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from covey.model.stacks import IMAGE_LABEL, NewFile, StackMaker, marked_service, with_maker
 from covey.v1 import control_pb2 as pb
 from covey.validation.networks import check_network
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
@@ -31,7 +32,7 @@ from manager.control.services.backup_notes import has_new_backups
 from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of
 from manager.control.services.older_clients import with_unknown_fields
-from manager.control.services.spec_checker import FindImageVolumes, RequireFeature, SpecChecker
+from manager.control.services.spec_checker import FindImageVolumes, SpecChecker
 from manager.images.catalog import image_meant_by
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -57,7 +58,6 @@ class StackServer:
         rng: Random,
         specs: SpecChecker,
         node_id: str,
-        require_feature: RequireFeature,
         image_volumes: FindImageVolumes | None = None,
     ) -> None:
         self._image_volumes = image_volumes
@@ -65,7 +65,6 @@ class StackServer:
         self._rng = rng
         self._specs = specs
         self._node_id = node_id
-        self._require_feature = require_feature
         self._dry_runner = DryRunner(StoreCopyWorker(store), rng)
 
     def bindings(self) -> list[Binding]:
@@ -94,7 +93,7 @@ class StackServer:
     async def _roll_back_stack(
         self, request: pb.RollBackStackRequest, caller: Caller
     ) -> pb.RollBackStackResponse:
-        self._require_feature(*STACK_ROLLBACKS)
+        require(self._store, STACK_ROLLBACKS)
         author = author_of(self._store, caller, self._node_id)
 
         def write(draft: Draft, rng: Random = self._rng) -> RolledBackStack:
@@ -111,9 +110,9 @@ class StackServer:
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
         """Read what a stack should consist of, and check it as far as it does not depend on other objects."""
         if request.files:
-            self._require_feature(*FILES)
+            require(self._store, FILES)
         if request.by_compose:
-            self._require_feature(*COMPOSE)
+            require(self._store, COMPOSE)
         networks = tuple(from_message(each, NetworkSpec) for each in request.networks)
         files = tuple(NewFile(from_message(each.spec, StoredFileSpec), each.data) for each in request.files)
         services = tuple(
@@ -123,10 +122,10 @@ class StackServer:
         for network in networks:
             check_network(network)
             check_settings(network)
-            self._require_feature(*needed_by_managers(network))
+            require(self._store, needed_by_managers(network))
         for file in files:
             check_file(file.spec, file.data, may_be_empty=request.by_compose)
-            self._require_feature(*needed_by_managers(file.spec))
+            require(self._store, needed_by_managers(file.spec))
         for service in services:
             try:
                 self._specs.check(service)

@@ -1,12 +1,13 @@
 """Plans moves of volumes: which go together and where, or why they cannot. Nothing is written."""
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from covey import limits
 from covey.derived.copy_state import OLD, CopyState, copy_state
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import VOLUME_LOCATIONS
+from covey.feature_level import VOLUME_MOVES
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, Task, VolumeLocation, location_id
 from covey.model.one_offs import deciding_task
@@ -15,6 +16,7 @@ from covey.model.states import NodeState, TaskState
 from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import FOLDERS_LABEL, depends_on_node, is_folder, local_mounts
+from covey.version_gate import node_refusal
 from manager.orchestrator.slots import is_live
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
@@ -55,7 +57,7 @@ def plan_moves(
         _check_sources(view, bundle)
         if taken := _name_conflict(view, bundle, target):
             raise AlreadyExists(taken)
-        if obstacle := room.obstacle(bundle.slots, target) or too_old(target):
+        if obstacle := room.obstacle(bundle.slots, target) or node_refusal(VOLUME_MOVES, target):
             raise FailedPrecondition(obstacle)
         room.reserve(bundle.slots, target)
         moves.append(bundle.planned(target))
@@ -81,7 +83,7 @@ def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[P
         _check_sources(view, bundle)
         obstacles = [
             room.obstacle(bundle.slots, other)
-            or too_old(other)
+            or node_refusal(VOLUME_MOVES, other)
             or _name_conflict(view, bundle, other)
             or next(filter(None, (ruled_out.get(location_id(other.id, s.name)) for s in bundle.sources)), "")
             for other in others
@@ -120,7 +122,7 @@ def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:
 def no_such_volume(view: View, name: str, node_id: str) -> NotFound:
     """Return the error for a volume that is not on the given node or, if `node_id` is empty, on any node."""
     nodes = [find_node(view, node_id)] if node_id else view.all(Node)
-    unknown = next(filter(None, map(too_old, nodes)), "")
+    unknown = next(filter(None, map(partial(node_refusal, VOLUME_MOVES), nodes)), "")
     where = f" on node {name_of_node(view, node_id)}" if node_id else ""
     remedy = f"it may be unknown, as {unknown}" if unknown else "`covey volume ls` lists those that there are"
     return NotFound(f"there is no volume {name}{where}; {remedy}")
@@ -190,7 +192,7 @@ def _check_sources(view: View, bundle: _Bundle) -> None:
                 f"volume {name} is on node {node_name(node)}, which is {node.status.state.name.lower()}; start it "
                 f"again, or restore a backup elsewhere: covey volume restore --node NODE {name}"
             )
-        if text := too_old(node):
+        if text := node_refusal(VOLUME_MOVES, node):
             raise FailedPrecondition(text)
         if not source.reported:
             raise FailedPrecondition(
@@ -243,13 +245,6 @@ def _is_one_off_that_stays(view: View, user: MountingTask) -> bool:
         return False
     is_last = deciding_task(view.find(Task, BY_SERVICE, service.id)) == user.task
     return is_last and (spec.mode.kind.job or not is_live(user.task))
-
-
-def too_old(node: Node) -> str:
-    """Say that the agent of a node is too old for moves; empty if it is not."""
-    if node.description.feature_level >= VOLUME_LOCATIONS.level:
-        return ""
-    return f"node {node_name(node)} runs an older release of Covey; upgrade it first"
 
 
 def _name_conflict(view: View, bundle: _Bundle, target: Node) -> str:

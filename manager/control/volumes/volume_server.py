@@ -8,18 +8,18 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.feature_level import VOLUME_LOCATIONS
+from covey.feature_level import VOLUME_LOCATIONS, VOLUME_MOVES
 from covey.ids import new_id
 from covey.model.objects import VolumeLocation
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import is_folder
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
+from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.paging import split_pages
-from manager.control.services.spec_checker import RequireFeature
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_VOLUME
 
@@ -31,10 +31,9 @@ from .other_copy import use_volume
 class VolumeServer:
     """Implements the part of `covey.v1.Control` that is about volumes."""
 
-    def __init__(self, store: Store, rng: Random, require_feature: RequireFeature) -> None:
+    def __init__(self, store: Store, rng: Random) -> None:
         self._store = store
         self._rng = rng
-        self._require_feature = require_feature
 
     def bindings(self) -> list[Binding]:
         """List the methods that this class implements."""
@@ -65,7 +64,7 @@ class VolumeServer:
     async def _plan_moves(
         self, request: pb.PlanVolumeMovesRequest, caller: Caller
     ) -> pb.PlanVolumeMovesResponse:
-        self._require_feature(VOLUME_LOCATIONS.level, "moves of volumes")
+        require(self._store, VOLUME_MOVES)
 
         def plan() -> list[PlannedMove]:
             if request.names:
@@ -78,7 +77,7 @@ class VolumeServer:
     async def _begin_move(
         self, request: pb.BeginVolumeMoveRequest, caller: Caller
     ) -> pb.BeginVolumeMoveResponse:
-        self._require_feature(VOLUME_LOCATIONS.level, "moves of volumes")
+        require(self._store, VOLUME_MOVES)
         move = from_message(request.move, PlannedMove)
         await self._store.update(lambda draft: begin_move(draft, move))
         return pb.BeginVolumeMoveResponse()
@@ -95,7 +94,7 @@ class VolumeServer:
         return pb.EndVolumeMoveResponse(complete=complete)
 
     async def _use(self, request: pb.UseVolumeRequest, caller: Caller) -> pb.UseVolumeResponse:
-        self._require_feature(VOLUME_LOCATIONS.level, "covey volume use")
+        require(self._store, VOLUME_LOCATIONS._replace(name="covey volume use"))
         name, node_id = request.name, request.node_id
         done = await self._store.update(
             lambda draft: use_volume(draft, name, node_id, request.from_node_id, self._rng, time.time_ns())

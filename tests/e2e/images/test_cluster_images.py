@@ -357,7 +357,7 @@ def test_released_hosts_are_told_apart(tmp_path: Path) -> None:
             "service", "create", "--detach", "--name", "old", "--constraint", "node.hostname==w1", "app"
         )
         dev.until("the reason", lambda: "upgrade w1" in dev.covey("service", "why", "old"))
-        assert "older release" in dev.refused("image", "pull", "--node", "w1", "app")
+        assert "upgrade w1 first" in dev.refused("image", "pull", "--node", "w1", "app")
         dev.kill("w1", "node", signal.SIGTERM)
         dev.until("the end of coveyd", lambda: not nodes.coveyd_runs(dev.paths, "w1"))
         dev.power_on()

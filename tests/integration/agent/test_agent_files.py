@@ -83,7 +83,7 @@ def test_a_node_gets_the_secrets_of_its_own_tasks_and_no_others(
 
     async def main() -> None:
         store = store_of(own.identity.node_id)
-        files = FileServer(store, Random(1), lambda _level, _what: None, "m1")  # type: ignore[arg-type]
+        files = FileServer(store, Random(1), "m1")  # type: ignore[arg-type]
         busy = FakeManager(AUTHORITY)
         silent = await busy.serve()
         others = [each for each in busy.bindings() if each.method is not DispatcherService.fetch_file]

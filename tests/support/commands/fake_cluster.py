@@ -136,20 +136,18 @@ class FakeCluster:
             ),
         )
         feed = self._feed = FeedServer(store)
-        specs = SpecChecker(store, self._resolve, lambda _level, _what: None)
+        specs = SpecChecker(store, self._resolve)
         people = [
             *control.bindings(),
-            *OneOffServer(
-                store, Random(6), specs, "m1".ljust(25, "0"), lambda _level, _what: None
-            ).bindings(),
+            *OneOffServer(store, Random(6), specs, "m1".ljust(25, "0")).bindings(),
             *autoscaling_bindings(lambda _service: ()),
             *feed.bindings(),
-            *FileServer(store, Random(5), lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
+            *FileServer(store, Random(5), "m1".ljust(25, "0")).bindings(),
             *BackupServer(store).bindings(),
             *UnlockKeyServer(store, KeyReporter(store, self.root / "covey.sock")).bindings(),
-            *RemoteAccessServer(store, lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
-            *RotationServer(store, lambda _level, _what: None, Random(1)).bindings(),
-            *LoginServer(store, _check_login, lambda _level, _what: None, "m1".ljust(25, "0")).bindings(),
+            *RemoteAccessServer(store, "m1".ljust(25, "0")).bindings(),
+            *RotationServer(store, Random(1)).bindings(),
+            *LoginServer(store, _check_login, "m1".ljust(25, "0")).bindings(),
             *ClusterAuditServer(store, lambda: None, lambda: None, Random(4)).bindings(),
             *Notifications(store, "m1".ljust(25, "0"), lambda _now: (), lambda: (), self._ask).bindings(),
             bind(ControlService.get_cluster_status, self._status),

@@ -213,7 +213,7 @@ def test_the_proxy_protocol_waits_for_all_nodes_and_outlasts_an_older_client(clu
     )
     for node in nodes:
         cluster.describe(node.id, feature_level=3)
-    with pytest.raises(FailedPrecondition, match="n1, n2; upgrade them"):
+    with pytest.raises(FailedPrecondition, match="upgrade or remove n1, n2 first"):
         set_routes(cluster, asked)
     for node in nodes:
         cluster.describe(node.id, feature_level=4)

@@ -125,7 +125,7 @@ class Bed:
         async def ask_registry(_image: Reference, _auth: RegistryAuth | None) -> ResolvedImage:
             return ResolvedImage(OF_REGISTRY)
 
-        checker = SpecChecker(cast(Store, self.tables), ask_registry, lambda _level, _what: None)
+        checker = SpecChecker(cast(Store, self.tables), ask_registry)
         spec, warnings = asyncio.run(checker.with_digest(spec_of(ContainerSpec(text, digest)), resolve))
         return spec.task.container, warnings
 

@@ -504,11 +504,11 @@ def test_a_restart_replaces_both_sides_and_promotes_nothing() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fields", "said"), [({"endpoint": endpoint(8000)}, "ports and routes"), ({"replicas": 1}, "number")]
+    ("fields", "said"), [({"endpoint": endpoint(8000)}, "ports or routes"), ({"replicas": 1}, "replicas")]
 )
 def test_below_level_4_no_update_takes_from_the_old_tasks(fields: dict[str, object], said: str) -> None:
     shop = Shop(level=3)
-    with pytest.raises(FailedPrecondition, match=f"cannot keep their {said} until all managers are upgraded"):
+    with pytest.raises(FailedPrecondition, match=f"fewer {said} .* once all managers run"):
         shop.deploy("v2", **fields)
     shop.deploy("v2")
     shop.new_secret(b"new")

@@ -184,7 +184,7 @@ async def test_the_warnings_give_the_error_of_a_registry_once(resolve: pb.Resolv
 
     store = await Store.start(FakeLog())
     await store.update(lambda draft: draft.put(Cluster(id="c", feature_level=FEATURE_LEVEL)))
-    server = StackServer(store, Random(1), SpecChecker(store, ask, lambda *_: None), "", lambda *_: None, ask)
+    server = StackServer(store, Random(1), SpecChecker(store, ask), "", ask)
     spec = to_message(replace(CHANGED, task=replace(CHANGED.task, networks=())), specs_pb2.ServiceSpec)
     request = pb.DeployStackRequest(name="shop", services=[spec], by_compose=True, resolve_images=resolve)
     said = "\n".join((await server._deploy_stack(request, Caller(Role.LOCAL))).warnings)

@@ -19,7 +19,7 @@ def test_each_image_is_looked_up_once() -> None:
         return ResolvedImage(f"digest of {image.familiar}")
 
     async def look_up() -> list[str]:
-        specs = SpecChecker(Tables(), resolve, lambda _level, _what: None).asking_once()  # type: ignore[arg-type]
+        specs = SpecChecker(Tables(), resolve).asking_once()  # type: ignore[arg-type]
         wanted = [service(str(number), f"web:{number % 2}") for number in range(6)]
         found = await asyncio.gather(*(specs.with_digest(spec, resolve=True) for spec in wanted))
         return [spec.task.container.image_digest for spec, _ in found]

@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, Unavailable
-from covey.feature_level import FEATURE_LEVEL
+from covey.feature_level import FEATURE_LEVEL, FILES, Feature
 from covey.model.objects import Cluster
 from covey.model.specs import (
     ClusterSpec,
@@ -31,6 +31,7 @@ from covey.option import Option
 from covey.problems.manager_facts import ManagerInfo
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
+from covey.version_gate import require
 from covey.wire.codec import to_message
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.status.feature_levels import FeatureLevels
@@ -64,14 +65,9 @@ async def begun(managers: Managers) -> tuple[Store, FeatureLevels]:
 
 
 async def refused(features: FeatureLevels, words: str) -> None:
-    """Wait until secrets are refused with these words."""
-
-    def refusal() -> str:
-        with pytest.raises(FailedPrecondition) as error:
-            features.require(2, "secrets")
-        return str(error.value)
-
-    await wait_until_async(words, lambda: words in refusal())
+    with pytest.raises(FailedPrecondition) as error:
+        await features.check_forwarded(pb.CreateFileRequest())
+    assert words in str(error.value)
 
 
 def level_of(store: Store) -> int:
@@ -86,12 +82,12 @@ def test_the_level_rises_once_the_last_manager_is_upgraded(monkeypatch: pytest.M
         managers = Managers(m2=FEATURE_LEVEL, m3=0)  # 0: its release does not know the field
         store, features = await begun(managers)
         running = asyncio.create_task(features.run())
-        await refused(features, "secrets can be used once all managers run this release; upgrade m3 first")
+        await refused(features, "configs can be used once all managers run this release; upgrade m3 first")
         assert level_of(store) == 1
         managers.levels["10.0.0.3:2377"] = FEATURE_LEVEL
         await asyncio.wait_for(running, 60)
         assert level_of(store) == FEATURE_LEVEL
-        features.require(2, "secrets")
+        require(store, FILES)
         await store.close()
 
     asyncio.run(story())
@@ -126,7 +122,6 @@ def test_a_manager_that_does_not_answer_may_be_old() -> None:
     async def story() -> None:
         managers = Managers(m2=FEATURE_LEVEL)
         store, features = await begun(managers)
-        await refused(features, "try again in a few seconds")
         running = asyncio.create_task(features.run())
         await refused(features, "upgrade m3 (does not answer) first")
         running.cancel()
@@ -234,10 +229,10 @@ def test_a_leader_refuses_every_kind_of_spec_with_an_option_above_the_level(
         raise AssertionError("the request is refused before")
 
     async def story() -> None:
-        store, features = await at_level(2, Managers(m2=4, m3=2))
-        control = ControlServer(store, Random(1), unused, unused, require_feature=features.require)
-        bindings = [*control.bindings(), *FileServer(store, Random(1), features.require, "n1").bindings()]
-        bindings += RemoteAccessServer(store, features.require, "n1").bindings()
+        store, _ = await at_level(2, Managers(m2=4, m3=2))
+        control = ControlServer(store, Random(1), unused, unused)
+        bindings = [*control.bindings(), *FileServer(store, Random(1), "n1").bindings()]
+        bindings += RemoteAccessServer(store, "n1").bindings()
         handler: Any = next(each.handler for each in bindings if each.method.request is type(request_))
         with pytest.raises(FailedPrecondition, match=f"{what} can be used once all managers"):
             await handler(request_, None)
@@ -255,9 +250,9 @@ def test_the_level_follows_the_oldest_manager_step_by_step() -> None:
         for level in (2, 3):
             managers.levels["10.0.0.3:2377"] = level
             await wait_until_async(f"level {level}", partial(has_level, store, level))
-            features.require(level, "this")
-            with pytest.raises(FailedPrecondition, match="upgrade m3 first"):
-                features.require(level + 1, "that")
+            require(store, Feature(level, "this"))
+            with pytest.raises(FailedPrecondition, match="once all managers"):
+                require(store, Feature(level + 1, "that"))
         managers.levels["10.0.0.3:2377"] = 5
         await asyncio.wait_for(running, 10)
         assert level_of(store) == 4, "this manager is the oldest now"

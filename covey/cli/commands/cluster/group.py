@@ -22,7 +22,8 @@ from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import ClusterStatus, ManagerStatus, Reachability
-from covey.errors import FailedPrecondition, InvalidArgument
+from covey.errors import InvalidArgument
+from covey.feature_level import FEATURE_LEVEL, Feature
 from covey.model.backups import policy_text
 from covey.model.objects import AuditSummary, Cluster
 from covey.model.pause import pause_words
@@ -32,6 +33,7 @@ from covey.model.specs import BackupPolicy, ClusterSpec, DataWait, ProxyProtocol
 from covey.parse.backup import backup_policy
 from covey.parse.data_wait import cluster_wait
 from covey.parse.routes import trusted_proxies
+from covey.version_gate import refusal
 from covey.wording import text
 from covey.wording.nodes import manager_word
 
@@ -208,14 +210,12 @@ def update(host: Host, /, **options: Any) -> None:
 def _check_known(chosen: Mapping[str, Any], stored: ClusterSpec) -> None:
     """Fail if the manager has ignored a setting, because its release does not have it."""
     if "backup" in chosen and chosen["backup"].cron and stored.backup is None:
-        raise FailedPrecondition("this manager's release has no --backup; upgrade all managers first")
+        raise refusal(Feature(FEATURE_LEVEL, "--backup"))
     for field, what in _NEWER_SETTINGS.items():
         if chosen.get(field) and not getattr(stored, field):
-            raise FailedPrecondition(f"this manager's release has no {what}; upgrade all managers first")
+            raise refusal(Feature(FEATURE_LEVEL, what))
     if proxy_protocol_subnets(chosen.get("routes")) and not proxy_protocol_subnets(stored.routes):
-        raise FailedPrecondition(
-            "this manager's release has no --route-proxy-protocol; upgrade all managers first"
-        )
+        raise refusal(Feature(FEATURE_LEVEL, "--route-proxy-protocol"))
 
 
 @cluster.command(

@@ -24,12 +24,13 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.localhost import is_dev_cluster
 from covey.client.retry import retry_on_conflict
 from covey.client.views import LogOptions, ResolveImages, ServiceDetail, StackAction, StackStep
-from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.errors import InvalidArgument, NotFound
 from covey.feature_level import COMPOSE
 from covey.model.objects import Task
 from covey.model.replicas import scale_spec
 from covey.model.specs import files_of
 from covey.model.stacks import StackMaker, StackSpecs
+from covey.version_gate import refusal
 
 from ..stack.builds import Builds, with_pull_flag
 from ..stack.deploy import (
@@ -190,9 +191,7 @@ def read_project(
         async with connect(project.host) as cluster:
             level = (await cluster.cluster()).feature_level
             if level < COMPOSE.level:  # they would record no maker
-                raise FailedPrecondition(
-                    f"{COMPOSE.name} works once all managers are upgraded; until then, use `covey stack deploy`"
-                )
+                raise refusal(COMPOSE)
             await project.check_maker(cluster, take_over=take_over)
             return level
 

@@ -40,6 +40,7 @@ from covey.client.host import Host
 from covey.client.node_info import node_info
 from covey.client.retry import retry_on_conflict
 from covey.errors import FailedPrecondition, Unavailable
+from covey.feature_level import FEATURE_LEVEL, Feature
 from covey.gotemplate import Template
 from covey.model.address import tell_manager_command
 from covey.model.conditions import ConditionInEffect, in_effect
@@ -50,6 +51,7 @@ from covey.model.root_rotation import is_awaited
 from covey.model.states import Availability, NodeRole, TaskState
 from covey.parse.addresses import manager_address
 from covey.parse.pairs import key_value
+from covey.version_gate import refusal
 from covey.wording import text
 from covey.wording.nodes import availability_text, drain_text, expired_warnings, manager_status, manager_word
 from covey.wording.text import enum_text
@@ -354,7 +356,7 @@ def limits_of_denial(denied: Node, cluster: Cluster) -> list[str]:
     """Say how root on a node that was just denied routes could still get their keys. Raises if it was not denied."""
     name = node_name(denied)
     if not denied.spec.routes_denied:
-        raise FailedPrecondition("this manager's release has no --routes; upgrade all managers first")
+        raise refusal(Feature(FEATURE_LEVEL, "--routes"))
     if NodeRole.MANAGER in (denied.role, denied.spec.role):
         return [f"{name} is a manager, so root there can still read the keys of routes in its store"]
     if cluster.spec.new_node_routes_denied:

@@ -1,0 +1,60 @@
+"""Decides whether a feature may be used while hosts run different releases. Pure.
+
+A `Feature` declares who must be upgraded for it. Code that falls back or only warns compares the levels itself.
+"""
+
+from collections.abc import Iterable
+
+from covey.errors import FailedPrecondition
+from covey.feature_level import Feature, Scope, cluster_level
+from covey.model.names import listed, node_name
+from covey.model.objects import Cluster, Node
+from covey.model.states import NodeRole
+from covey.model.stored_objects import StoredObjects
+
+_WHO = {Scope.MANAGERS: "all managers run", Scope.ALL_NODES: "all nodes run", Scope.NODE: "the node runs"}
+
+
+def require(view: StoredObjects, feature: Feature, node: Node | None = None) -> None:
+    """Raise `FailedPrecondition` unless the feature's whole scope is upgraded. `node` is the one that is to act."""
+    if Scope.MANAGERS in feature.scope and (level := cluster_level(view.all(Cluster))) < feature.level:
+        # At level 1, the store does not have the levels of nodes.
+        raise refusal(feature, older_managers(feature, view.all(Node))) if level > 1 else refusal(feature)
+    if Scope.ALL_NODES in feature.scope:
+        require_nodes(feature, *view.all(Node))
+    elif Scope.NODE in feature.scope and node is not None:
+        require_nodes(feature, node)
+
+
+def require_nodes(feature: Feature, *nodes: Node) -> None:
+    """Check only these nodes. One that is down counts with the release that it last connected with."""
+    if names := older(feature, nodes):
+        raise refusal(feature, names, feature.scope & Scope.ALL_NODES or Scope.NODE)
+
+
+def node_refusal(feature: Feature, node: Node) -> str:
+    """Return the error for a node that is too old, for plans and statuses; empty if it is not."""
+    return str(refusal(feature, names, Scope.NODE)) if (names := older(feature, [node])) else ""
+
+
+def older(feature: Feature, nodes: Iterable[Node]) -> list[str]:
+    """Name the nodes that lack a feature."""
+    return sorted(node_name(each) for each in nodes if each.description.feature_level < feature.level)
+
+
+def older_managers(feature: Feature, nodes: Iterable[Node]) -> list[str]:
+    """Name the managers among the nodes that lack a feature."""
+    return older(feature, (each for each in nodes if NodeRole.MANAGER in (each.role, each.spec.role)))
+
+
+def refusal(
+    feature: Feature, hosts: Iterable[str] = ("them",), scope: Scope = Scope.MANAGERS
+) -> FailedPrecondition:
+    """Return the error. Without any `hosts` to upgrade, the leader has yet to hear from all managers."""
+    remedy = "check that all are reachable (`covey node ls`), and try again in a few seconds"
+    if names := sorted(hosts):
+        remedy = f"upgrade {'or remove ' * (scope is Scope.ALL_NODES)}{listed(names, 20)} first"
+    instead = feature.instead and f", or {feature.instead}"
+    return FailedPrecondition(
+        f"{feature.name} can be used once {_WHO[scope]} this release; {remedy}{instead}"
+    )
