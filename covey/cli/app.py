@@ -16,7 +16,7 @@ from covey.version import VERSION
 from .completion import COMPLETION_VARIABLE
 from .docker_compat import normalized, with_own_names
 from .lazy_group import LazyCommand, LazyGroup, imported, summaries
-from .plugins import find_plugin, installed_plugins
+from .plugins import find_plugin, installed_plugins, listed_plugins
 
 T = TypeVar("T")
 
@@ -115,7 +115,7 @@ class RootGroup(LazyGroup):
 
     def listed(self, ctx: click.Context) -> dict[str, click.Command]:
         """Return the commands as lists show them. Those of other packages are imported for that."""
-        return {**summaries(_COMMANDS), **{name: load() for name, load in installed_plugins().items()}}
+        return {**summaries(_COMMANDS), **listed_plugins()}
 
     def heading_of(self, name: str) -> str:
         """Return the heading under which a command is listed."""

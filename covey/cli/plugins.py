@@ -75,12 +75,31 @@ def _names(metadata: Path, name: str) -> bool:
     return GROUP in text and any(line.partition("=")[0].strip() == name for line in text.splitlines())
 
 
+def listed_plugins() -> dict[str, click.Command]:
+    """Return the plugins for help and completion, with a placeholder for each that cannot be loaded."""
+    found = dict[str, click.Command]()
+    for name, load in installed_plugins().items():
+        try:
+            found[name] = load()
+        except click.ClickException:
+            found[name] = click.Command(name, help=f"Cannot be loaded; `covey {name}` shows why.")
+    return found
+
+
 def _load(point: "EntryPoint") -> click.Command:
     try:
         command = point.load()
-    except (ImportError, AttributeError) as error:
-        raise click.ClickException(
-            f"cannot load the command {point.name!r} from {point.value}: {error}; reinstall that package"
-        ) from error
-    assert isinstance(command, click.Command)
+    except (Exception, SystemExit) as error:  # an import runs other people's code
+        raise _unusable(point, f"{type(error).__name__}: {error}") from error
+    if not isinstance(command, click.Command):
+        raise _unusable(point, "it is not a click command")
     return command
+
+
+def _unusable(point: "EntryPoint", why: str) -> click.ClickException:
+    package, _, submodule = point.module.partition(".")
+    found = PathFinder.find_spec(package)
+    remedy = "check PYTHONPATH, or reinstall its package"
+    if submodule and found is not None and found.submodule_search_locations is None:
+        remedy = f"{found.origin} shadows the package {package!r}: rename it, or remove it from PYTHONPATH"
+    return click.ClickException(f"cannot load the command {point.name!r} from {point.value}: {why}; {remedy}")

@@ -64,3 +64,19 @@ def test_without_a_plugin_the_slow_search_is_not_imported() -> None:
         "assert not find_plugin(['run']); assert 'importlib.metadata' not in sys.modules; assert find_plugin(['dev'])"
     )
     subprocess.run([sys.executable, "-c", script], check=True, timeout=60)
+
+
+@pytest.mark.parametrize("installed", ["folder"], indirect=True)
+@pytest.mark.parametrize("source", ["", "syntax error", "raise SystemExit(2)"])
+def test_help_works_when_other_modules_shadow_coveys(source: str, tmp_path: Path) -> None:
+    for name in ("gateway", "node", "agent", "manager"):
+        (tmp_path / f"{name}.py").write_text(source)
+
+    def covey(word: str) -> subprocess.CompletedProcess[str]:
+        command, env = [Path(sys.executable).with_name("covey"), word], {"PYTHONPATH": str(tmp_path)}
+        return subprocess.run(command, env=env, capture_output=True, text=True, check=False, timeout=120)
+
+    shown = covey("--help")
+    assert (shown.returncode, shown.stderr) == (OK, "")
+    assert "`covey dashboard` shows why" in shown.stdout
+    assert f"{tmp_path}/gateway.py shadows" in covey("dashboard").stderr
