@@ -15,11 +15,14 @@ from covey.model.stored_objects import StoredObjects
 _WHO = {Scope.MANAGERS: "all managers run", Scope.ALL_NODES: "all nodes run", Scope.NODE: "the node runs"}
 
 
+class NotUpgradedError(FailedPrecondition):
+    """A feature needs hosts that still run an older release."""
+
+
 def require(view: StoredObjects, feature: Feature, node: Node | None = None) -> None:
     """Raise `FailedPrecondition` unless the feature's whole scope is upgraded. `node` is the one that is to act."""
-    if Scope.MANAGERS in feature.scope and (level := cluster_level(view.all(Cluster))) < feature.level:
-        # At level 1, the store does not have the levels of nodes.
-        raise refusal(feature, older_managers(feature, view.all(Node))) if level > 1 else refusal(feature)
+    if Scope.MANAGERS in feature.scope and cluster_level(view.all(Cluster)) < feature.level:
+        raise refusal(feature, older_managers(feature, view.all(Node)))
     if Scope.ALL_NODES in feature.scope:
         require_nodes(feature, *view.all(Node))
     elif Scope.NODE in feature.scope and node is not None:
@@ -55,6 +58,4 @@ def refusal(
     if names := sorted(hosts):
         remedy = f"upgrade {'or remove ' * (scope is Scope.ALL_NODES)}{listed(names, 20)} first"
     instead = feature.instead and f", or {feature.instead}"
-    return FailedPrecondition(
-        f"{feature.name} can be used once {_WHO[scope]} this release; {remedy}{instead}"
-    )
+    return NotUpgradedError(f"{feature.name} can be used once {_WHO[scope]} this release; {remedy}{instead}")

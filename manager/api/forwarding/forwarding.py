@@ -9,6 +9,7 @@ from contextlib import aclosing
 from typing import Any
 
 from covey.errors import Bug, Interrupted, NotLeader, Unavailable, Unreachable
+from covey.version_gate import NotUpgradedError
 from covey.wire.metadata import AGE_MS, INDEX
 from covey.wire.method import Binding, Caller, ClientStream, ServedBy, ServerStream, Unary
 from manager.store.lookup import find_cluster
@@ -129,6 +130,9 @@ class Forwarding:
                             check_rate = None
                         await self._check(request)
                         return await self._leader.wait_for_answer(channel.call(method, request))
+                    except NotUpgradedError:
+                        await self._check(request)  # it asks the managers, so its names are current
+                        raise
                     except (NotLeader, Unreachable) as error:
                         await _wait_for_next_leader(deadline, caller, error)
                     except Interrupted as error:

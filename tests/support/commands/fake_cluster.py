@@ -187,7 +187,7 @@ class FakeCluster:
 
 
 def _first_content(draft: Draft) -> None:
-    draft.put(Cluster(id="c" * 25, epoch=1, root_ca=RootCa(digest="d" * 50)))
+    draft.put(Cluster(id="c" * 25, epoch=1, feature_level=3, root_ca=RootCa(digest="d" * 50)))
     ingress = NetworkSpec(name="ingress", ingress=True, ipam=(IpamConfig(subnet="10.255.0.0/16"),))
     draft.put(Network(id="0" * 25, spec=ingress))
     for name in NODES:

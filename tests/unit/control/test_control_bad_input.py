@@ -466,6 +466,7 @@ BAD: dict[str, object] = {
     "endpoint.mode": None,
     "mode.kind": None,
     "task.force_update": -1,
+    "task.unhealthy_action": None,
     "task.networks[].target": None,  # whether it is there, the store knows
     "task.networks[].aliases": ("a b",),
     "grants": ("everything",),

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument
-from covey.feature_level import needed_by_agents, needed_by_managers
+from covey.feature_level import Feature, needed_by_agents, needed_by_managers
 from covey.model.objects import (
     ClusterVersion,
     Endpoint,
@@ -412,7 +412,7 @@ def test_ipvlan_networks_on_one_interface_have_one_flag() -> None:
 
 
 def test_ipvlan_needs_upgraded_managers_and_nodes() -> None:
-    assert needed_by_managers(ipvlan()) == needed_by_agents(ipvlan()) == (3, "driver ipvlan")
+    assert needed_by_managers(ipvlan()) == needed_by_agents(ipvlan()) == Feature(3, "driver ipvlan")
     assert needed_by_managers(macvlan()).level == 1
 
 

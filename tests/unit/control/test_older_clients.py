@@ -15,6 +15,7 @@ from covey.model.specs import (
     ServiceSpec,
     TaskSpec,
 )
+from covey.model.states import UnhealthyAction
 from covey.option import fields_of
 from covey.parse.backup import backup_policy
 from covey.parse.routes import routes
@@ -27,6 +28,7 @@ SPEC = ServiceSpec(
     name="web",
     task=TaskSpec(
         network_of="vpn",
+        unhealthy_action=UnhealthyAction.KEEP,
         networks=(NetworkAttachmentSpec("lan", (), "10.0.0.9", "fd00::a00:9", 1),),
         container=ContainerSpec(
             secrets=(FileReference("db", "db", env="DB"),), configs=(FileReference("c", "c", env="C"),)

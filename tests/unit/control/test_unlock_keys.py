@@ -3,7 +3,7 @@
 import pytest
 
 from covey.errors import FailedPrecondition
-from covey.feature_level import needed_by_managers
+from covey.feature_level import Feature, needed_by_managers
 from covey.model.objects import Cluster, UnlockKeys
 from covey.model.specs import ClusterSpec
 from manager.control.clusters import confirm_unlock_key, offer_unlock_key, update_cluster
@@ -56,4 +56,4 @@ def test_turning_it_off_deletes_the_key(draft: Draft) -> None:
 
 
 def test_it_needs_managers_of_level_3() -> None:
-    assert needed_by_managers(ClusterSpec(autolock=True)) == (3, "autolock")
+    assert needed_by_managers(ClusterSpec(autolock=True)) == Feature(3, "autolock")

@@ -6,7 +6,7 @@ import warnings
 import pytest
 
 from covey.errors import InvalidArgument
-from covey.feature_level import needed_by_agents, needed_by_managers
+from covey.feature_level import Feature, needed_by_agents, needed_by_managers
 from covey.model.log_drivers import check_log, collector_address, with_node_default
 from covey.model.specs import ContainerSpec, LogConfig
 from covey.validation.containers import log_doubts
@@ -113,7 +113,7 @@ def test_the_default_of_the_node_counts_unless_the_service_has_another_driver() 
 
 def test_older_managers_and_agents_get_no_such_driver() -> None:
     spec = ContainerSpec(log=LogConfig("journald"))
-    assert needed_by_managers(spec) == needed_by_agents(spec) == (3, "log-driver journald")
+    assert needed_by_managers(spec) == needed_by_agents(spec) == Feature(3, "log-driver journald")
     assert needed_by_agents(ContainerSpec(log=LogConfig("none"))).level == 2
 
 
