@@ -16,10 +16,12 @@ from agent.tasks.lifecycle import Goal
 from agent.tasks.one_offs import runs_by_owner
 from agent.tasks.restore import grace_period_ms
 from covey import limits
+from covey.derived.container_lifecycle import check_request
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import Poll, within
 from covey.model.objects import Network
+from covey.model.one_offs import OneOffState
 from covey.model.predefined import BRIDGE
 from covey.model.signals import signal_number
 from covey.model.specs import NetworkSpec
@@ -121,8 +123,8 @@ class ContainerOperations:
             raise FailedPrecondition(
                 "a paused task of a service would still get requests; use `covey service stop`"
             )
-        if container.paused == paused:
-            raise FailedPrecondition(f"container {owner_id} is {'already' if paused else 'not'} paused")
+        state = OneOffState.PAUSED if container.paused else OneOffState.RUNNING
+        check_request(owner_id, state, "pause" if paused else "unpause")
         await self._node.runtime.set_paused(container.id, paused=paused)
         self._node.tell_tasks(PauseChanged(container.id, paused))
         self._node.events.tell(container.id, "pause" if paused else "unpause")

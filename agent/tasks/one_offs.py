@@ -7,6 +7,7 @@ from agent.runtime.runtime import Owner
 from covey.model import predefined
 from covey.model.assignments import Assignments
 from covey.model.objects import Revision
+from covey.model.one_offs import policy_restarts
 from covey.model.routes import uses_ingress
 from covey.model.specs import ServiceSpec
 from covey.model.states import RestartCondition, TaskState
@@ -90,7 +91,7 @@ def is_updating(record: TaskRecord, spec: ServiceSpec, assignments: AssignmentCa
 def is_restarting(record: TaskRecord, spec: ServiceSpec, exit_code: int | None) -> bool:
     """Tell whether the policy starts a one-off again whose last run has ended. `record` is its newest task.
 
-    The managers decide that. Until their next task is here, this foresees what they do.
+    The managers decide that. Until their next task is here, this predicts their decision.
     """
     policy, restarts = spec.task.restart, record.task.restarts
     if record.goal >= Goal.STOP or policy.condition is RestartCondition.NONE:
@@ -98,5 +99,4 @@ def is_restarting(record: TaskRecord, spec: ServiceSpec, exit_code: int | None) 
     has_run = record.status.state > TaskState.STARTING or record.container is ContainerPhase.RUNNING
     if not has_run or record.goal is Goal.PREPARE:
         return restarts > 0
-    is_spent = 0 < policy.max_attempts <= restarts
-    return not is_spent and (policy.condition is RestartCondition.ANY or exit_code != 0)
+    return policy_restarts(policy, restarts, failed=exit_code != 0)

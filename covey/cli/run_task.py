@@ -12,7 +12,7 @@ from covey import limits
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_offs import NotStarted, OneOffs
-from covey.errors import CoveyError, FailedPrecondition, NotFound, Refused, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import cancel_and_wait
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.objects import Task
@@ -148,11 +148,6 @@ class TaskRun:
                 await self._wait_prepared()
                 self._prepared = True
                 yield
-        except NotStarted:
-            if not (self.is_new or self._prepared):
-                with suppress(Refused):  # it has been removed
-                    await self.runs.call_off(self.service_id)
-            raise
         finally:
             if (self._auto_remove and not self._released) or (self.is_new and not self._prepared):
                 await self._remove()
@@ -185,7 +180,9 @@ class TaskRun:
     async def _remove(self) -> None:
         try:
             with suppress(NotFound):
-                await self.runs.remove(self.service_id, force=True, volumes=not self._auto_remove)
+                await self.runs.remove(
+                    self.service_id, force=self._auto_remove, volumes=not self._auto_remove
+                )
         except CoveyError as error:
             later = f"the managers remove it within {limits.one_off_lease_ms // 1000} s once they work again"
             remedy = later if self._auto_remove else f"use `covey rm {self.spec.name}`"

@@ -65,7 +65,7 @@ class OneOffChanges:
         await self.change(lambda revision: (disconnected(revision.spec, found.id, found.spec.name), ""))
 
     async def change(self, edit: Edit) -> None:
-        """Change its name, networks, restart policy or limits. What its node cannot apply is taken back."""
+        """Change its name, networks, restart policy or limits. What its node cannot apply is reverted."""
         if (await self._runs.get(self._id)).state.is_active:
             await self._runs.container(self._id)  # its node must answer: a new policy would act at once
         before, spec = await self._edit(edit)
@@ -75,12 +75,12 @@ class OneOffChanges:
             found = await self._runs.get(self._id)
             if found.spec != spec:
                 raise Conflict(
-                    f"{found.name} was changed by somebody else too, and not all is in force: {error}"
+                    f"{found.name} was changed concurrently, and not all changes were applied: {error}"
                 ) from error
             await self._store(found, before.spec, before.docker_wording)
             with suppress(FailedPrecondition, Unavailable):  # its node follows when it can
                 await self._wait_applied()
-            raise type(error)(f"{before.spec.name} stays as it was: {error}") from error
+            raise type(error)(f"{before.spec.name} was not changed: {error}") from error
 
     async def _edit(self, edit: Edit) -> tuple[Revision, ServiceSpec]:
         """Store a change, also if others make theirs at the same time. Returns the old revision and the new spec."""
@@ -130,7 +130,7 @@ class OneOffChanges:
                 )
 
     async def set_paused(self, *, paused: bool) -> None:
-        """Freeze its processes, or let them go on."""
+        """Freeze its processes, or resume them."""
         found = await self._runs.get(self._id)
         if found.state not in (OneOffState.RUNNING, OneOffState.PAUSED) or not found.task.node_id:
             raise FailedPrecondition(f"{found.name} is not running; `covey ps --all` shows its state")

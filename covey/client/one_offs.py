@@ -18,6 +18,7 @@ from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from typing import NamedTuple
 
 from covey import limits
+from covey.derived.container_lifecycle import ContainerRequest, check_request
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Refused, Unavailable
 from covey.feature_level import SINGLE_CONTAINERS
 from covey.ids import abbreviates
@@ -94,7 +95,7 @@ class OneOffTask(NamedTuple):
     @property
     def state(self) -> OneOffState:
         """Its state."""
-        return one_off_state(self.detail.service, self.task)
+        return one_off_state(self.detail.service, self.task, self.spec.task.restart)
 
 
 class NotStarted(FailedPrecondition):
@@ -155,20 +156,47 @@ class OneOffs:
         return answer.task_id
 
     async def start_warnings(self, found: OneOffTask) -> Sequence[str]:
-        """Say what another start of a one-off task lacks, because its node or the managers are not upgraded."""
-        node_id = node_with_files(await self._cluster.tasks(service_id=found.id))
-        if found.state is OneOffState.CREATED:
+        """Warn that another start loses the files of a one-off task, if its node or the managers are not upgraded."""
+        if found.state is not OneOffState.EXITED:
             return ()
+        node_id = node_with_files(await self._cluster.tasks(service_id=found.id))
+        loss = f"{found.name} will lose all files outside its named volumes"
         for node in await self._cluster.nodes():
             if node.id == node_id and node.description.feature_level < SINGLE_CONTAINERS.level:
-                return [
-                    f"the files of {found.name} begin anew, but for named volumes; upgrade {node_name(node)}"
-                ]
+                return [f"{loss}; upgrade {node_name(node)}"]
         if (await self._cluster.cluster()).feature_level < SINGLE_CONTAINERS.level:
-            return [
-                f"{found.name} may start on another node, where its files begin anew, until all managers are upgraded"
-            ]
+            return [f"{loss} if it starts on another node; upgrade all managers"]
         return ()
+
+    @asynccontextmanager
+    async def starting(self, service_id: str) -> AsyncIterator[str | None]:
+        """Yield the id of the task that the block is to `start`; None if the container is running already.
+
+        If the block raises `NotStarted`, the prepared start is cancelled.
+        """
+        try:
+            task_id: str | None = await self.prepare_again(service_id)
+        except FailedPrecondition:  # unless it has exited meanwhile, the second attempt raises the reason
+            task_id = None if await self._is_up(service_id) else await self.prepare_again(service_id)
+        try:
+            yield task_id
+        except NotStarted:
+            with suppress(Refused):  # it has failed, or another client has started or removed it
+                await self.call_off(service_id)
+            raise
+
+    async def _is_up(self, service_id: str) -> bool:
+        """Tell whether a container runs or restarts. Its node must confirm that: it may be down, or gone for good."""
+        found = await self.get(service_id)
+        with suppress(Unavailable):
+            if found.state.is_active and (there := await self.container(service_id)) and not there.paused:
+                if there.restarting:
+                    return True
+                if there.id != found.task.id or not there.task.status.state.terminal:
+                    await self.wait_started(service_id, found.task.id)
+                    return True
+                await self.wait_ended(service_id, found.task.id)
+        return False
 
     async def start(self, task_id: str) -> None:
         """Start a prepared task. This is safe to repeat."""
@@ -205,7 +233,7 @@ class OneOffs:
         with suppress(Refused):  # it was removed, and whoever waits for it learns that
             while True:
                 await asyncio.sleep(LEASE_RENEWAL_S)
-                with suppress(Unavailable):  # the next leader counts anew
+                with suppress(Unavailable):  # the next leader restarts the count
                     await self._lease(service_id)
 
     async def release(self, service_id: str) -> None:
@@ -263,8 +291,8 @@ class OneOffs:
                     before, obstacle = obstacle, _obstacle(moment, task)
                     if obstacle is None:
                         limit.reschedule(None)
-                    elif before is None or before.patience_s != obstacle.patience_s:
-                        limit.reschedule(asyncio.get_running_loop().time() + obstacle.patience_s)
+                    elif before is None or before.timeout_s != obstacle.timeout_s:
+                        limit.reschedule(asyncio.get_running_loop().time() + obstacle.timeout_s)
         except TimeoutError:
             assert obstacle is not None, "there is no limit without one"
             raise obstacle.error from None
@@ -295,24 +323,25 @@ class OneOffs:
     async def stop(self, service_id: str, grace_ms: int | None = None, *, stop_signal: int = 0) -> None:
         """Stop a one-off task, also its restarts, and wait for its end. The arguments replace its own settings."""
         how = StopContainer(grace_ms=grace_ms, signal=stop_signal, awaits_managers=True)
-        tasks = (
-            await self._cluster.tasks(service_id=service_id) if grace_ms is not None or stop_signal else ()
-        )
+        overrides = grace_ms is not None or stop_signal
+        tasks = await self._cluster.tasks(service_id=service_id) if overrides else ()
         async with AsyncExitStack() as calls:
             for task in (each for each in tasks if each.node_id and not each.status.state.terminal):
                 with suppress(NotFound, FailedPrecondition):  # its container does not run
                     request = NodeCallRequest(task_id=task.id, stop_container=how)
-                    await anext(
-                        (await calls.enter_async_context(call_node(self._channel, request))).responses, None
-                    )
+                    call = await calls.enter_async_context(call_node(self._channel, request))
+                    await anext(call.responses, None)
             await self._cluster.stop_service(service_id)
             for task in await self._cluster.tasks(service_id=service_id):
                 if not task.status.state.terminal:
                     await self.wait_ended(service_id, task.id)
 
     async def call_off(self, service_id: str) -> None:
-        """Give up a start that could not be prepared, so that it shows its last run again."""
-        await self._cluster.stop_service(service_id)
+        """Cancel a start that could not be prepared, so that the one-off task shows its last run again."""
+        found = await self.get(service_id)
+        check_request(found.name, found.state, "cancel")
+        request = pb.StopServiceRequest(service_id=service_id, precondition="cancel")
+        await change_once(lambda: self._channel.call(ControlService.stop_service, request))
 
     async def signal(self, task_id: str, number: int) -> None:
         """Send a signal to the command of a task, if it runs."""
@@ -329,20 +358,29 @@ class OneOffs:
 
         With `volumes`, its anonymous volumes go too, unless others use them. For that its node must answer.
         """
+        await self._remove(service_id, None if force else "remove", volumes=volumes)
+
+    async def prune(self, service_id: str, *, created: bool = False) -> bool:
+        """Remove a one-off task if it has exited, or also if it is only `created`. Returns whether it was removed."""
+        with suppress(NotFound, FailedPrecondition):  # another client has removed or started it
+            await self._remove(service_id, "remove" if created else "prune")
+            return True
+        return False
+
+    async def _remove(self, service_id: str, verb: ContainerRequest | None, *, volumes: bool = False) -> None:
         found = await self.get(service_id)
-        if not force and found.state.is_active:
-            raise FailedPrecondition(f"{found.name} is {found.state}; stop it first, or use --force")
+        if verb:
+            check_request(found.name, found.state, verb)
         there = await self.container(service_id) if volumes else None
         tasks = await self._cluster.tasks(service_id=service_id) if there is not None else ()
-        await self._cluster.remove_service(service_id)
+        request = pb.RemoveServiceRequest(service_id=service_id, precondition=verb)
+        await change_once(lambda: self._channel.call(ControlService.remove_service, request))
         if _may_run(found.task):
             with suppress(Unavailable):  # its node stops it when it is back
                 await self.signal(found.task.id, signal.SIGKILL)
         if there is not None and (names := [each.name for each in there.mounts if each.anonymous]):
-            # They have the same names on the nodes that it has left.
-            for node_id in dict.fromkeys(
-                (there.task.node_id, *(each.node_id for each in tasks if each.node_id))
-            ):
+            # The volumes have the same names on the nodes that it has left.
+            for node_id in dict.fromkeys(each.node_id for each in (there.task, *tasks) if each.node_id):
                 await self._remove_volumes(found, node_id, names)
 
     async def _remove_volumes(self, found: OneOffTask, node_id: str, names: Sequence[str]) -> None:
@@ -410,17 +448,17 @@ class OneOffs:
 
 
 class _Obstacle(NamedTuple):
-    """Why a task does not get on, and for how long that may be so."""
+    """Why a task makes no progress, and how long to wait for it."""
 
     error: CoveyError
-    patience_s: float
+    timeout_s: float
 
 
 def _obstacle(moment: Progress, task: Task) -> _Obstacle | None:
     service = moment.detail.service
     if task.node_id in moment.down_nodes:
         text = (
-            f"node {moment.down_nodes[task.node_id]} is down, so nobody knows whether {service.name} still runs; "
+            f"node {moment.down_nodes[task.node_id]} is down, so it is unknown whether {service.name} still runs; "
             "`covey ps --all` shows how it ended when the node is back"
         )
         return _Obstacle(Unavailable(text), limits.one_off_reconnect_s)

@@ -188,7 +188,7 @@ def newest_task(tasks: Iterable[Task]) -> Task | None:
 
 
 def deciding_task(tasks: Iterable[Task]) -> Task | None:
-    """Return the task that has a one-off's state: the newest, unless that was called off before it had a node."""
+    """Return the task that has a one-off's state: the newest, unless that was cancelled before it had a node."""
     tasks = list(tasks)
     return newest_task(t for t in tasks if t.node_id or not t.status.state.terminal) or newest_task(tasks)
 
@@ -210,8 +210,8 @@ def check_takes_tasks(node: Node, name: str) -> None:
     where = f"the files of {name} are on node {node_name(node)}"
     if node.status.state is NodeState.DOWN:
         raise FailedPrecondition(
-            f"{where}, which is down; start it when the node is back, or begin without them: `covey rm {name}` and "
-            "`covey run`"
+            f"{where}, which is down; start it when the node is back, or recreate it without them (`covey rm -f {name}`, "
+            "`covey run`). If that host has left the cluster, the files are in its trash (`covey trash ls`)"
         )
     if node.spec.availability is not Availability.ACTIVE:
         raise FailedPrecondition(
@@ -225,11 +225,25 @@ def is_over(service: Service, spec: ServiceSpec, tasks: Iterable[Task]) -> bool:
     return is_final and all(task.status.state.terminal for task in tasks)
 
 
-def one_off_state(service: Service, task: Task) -> OneOffState:
-    """Return the state of a one-off task. `task` is its `deciding_task`."""
+def policy_restarts(policy: RestartPolicy, restarts: int, *, failed: bool) -> bool:
+    """Tell whether a policy restarts a one-off task that has exited, after so many earlier `restarts`."""
+    applies = policy.condition is RestartCondition.ANY or (
+        failed and policy.condition is RestartCondition.ON_FAILURE
+    )
+    return applies and not 0 < policy.max_attempts <= restarts
+
+
+def one_off_state(service: Service, task: Task, policy: RestartPolicy = _NEVER) -> OneOffState:
+    """Return the state of a one-off task with this restart policy. `task` is its `deciding_task`."""
     state = task.status.state
     if state.terminal:
-        return OneOffState.EXITED
+        unhandled = task.desired_state.wants_up and not (
+            service.unstarted or service.stopped or service.ended
+        )
+        restarts = unhandled and policy_restarts(
+            policy, task.restarts, failed=state is not TaskState.COMPLETE
+        )
+        return OneOffState.RESTARTING if restarts else OneOffState.EXITED
     if service.unstarted:
         return OneOffState.CREATED
     if task.status.paused:

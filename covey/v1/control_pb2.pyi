@@ -685,10 +685,12 @@ class UpdateServiceImageResponse(_message.Message):
     def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RemoveServiceRequest(_message.Message):
-    __slots__ = ("service_id",)
+    __slots__ = ("service_id", "precondition")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    PRECONDITION_FIELD_NUMBER: _ClassVar[int]
     service_id: str
-    def __init__(self, service_id: _Optional[str] = ...) -> None: ...
+    precondition: str
+    def __init__(self, service_id: _Optional[str] = ..., precondition: _Optional[str] = ...) -> None: ...
 
 class RemoveServiceResponse(_message.Message):
     __slots__ = ("warnings",)
@@ -731,10 +733,12 @@ class RollBackServiceResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class StopServiceRequest(_message.Message):
-    __slots__ = ("service_id",)
+    __slots__ = ("service_id", "precondition")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    PRECONDITION_FIELD_NUMBER: _ClassVar[int]
     service_id: str
-    def __init__(self, service_id: _Optional[str] = ...) -> None: ...
+    precondition: str
+    def __init__(self, service_id: _Optional[str] = ..., precondition: _Optional[str] = ...) -> None: ...
 
 class StopServiceResponse(_message.Message):
     __slots__ = ()

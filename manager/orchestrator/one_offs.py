@@ -21,7 +21,7 @@ def is_started_by_hand(ctx: ServiceContext) -> bool:
 
 
 def stop_restarts(ctx: ServiceContext) -> None:
-    """Mark the tasks that have ended as handled, and call off a restart that an earlier policy has prepared."""
+    """Mark the tasks that have ended as handled, and cancel a restart that an earlier policy has prepared."""
     for slot in ctx.slots.values():
         prepared = (t for t in slot.live if t.desired_state is TaskState.READY and not ctx.service.unstarted)
         ctx.set_desired(slot, (*slot.unhandled, *prepared), TaskState.SHUTDOWN)

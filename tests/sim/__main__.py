@@ -14,6 +14,7 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from contextlib import nullcontext
 
 from tests.sim.operations.world import OperatorWorld
+from tests.sim.single_containers import ContainersWorld
 from tests.sim.transcript import transcript
 from tests.sim.world import World
 
@@ -39,20 +40,22 @@ def profile_of(seed: int) -> str:
 
 
 def world_of(seed: int, profile: str = "") -> World:
-    """Make the world of a run. No seed has the profile "operator" unless that is asked for."""
+    """Make the world of a run. No seed has the profile "operator" or "containers" unless that is asked for."""
+    if profile == "containers":
+        return ContainersWorld(seed)
     return OperatorWorld(seed) if profile == "operator" else World(seed, profile or profile_of(seed))
 
 
 def run_seed(seed: int, profile: str = "") -> str:
     """Run one seed. Return the failure with the command that reproduces it, or "" if the run passed."""
-    world = world_of(seed, profile)
+    world, profile = world_of(seed, profile), profile or profile_of(seed)
     try:
         world.run()
     except Exception as error:  # noqa: BLE001  any error is a failure, reported with its seed
         where = traceback.extract_tb(error.__traceback__)[-1]
         return (
-            f"seed {seed} ({world.profile}) at {world.clock.now_ms:.0f} ms: {type(error).__name__}: {error}"
-            f" [{where.filename.rpartition('/')[2]}:{where.lineno}]; python -m tests.sim {seed} {world.profile}"
+            f"seed {seed} ({profile}) at {world.clock.now_ms:.0f} ms: {type(error).__name__}: {error}"
+            f" [{where.filename.rpartition('/')[2]}:{where.lineno}]; python -m tests.sim {seed} {profile}"
         )
     return ""
 

@@ -17,15 +17,15 @@ from msgspec.structs import replace
 
 from covey import docker_json, limits
 from covey.client.node_containers import (
-    ContainerStage,
     NodeContainer,
     log_lines,
     log_request,
     node_containers,
 )
 from covey.client.one_offs import OneOffs
-from covey.errors import InvalidArgument, NotFound
-from covey.model.one_offs import check_takes_tasks, starts_once
+from covey.derived.container_lifecycle import allows, check_request
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.model.one_offs import OneOffState, check_takes_tasks
 from covey.model.signals import signal_number
 from covey.parse.amounts import since_ns
 from covey.v1.containers_pb2 import (
@@ -50,7 +50,16 @@ from ..reading import shown_task
 from . import one_offs
 from .container_filters import FILTERS, select
 from .images import with_moved_images
-from .local_request import LocalRequest, LocalRoute, has_process, id_of, is_one_off, list_containers, name_of
+from .local_request import (
+    LocalRequest,
+    LocalRoute,
+    has_process,
+    id_of,
+    is_one_off,
+    list_containers,
+    name_of,
+    state_of,
+)
 
 _SECONDS_MAX = 10**9
 _WAITS = ("", "not-running", "next-exit", "removed")
@@ -122,62 +131,52 @@ async def _stop(request: LocalRequest) -> web.StreamResponse:
 async def _stop_container(request: LocalRequest, container: ContainerDetails) -> bool:
     """Stop a container. Returns False if there was nothing to stop."""
     query = request.query
-    stop = StopContainer(signal=_signal(query["signal"]) if query.get("signal") else 0)
-    if grace := query.get("t", ""):
-        if not re.fullmatch(r"-?\d{1,12}", grace):
-            raise InvalidArgument(f"invalid timeout {grace!r}; use a number of seconds")
-        stop.grace_ms = min(int(grace), _SECONDS_MAX) * 1000
-    if not _is_active(container):
+    number, grace = _signal(query["signal"]) if query.get("signal") else 0, query.get("t", "")
+    if grace and not re.fullmatch(r"-?\d{1,12}", grace):
+        raise InvalidArgument(f"invalid timeout {grace!r}; use a number of seconds")
+    grace_ms = min(int(grace), _SECONDS_MAX) * 1000 if grace else None
+    if not allows(state_of(container), "stop"):
         return False
-    if _restarts(container):
-        await one_offs.stop_restarts(request, container, stop)
+    if _has_policy(container):
+        async with one_offs.manager_of(request, container, "stop") as cluster:
+            await OneOffs(cluster).stop(id_of(container), grace_ms, stop_signal=number)
     else:
-        with suppress(WrongState):  # it has just ended by itself
+        stop = StopContainer(signal=number, grace_ms=grace_ms)
+        with suppress(WrongState):  # it has just exited
             await request.perform(NodeCallRequest(task_id=container.id, stop_container=stop))
     return True
 
 
-def _is_active(container: ContainerDetails) -> bool:
-    return container.restarting or container.phase == ContainerPhase.CONTAINER_PHASE_RUNNING
-
-
-def _restarts(container: ContainerDetails) -> bool:
+def _has_policy(container: ContainerDetails) -> bool:
+    """Tell whether a stop needs the managers: only they can keep a restart policy from acting."""
     return is_one_off(container) and container.revision.spec.task.restart.condition != RESTART_CONDITION_NONE
 
 
 async def _restart(request: LocalRequest) -> web.StreamResponse:
     """Stop a container, and start a one-off task again. Other containers are replaced by their service."""
     container = await request.find_container()
-    if not is_one_off(container) and container.phase != ContainerPhase.CONTAINER_PHASE_RUNNING:
-        raise _cannot_start(container)
     if not is_one_off(container):
-        await _stop_container(request, container)
+        if not await _stop_container(request, container):
+            raise _cannot_start(container)
         return _done(204)
-    id, name = id_of(container), name_of(container)
-    async with request.manager(one_offs.on_manager(f"stop {name}` and `covey start", name)) as cluster:
+    name, auto_remove = name_of(container), container.revision.spec.one_off.auto_remove
+    async with one_offs.manager_of(request, container, f"stop {name}` and `covey start") as cluster:
         check_takes_tasks(await cluster.get_node(container.task.node_id), name)
         # With --rm, only the lease keeps it until the start, which takes that over.
-        async with (
-            OneOffs(cluster).holding(id) if container.revision.spec.one_off.auto_remove else nullcontext()
-        ):
+        async with OneOffs(cluster).holding(id_of(container)) if auto_remove else nullcontext():
             await _stop_container(request, container)
-        await one_offs.start(request, id, name)
+        await one_offs.start(request, container)
     return _done(204)
 
 
 async def _start(request: LocalRequest) -> web.StreamResponse:
-    try:
-        container = await request.find_container()
-    except NotFound:
-        found = await one_offs.find_without_container(request)
-        return _done(204 if await one_offs.start(request, found.id, found.name) else 304)
-    if container.paused:
-        raise WrongState(f"cannot start a paused container; use `docker unpause {name_of(container)}`")
-    if _is_active(container):
+    container = await one_offs.find_anywhere(request)
+    if state_of(container) in (OneOffState.RUNNING, OneOffState.RESTARTING):
         return _done(304)
+    check_request(name_of(container), state_of(container), "start", WrongState)
     if not is_one_off(container):
         raise _cannot_start(container)
-    return _done(204 if await one_offs.start(request, id_of(container), name_of(container)) else 304)
+    return _done(204 if await one_offs.start(request, container) else 304)
 
 
 def _cannot_start(container: ContainerDetails) -> NotServed:
@@ -191,13 +190,11 @@ def _cannot_start(container: ContainerDetails) -> NotServed:
 async def _kill(request: LocalRequest) -> web.StreamResponse:
     container = await request.find_container()
     number = _signal(request.query.get("signal") or "KILL")
-    if not _is_active(container):
-        raise WrongState(
-            f"Cannot kill container: {request.wanted[0]}: container {id_of(container)} is not running"
-        )
+    check_request(name_of(container), state_of(container), "kill", WrongState)
     kills = number == signal_number("KILL")
-    if container.restarting or (kills and _restarts(container)):
-        await one_offs.stop_restarts(request, container, StopContainer(signal=number))
+    if container.restarting or (kills and _has_policy(container)):
+        async with one_offs.manager_of(request, container, "stop") as cluster:
+            await OneOffs(cluster).stop(id_of(container), stop_signal=number)
         return _done(204)
     await request.perform(
         NodeCallRequest(task_id=container.id, signal_container=SignalContainer(signal=number))
@@ -220,21 +217,16 @@ async def _remove(request: LocalRequest) -> web.StreamResponse:
     force, volumes = is_set(request.query, "force"), is_set(request.query, "v")
     if is_set(request.query, "link"):
         raise InvalidArgument("containers have no links; leave out --link")
-    try:
-        container = await request.find_container()
-    except NotFound:
-        found = await one_offs.find_without_container(request)
-        await one_offs.remove(request, found.id, found.name, force=force, volumes=volumes)
-        return _done(204)
-    if _is_active(container) and not force:
-        raise WrongState(
-            f"cannot remove container {name_of(container)!r}: container is running: stop the container before removing "
-            "or force remove"
-        )
+    container = await one_offs.find_anywhere(request)
+    if not force:
+        check_request(name_of(container), state_of(container), "remove", WrongState)
     if is_one_off(container):
-        await one_offs.remove(
-            request, id_of(container), name_of(container), force=force, volumes=volumes, of=[container]
-        )
+        async with one_offs.manager_of(request, container, "rm", sync=not force) as cluster:
+            try:
+                await OneOffs(cluster).remove(id_of(container), force=force, volumes=volumes)
+            except FailedPrecondition as error:
+                raise WrongState(str(error)) from error
+        await one_offs.until_removed(request, container, limits.task_action_timeout_s)
     else:
         await request.perform(
             NodeCallRequest(task_id=container.id, remove_container=RemoveContainer(force=force))
@@ -265,7 +257,7 @@ async def _wait(request: LocalRequest) -> web.StreamResponse:
 async def _wait_for_one_off(request: LocalRequest, container: ContainerDetails, condition: str) -> int:
     """Return the exit code of the run that a condition means: for `removed`, the last one."""
     code = _last_exit_code(container)
-    if condition in ("", "not-running") and not _is_active(container):
+    if condition in ("", "not-running") and not state_of(container).is_active:
         return code
     found = container if has_process(container) else await one_offs.next_container(request, container)
     while found is not None:
@@ -273,7 +265,7 @@ async def _wait_for_one_off(request: LocalRequest, container: ContainerDetails, 
         if condition != "removed":
             return code
         found = await one_offs.next_container(request, found)
-    await one_offs.until_removed(request, id_of(container))
+    await one_offs.until_removed(request, container, None)
     return code
 
 
@@ -295,38 +287,35 @@ async def _exit_code(request: LocalRequest, task_id: str, *, removed: bool = Fal
 async def _prune(request: LocalRequest) -> web.StreamResponse:
     """Remove the containers that have ended, with their logs."""
     filters = parse_filters(request.query.get("filters", ""), ("until", "label", "label!"))
-    found = node_containers(await request.containers(sizes=True))
+    found = await request.containers(sizes=True)
     removed, freed = list[str](), 0
     now_ns = time.time_ns()
     before = min((since_ns(each, now_ns) for each in filters.get("until", ())), default=now_ns)
-    manages = not await why_no_manager(request.host)
-    for each in found:
-        if (
-            each.created_ns <= before
-            and _is_labelled(each, filters)
-            and await _pruned(request, each, manages)
-        ):
+    if await why_no_manager(request.host):  # only managers remove one-off tasks
+        found = [each for each in found if not is_one_off(each)]
+    for details, each in zip(found, node_containers(found), strict=True):
+        if each.created_ns <= before and _is_labelled(each, filters) and await _pruned(request, details):
             removed.append(docker_json.container_id(each))
             freed += each.written_bytes
     return json_answer(200, {"ContainersDeleted": removed or None, "SpaceReclaimed": freed})
 
 
-async def _pruned(request: LocalRequest, container: NodeContainer, manages: bool) -> bool:
-    """Remove a container unless it runs, or will again. Only managers remove one-off tasks."""
-    spec = container.revision.spec
-    try:
-        if spec.one_off is None and container.phase is ContainerStage.EXITED:
-            await request.perform(NodeCallRequest(task_id=container.id, remove_container=RemoveContainer()))
-        elif spec.one_off is not None and container.phase is not ContainerStage.RUNNING and manages:
-            if spec.one_off.auto_remove or container.restarting:  # it is about to start, or to be removed
-                return False
-            ended = starts_once(spec) and container.phase is ContainerStage.EXITED
-            await one_offs.remove(request, container.task.service_id, spec.name, force=ended)
-        else:
-            return False
-    except (NotFound, WrongState):  # its service was faster, or restarts it
+async def _pruned(request: LocalRequest, container: ContainerDetails) -> bool:
+    """Remove a container unless it runs, or is about to. The managers or the agent check its state again."""
+    state = state_of(container)
+    if not allows(state, "remove") or container.revision.spec.one_off.auto_remove:
         return False
-    return True
+    if is_one_off(container):
+        async with one_offs.manager_of(request, container, "rm") as cluster:
+            if removed := await OneOffs(cluster).prune(
+                id_of(container), created=state is OneOffState.CREATED
+            ):
+                await one_offs.until_removed(request, container, limits.task_action_timeout_s)
+            return removed
+    with suppress(NotFound, WrongState):  # its service has removed it, or starts it
+        await request.perform(NodeCallRequest(task_id=container.id, remove_container=RemoveContainer()))
+        return True
+    return False
 
 
 def _is_labelled(container: NodeContainer, filters: DockerFilters) -> bool:

@@ -21,6 +21,7 @@ from covey.io.waiting import poll_until
 from covey.model.names import container_name
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Revision, Task
+from covey.model.one_offs import OneOffState
 from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, ListContainers
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import from_message
@@ -168,6 +169,16 @@ def name_of(container: ContainerDetails) -> str:
 def is_one_off(container: ContainerDetails) -> bool:
     """Return whether a container is that of a one-off task."""
     return container.revision.spec.HasField("one_off")
+
+
+def state_of(container: ContainerDetails) -> OneOffState:
+    """Return the state that the agent reports. The managers learn of it a moment later."""
+    if container.restarting:
+        return OneOffState.RESTARTING
+    if container.phase == ContainerPhase.CONTAINER_PHASE_RUNNING:
+        return OneOffState.PAUSED if container.paused else OneOffState.RUNNING
+    has_exited = container.phase == ContainerPhase.CONTAINER_PHASE_EXITED
+    return OneOffState.EXITED if has_exited else OneOffState.CREATED
 
 
 def has_process(container: ContainerDetails) -> bool:

@@ -9,7 +9,6 @@ from dataclasses import replace
 from aiohttp import web
 
 from covey.client.one_off_changes import OneOffChanges
-from covey.client.one_offs import OneOffs
 from covey.docker_json.parse.one_off_updates import connection, updated
 from covey.errors import AlreadyExists, PermissionDenied
 from covey.v1.containers_pb2 import ContainerDetails, PauseContainer
@@ -18,7 +17,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from ..errors import NotServed
 from ..http_answers import HEADERS, json_answer
 from .local_request import LocalRequest, LocalRoute, id_of, is_one_off, name_of
-from .one_offs import on_manager, until_ends_are_known
+from .one_offs import manager_of
 
 _FOR_SERVICES = {
     "rename": "for another name in DNS, use `covey service update --network-add name=NETWORK,alias=NAME {}`",
@@ -41,8 +40,7 @@ async def _find(request: LocalRequest, verb: str) -> ContainerDetails:
 @asynccontextmanager
 async def _changing(request: LocalRequest, verb: str) -> AsyncIterator[OneOffChanges]:
     container = await _find(request, verb)
-    async with request.manager(on_manager(verb, name_of(container))) as cluster:
-        await until_ends_are_known(request, OneOffs(cluster), [container])  # or a new policy would start it
+    async with manager_of(request, container, verb) as cluster:
         yield OneOffChanges(cluster, id_of(container))
 
 

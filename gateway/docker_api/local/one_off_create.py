@@ -35,7 +35,7 @@ from ..http_answers import json_answer
 from ..refusals import BUILD
 from .images import check_platform, image_list
 from .local_request import LocalRequest, LocalRoute, id_of
-from .one_off_leases import hold_until_started, remove_anyway
+from .one_off_leases import end_lease, hold_until_started
 from .one_offs import resize_terminal, start_error
 from .volumes import find_volumes
 
@@ -93,7 +93,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
 async def _owners_id(request: LocalRequest, runs: OneOffs, name: str, project: str) -> str:
     """Find the container of this node that another is to join.
 
-    Compose creates a container anew before it starts the one that it joins. So that one is prepared for its start.
+    Compose recreates a container before it starts the one that it joins. So that one is prepared for its start.
     """
     try:
         id = id_of(await request.find_container(name))
@@ -137,7 +137,7 @@ async def _prepare(
         lacks_command = isinstance(error, NotStarted) and error.code in (NOT_EXECUTABLE, NO_COMMAND)
         if lacks_command and follows_docker(spec) and not removes:
             return made.service_id, made.warnings
-        await remove_anyway(request.host, made.service_id)
+        await end_lease(request.host, made.service_id, remove=True)
         if isinstance(error, NotStarted):
             raise start_error(error) from error
         raise

@@ -13,24 +13,25 @@ from contextlib import AsyncExitStack, asynccontextmanager, nullcontext, suppres
 from aiohttp import web
 
 from covey import limits
+from covey.client.cluster import ClusterClient
 from covey.client.node_calls import NodeCall
-from covey.client.one_offs import IsService, NotStarted, OneOffs, OneOffTask, attach_request
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.client.one_offs import NotStarted, OneOffs, attach_request
+from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import cancel_and_wait
-from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, OneOffState
+from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE
 from covey.v1.containers_pb2 import (
     ContainerDetails,
     ContainerPhase,
-    StopContainer,
     WaitContainer,
     WatchContainers,
 )
 from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.objects_pb2 import Revision
 from covey.v1.types_pb2 import TASK_STATE_STARTING
+from covey.wire.codec import to_message
 
 from ..docker_request import is_set
-from ..errors import WrongState
 from ..membership import why_no_manager
 from .hijack import Hijacked, HijackedStream, detach_keys, hijack
 from .local_request import LocalRequest, has_process, id_of, is_one_off, name_of
@@ -49,15 +50,22 @@ def start_error(error: NotStarted) -> CoveyError:
     return InvalidArgument(str(error) if words in str(error) else f"{error} ({words})")
 
 
-def on_manager(verb: str, name: str) -> str:
-    """Say what to do on a host without a manager."""
-    return f"{name} is a one-off task of the cluster; use `covey {verb} {name}` on a manager"
+@asynccontextmanager
+async def manager_of(
+    request: LocalRequest, container: ContainerDetails, verb: str, *, sync: bool = True
+) -> AsyncIterator[ClusterClient]:
+    """Connect to the manager; with `sync`, once it knows of the container's exit. Workers advise `covey VERB`."""
+    name = name_of(container)
+    async with request.manager(
+        f"{name} is a one-off task; use `covey {verb} {name}` on a manager"
+    ) as cluster:
+        await _wait_exits_reported(request, OneOffs(cluster), [container] if sync else [])
+        yield cluster
 
 
-async def until_ends_are_known(
+async def _wait_exits_reported(
     request: LocalRequest, runs: OneOffs, containers: Iterable[ContainerDetails]
 ) -> None:
-    """Wait until the managers know of those of these containers that have just ended on this node."""
     for each in containers:
         known = request.follower.tables.task.get(each.id)
         has_run = each.task.status.state >= TASK_STATE_STARTING and is_one_off(each)
@@ -65,45 +73,44 @@ async def until_ends_are_known(
             await runs.wait_ended(id_of(each), each.id)
 
 
-async def find_without_container(request: LocalRequest) -> OneOffTask:
-    """Return the one-off task that has the name in the path, but no container on this node. Raises `NotFound`."""
-    wanted = request.wanted[0].removeprefix("/")
-    if not await why_no_manager(request.host):
-        with suppress(NotFound, IsService, InvalidArgument):
+async def find_anywhere(request: LocalRequest) -> ContainerDetails:
+    """Return the container that the path names. Of a one-off task that is not on this node, only its id and spec."""
+    try:
+        return await request.find_container()
+    except NotFound:
+        wanted = request.wanted[0].removeprefix("/")
+        if not await why_no_manager(request.host):
             async with request.manager() as cluster:
-                found = await OneOffs(cluster).get(wanted)
-            if wanted in (found.id, found.name):
-                return found
-    raise NotFound(f"No such container: {wanted}")
+                found = await OneOffs(cluster).find(wanted)
+            if found is not None and wanted in (found.id, found.name):
+                revision = to_message(found.detail.revision, Revision)
+                return ContainerDetails(task={"service_id": found.id}, revision=revision)
+        raise
 
 
 # --- the start -------------------------------------------------------------------------------------
 
 
-async def start(request: LocalRequest, id: str, name: str) -> bool:
-    """Start a container, and wait until its command runs. Returns False if it ran already."""
-    async with request.manager(on_manager("start", name)) as cluster:
+async def start(request: LocalRequest, container: ContainerDetails) -> bool:
+    """Start a container, and wait until its command runs. Returns False if it was running already."""
+    id, spec = id_of(container), container.revision.spec
+    async with manager_of(request, container, "start", sync=False) as cluster:
         runs = OneOffs(cluster)
-        await until_ends_are_known(
-            request, runs, await request.containers()
-        )  # its own, and who had its ports
-        found = await runs.get(id)
-        if found.state.is_active:
-            return False
-        removes = found.spec.one_off is not None and found.spec.one_off.auto_remove
+        await _wait_exits_reported(request, runs, await request.containers())  # also who had its ports
+        lease = held_while_starting(request.host, runs, id) if spec.one_off.auto_remove else nullcontext()
         try:
-            async with held_while_starting(request.host, runs, id) if removes else nullcontext():
-                task_id = (
-                    found.task.id if found.state is OneOffState.CREATED else await runs.prepare_again(id)
-                )
-                await runs.wait_prepared(id, task_id)
-                await _until_attached(id)
-                await runs.start(task_id)
-                await runs.wait_started(id, task_id)
-                if found.spec.endpoint.ports:
-                    await request.follower.read()  # so that the next inspection has their numbers
+            async with runs.starting(id) as task_id:
+                if task_id is None:
+                    return False
+                async with lease:
+                    await runs.wait_prepared(id, task_id)
+                    await _until_attached(id)
+                    await runs.start(task_id)
+                    await runs.wait_started(id, task_id)
         except NotStarted as error:
             raise start_error(error) from error
+    if spec.endpoint.ports:
+        await request.follower.read()  # so that the next inspection has their numbers
     return True
 
 
@@ -207,42 +214,12 @@ async def resize_terminal(request: LocalRequest, task_id: str, rows: int, column
         pass
 
 
-# --- the end ---------------------------------------------------------------------------------------
-
-
-async def stop_restarts(request: LocalRequest, container: ContainerDetails, how: StopContainer) -> None:
-    """Stop a container that has a restart policy. Only the managers can keep it from starting again."""
-    async with request.manager(on_manager("stop", name_of(container))) as cluster:
-        grace_ms = how.grace_ms if how.HasField("grace_ms") else None
-        await OneOffs(cluster).stop(id_of(container), grace_ms, stop_signal=how.signal)
-
-
-async def remove(
-    request: LocalRequest,
-    id: str,
-    name: str,
-    *,
-    force: bool,
-    volumes: bool = False,
-    of: Iterable[ContainerDetails] = (),
-) -> None:
-    """Remove a one-off task, and wait until this node has no container of it. `of` is the one that it has."""
-    async with request.manager(on_manager("rm", name)) as cluster:
-        try:
-            await until_ends_are_known(request, OneOffs(cluster), () if force else of)
-            await OneOffs(cluster).remove(id, force=force, volumes=volumes)
-        except FailedPrecondition as error:
-            raise WrongState(str(error)) from error
-
+async def until_removed(request: LocalRequest, container: ContainerDetails, timeout_s: float | None) -> None:
+    """Wait until this node has nothing left of a one-off task."""
     try:
-        async with asyncio.timeout(limits.task_action_timeout_s):
-            await until_removed(request, id)
+        async with asyncio.timeout(timeout_s):
+            await request.perform(NodeCallRequest(wait_container=WaitContainer(one_off_id=id_of(container))))
     except TimeoutError:
         raise Unavailable(
-            f"{name} is removed, but this node still has its container; `covey system audit --local` says why"
+            f"{name_of(container)} is removed, but this node still has its container; see `covey system audit --local`"
         ) from None
-
-
-async def until_removed(request: LocalRequest, id: str) -> None:
-    """Wait until this node has nothing of a one-off task, however long that takes."""
-    await request.perform(NodeCallRequest(wait_container=WaitContainer(one_off_id=id)))

@@ -1,4 +1,4 @@
-"""The control API for one-off tasks (`covey.model.one_offs`).
+"""The control API for one-off tasks (`covey.model.one_offs`). Their states: `covey.derived.container_lifecycle`.
 
 * `changes`: creates and starts their tasks. No other code does, unless there is a restart policy.
 * `updates`: changes one while it runs.

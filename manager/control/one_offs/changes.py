@@ -15,7 +15,7 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from manager.allocator.address_claims import claim_addresses
 from manager.allocator.ports import services_naming
-from manager.control.services.changes import check_ports, get_service, put_service
+from manager.control.services.changes import check_ports, get_allowing, get_service, put_service
 from manager.control.services.sidecars import require_owner, with_joined_task
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
@@ -55,7 +55,8 @@ def prepare(
     if service.unstarted and last.desired_state.wants_up and not last.status.state.terminal:
         return last
     _require_files(draft, service.name, tasks)
-    if not all(task.status.state.terminal for task in tasks):
+    get_allowing(draft, service_id, "start")
+    if not all(task.status.state.terminal for task in tasks):  # an earlier run, on a node that was lost
         raise FailedPrecondition(
             f"{service.name} has not ended; `covey service ps {service.name}` shows its state"
         )
@@ -83,8 +84,8 @@ def _require_files(draft: Draft, name: str, tasks: Sequence[Task]) -> None:
         return
     if (node := draft.get(Node, node_id)) is None:
         raise FailedPrecondition(
-            f"the files of {name} were on a node that has been removed; begin without them: `covey rm {name}` and "
-            "`covey run`"
+            f"the files of {name} are on node {node_id}, which has left the cluster; they are in that host's trash "
+            f"(`covey trash ls`). To recreate the container without them, use `covey rm -f {name}` and `covey run`"
         )
     if node.description.feature_level >= SINGLE_CONTAINERS.level:
         check_takes_tasks(node, name)

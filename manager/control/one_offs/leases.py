@@ -1,7 +1,7 @@
 """The leases of one-off tasks: how long the leader has not heard from their callers.
 
 Only that a task has a lease is stored. So renewals write nothing to the log, clocks of two hosts are never compared, and
-a new leader counts anew.
+a new leader restarts the count.
 """
 
 from collections.abc import Iterable

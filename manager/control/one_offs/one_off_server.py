@@ -59,25 +59,18 @@ class OneOffServer:
         spec, warnings = await self._specs.checked(
             request.spec, request.resolve_image, request.like_service_id
         )
+        author, leased, wording = self._author(caller), request.leased, request.docker_wording
         task = await self._store.update(
             lambda draft: changes.create(
-                draft,
-                spec,
-                self._rng,
-                time.time_ns(),
-                self._author(draft, caller),
-                leased=request.leased,
-                wording=request.docker_wording,
+                draft, spec, self._rng, time.time_ns(), author, leased=leased, wording=wording
             )
         )
         return pb.CreateOneOffResponse(service_id=task.service_id, task_id=task.id, warnings=warnings)
 
     async def _prepare(self, request: pb.PrepareOneOffRequest, caller: Caller) -> pb.PrepareOneOffResponse:
-        id = request.service_id
+        id, author = request.service_id, self._author(caller)
         task = await self._store.update(
-            lambda draft: changes.prepare(
-                draft, id, self._rng, time.time_ns(), self._author(draft, caller), leased=request.leased
-            )
+            lambda draft: changes.prepare(draft, id, self._rng, time.time_ns(), author, leased=request.leased)
         )
         return pb.PrepareOneOffResponse(task_id=task.id)
 
@@ -102,8 +95,8 @@ class OneOffServer:
         )
         return pb.ChangeOneOffResponse()
 
-    def _author(self, draft: Draft, caller: Caller) -> str:
-        return author_of(draft, caller, self._node_id)
+    def _author(self, caller: Caller) -> str:
+        return author_of(self._store, caller, self._node_id)
 
     async def expire_leases(self) -> None:
         """Remove the one-off tasks whose callers have been silent for too long. For the leader, until cancelled."""

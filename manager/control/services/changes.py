@@ -10,6 +10,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.container_lifecycle import check_request
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
 from covey.feature_level import DOCKER_WORDING, FIXED_ADDRESSES, SINGLE_CONTAINERS, cluster_level
@@ -21,7 +22,7 @@ from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
 from covey.model.history import rollback_target
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
-from covey.model.one_offs import follows_docker, is_over
+from covey.model.one_offs import deciding_task, follows_docker, is_over, one_off_state
 from covey.model.routes import uses_ingress
 from covey.model.specs import ServiceSpec, files_of
 from covey.model.stacks import StackMaker, maker_of, stack_of
@@ -304,9 +305,9 @@ def promote_service(
     draft.put(trials.promote(draft, service, now_ns))
 
 
-def stop_service(draft: Draft, service_id: str) -> None:
+def stop_service(draft: Draft, service_id: str, precondition: str = "") -> None:
     """Stop a service's tasks. The service keeps everything else."""
-    draft.put(replace(get_service(draft, service_id), stopped=True))
+    draft.put(replace(get_allowing(draft, service_id, precondition), stopped=True))
 
 
 def start_service(draft: Draft, service_id: str) -> None:
@@ -318,10 +319,21 @@ def start_service(draft: Draft, service_id: str) -> None:
         draft.put(replace(service, stopped=False, awaited=awaited))
 
 
-def remove_service(draft: Draft, service_id: str) -> None:
+def remove_service(draft: Draft, service_id: str, precondition: str = "") -> None:
     """Mark a service for removal. The orchestrator stops its tasks, and then deletes it."""
+    draft.put(replace(get_allowing(draft, service_id, precondition), pending_delete=True))
+
+
+def get_allowing(draft: Draft, service_id: str, request: str) -> Service:
+    """Return a service whose state allows a `ContainerRequest`, if one is given.
+
+    The caller must write the service. Every start does so too, so the two transactions cannot both commit.
+    """
     service = get_service(draft, service_id)
-    draft.put(replace(service, pending_delete=True))
+    if request and (task := deciding_task(draft.find(Task, BY_SERVICE, service_id))):
+        policy = current_revision(draft, service).spec.task.restart
+        check_request(service.name, one_off_state(service, task, policy), request)
+    return service
 
 
 def _get_unchanged(draft: Draft, service_id: str, version: int) -> Service:

@@ -194,7 +194,9 @@ class ServiceServer:
         return pb.PromoteServiceResponse()
 
     async def _stop_service(self, request: pb.StopServiceRequest, caller: Caller) -> pb.StopServiceResponse:
-        await self._store.update(lambda draft: changes.stop_service(draft, request.service_id))
+        await self._store.update(
+            lambda draft: changes.stop_service(draft, request.service_id, request.precondition)
+        )
         return pb.StopServiceResponse()
 
     async def _start_service(
@@ -279,7 +281,9 @@ class ServiceServer:
     ) -> pb.RemoveServiceResponse:
         service = self._store.get(Service, request.service_id)
         before = [current_revision(self._store, service).spec] if service else []
-        await self._store.update(lambda draft: changes.remove_service(draft, request.service_id))
+        await self._store.update(
+            lambda draft: changes.remove_service(draft, request.service_id, request.precondition)
+        )
         return pb.RemoveServiceResponse(warnings=route_warnings(self._store, before, []))
 
     # --- reading ---

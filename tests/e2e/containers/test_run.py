@@ -98,7 +98,7 @@ def test_the_life_of_a_named_task(dev: DevCluster) -> None:
     dev.covey("run", "-d", "--name", "w", "-p", "8080:80", "--restart", "always", f"{dev.web}:1")
     dev.until("its port", lambda: dev.answers("w2", 8080))
     assert covey(dev, "exec", "w", "echo", "in")[1] == b"in\n"
-    assert "stop it first" in dev.refused("rm", "w")
+    assert "container is running" in dev.refused("rm", "w")
     dev.covey("stop", "-t", "0", "w")
     assert states(dev) == {"a": "exited", "w": "exited"}
     dev.covey("container", "start", "w")

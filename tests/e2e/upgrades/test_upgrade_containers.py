@@ -46,7 +46,7 @@ def test_running_and_stopped_ones_keep_their_files(tmp_path: Path) -> None:
             until_log(dev, name, "2")
         dev.covey("stop", "-t", "0", "stopped")
         variables = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
-        assert "begin anew" in warm_covey.run(("start", "stopped"), variables, 60).stderr
+        assert "will lose all files" in warm_covey.run(("start", "stopped"), variables, 60).stderr
         until_log(dev, "stopped", "2")
         dev.covey("stop", "-t", "0", "stopped")
         for change in (("pause", "running"), ("rename", "running", "other")):

@@ -5,12 +5,9 @@ from collections.abc import Awaitable, Callable, Sequence
 import click
 from msgspec.structs import replace
 
-from covey.cli.app import for_each, run
 from covey.cli.options import BoundedInt, ParsedType, example
-from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_off_changes import OneOffChanges
-from covey.client.one_offs import OneOffs
 from covey.model.objects import Revision
 from covey.model.one_offs import with_restart
 from covey.model.quantity import size_bytes
@@ -19,25 +16,14 @@ from covey.parse.addresses import address, gateway_priority
 from covey.parse.amounts import nano_cpus
 from covey.parse.container import restart_policy
 
-from .one_offs import NAMES, find_one_off
+from .one_offs import NAMES, for_each_one_off
 
 
 def _change(
     host: Host, names: Sequence[str], for_services: str, change: Callable[[OneOffChanges], Awaitable[None]]
 ) -> None:
     """Change each of these, and print its name. `for_services` is the command of `covey service` to use for those."""
-
-    async def work() -> None:
-        async with connect(host) as cluster:
-
-            async def act(name: str) -> str:
-                found = await find_one_off(OneOffs(cluster), name, for_services)
-                await change(OneOffChanges(cluster, found.id))
-                return name
-
-            await for_each(names, act)
-
-    run(work)
+    for_each_one_off(host, names, for_services, lambda cluster, it: change(OneOffChanges(cluster, it.id)))
 
 
 @click.command(epilog=example("covey rename demo old-demo"))

@@ -1,6 +1,7 @@
 """`covey ps`, `stop`, `start`, `rm` and `container prune`: the one-off tasks that `covey run` has made."""
 
 import time
+from collections.abc import Awaitable, Callable, Sequence
 
 import click
 
@@ -20,9 +21,10 @@ from covey.cli.options import (
 from covey.cli.run_task import TaskRun, check_terminal, with_exit_code
 from covey.cli.show.one_offs import one_offs_text
 from covey.cli.show.templates import ListTemplate
-from covey.client.cluster import connect
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.one_offs import IsService, OneOffs, OneOffTask
+from covey.derived.container_lifecycle import allows
 from covey.errors import FailedPrecondition
 from covey.model.names import node_name
 from covey.model.one_offs import OneOffState
@@ -36,6 +38,23 @@ async def find_one_off(runs: OneOffs, name: str, verb: str) -> OneOffTask:
         return await runs.get(name)
     except IsService as error:
         raise IsService(f"{error}; use `covey service {verb} {name}`") from None
+
+
+def for_each_one_off(
+    host: Host, names: Sequence[str], verb: str, act: Callable[[ClusterClient, OneOffTask], Awaitable[None]]
+) -> None:
+    """Act on each of these one-off tasks, and print its name. For a service, the error names `covey service VERB`."""
+
+    async def work() -> None:
+        async with connect(host) as cluster:
+
+            async def act_on(name: str) -> str:
+                await act(cluster, await find_one_off(OneOffs(cluster), name, verb))
+                return name
+
+            await for_each(names, act_on)
+
+    run(work)
 
 
 @click.command(epilog=example("covey ps", "covey ps -a --filter status=exited"))
@@ -96,20 +115,8 @@ def _wanted(item: OneOffTask, filters: Filters) -> bool:
 @click.pass_obj
 def stop(host: Host, names: tuple[str, ...], seconds: int | None) -> None:
     """Stop one-off tasks, and wait until they have ended."""
-
-    async def work() -> None:
-        async with connect(host) as cluster:
-            runs = OneOffs(cluster)
-
-            async def act(name: str) -> str:
-                await runs.stop(
-                    (await find_one_off(runs, name, "stop")).id, None if seconds is None else seconds * 1000
-                )
-                return name
-
-            await for_each(names, act)
-
-    run(work)
+    grace_ms = None if seconds is None else seconds * 1000
+    for_each_one_off(host, names, "stop", lambda cluster, found: OneOffs(cluster).stop(found.id, grace_ms))
 
 
 @click.command(epilog=example("covey start demo", "covey start -a report"))
@@ -127,45 +134,29 @@ def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -
         if others:
             raise click.UsageError("only one task can be attached; name one, or leave out -a and -i")
         return with_exit_code(lambda: _start_attached(host, first, interactive))
-
-    async def work() -> None:
-        async with connect(host) as cluster:
-            runs = OneOffs(cluster)
-
-            async def act(name: str) -> str:
-                found = await find_one_off(runs, name, "start")
-                if found.state.is_active:
-                    await runs.container(
-                        found.id
-                    )  # fails if its node is down: nobody knows then whether it runs
-                if found.state is OneOffState.PAUSED:
-                    raise FailedPrecondition(f"{name} is paused; use `covey unpause {name}`")
-                if not found.state.is_active:
-                    await (await _prepared(runs, found)).detached()
-                return name
-
-            await for_each(names, act)
-
-    run(work)
+    for_each_one_off(host, names, "start", _start_detached)
     return 0
+
+
+async def _start_detached(cluster: ClusterClient, found: OneOffTask) -> None:
+    runs = OneOffs(cluster)
+    print_warnings(await runs.start_warnings(found))
+    async with runs.starting(found.id) as task_id:
+        if task_id:
+            await TaskRun(runs, found.spec, found.id, task_id).detached()
 
 
 async def _start_attached(host: Host, name: str, interactive: bool) -> int:
     async with connect(host) as cluster:
         runs = OneOffs(cluster)
         found = await find_one_off(runs, name, "start")
-        if found.state.is_active:
-            raise FailedPrecondition(
-                f"{name} is {found.state}; use `covey logs -f {name}` or `covey exec -it {name} sh`"
-            )
         stdin = interactive and found.spec.task.container.open_stdin
         check_terminal(found.spec, stdin=stdin)
-        return await (await _prepared(runs, found)).attached(stdin=stdin)
-
-
-async def _prepared(runs: OneOffs, found: OneOffTask) -> TaskRun:
-    print_warnings(await runs.start_warnings(found))
-    return TaskRun(runs, found.spec, found.id, await runs.prepare_again(found.id))
+        print_warnings(await runs.start_warnings(found))
+        async with runs.starting(found.id) as task_id:
+            if task_id:
+                return await TaskRun(runs, found.spec, found.id, task_id).attached(stdin=stdin)
+    raise FailedPrecondition(f"{name} is running; use `covey logs -f {name}` or `covey exec -it {name} sh`")
 
 
 @click.command(epilog=example("covey rm report", "covey rm -f demo"))
@@ -175,18 +166,12 @@ async def _prepared(runs: OneOffs, found: OneOffTask) -> TaskRun:
 @click.pass_obj
 def rm(host: Host, names: tuple[str, ...], force: bool, volumes: bool) -> None:
     """Remove one-off tasks, with their containers and logs."""
-
-    async def work() -> None:
-        async with connect(host) as cluster:
-            runs = OneOffs(cluster)
-
-            async def act(name: str) -> str:
-                await runs.remove((await find_one_off(runs, name, "rm")).id, force=force, volumes=volumes)
-                return name
-
-            await for_each(names, act)
-
-    run(work)
+    for_each_one_off(
+        host,
+        names,
+        "rm",
+        lambda cluster, found: OneOffs(cluster).remove(found.id, force=force, volumes=volumes),
+    )
 
 
 @click.group(cls=DockerCompatGroup)
@@ -211,16 +196,12 @@ def prune(host: Host, force: bool) -> None:
     async def work() -> None:
         async with connect(host) as cluster:
             runs = OneOffs(cluster)
-            ended = {
-                each.name: each.id
-                for each in await runs.list()
-                if each.state is OneOffState.EXITED and not each.detail.service.leased
-            }
-
-            async def act(name: str) -> str:
-                await runs.remove(ended[name])
-                return name
-
-            await for_each(ended, act)
+            for each in await runs.list():
+                if (
+                    allows(each.state, "prune")
+                    and not each.detail.service.leased
+                    and await runs.prune(each.id)
+                ):
+                    click.echo(each.name)
 
     run(work)
