@@ -61,7 +61,7 @@ overload: setup  ## managers with 1,000 stand-ins for agents, which fill the pro
 clients: setup client-programs  ## the real Traefik, docker, Ansible, Testcontainers and others against Covey (as root)
 	@$(LONG) $(PYTEST) -p tests.support.runs.failures_at_once --durations=10 $(call tests,clients)
 
-apps: setup  ## the Django and WordPress samples under load, with images made from Debian's packages (as root)
+apps: setup  ## the sample applications under load, with images made from Debian's packages (as root)
 	@$(LONG) $(PYTEST) -p tests.support.runs.failures_at_once -s --tb=short $(call tests,apps)
 
 client-programs: python  ## install those programs and SeaweedFS into build/, unless COVEY_CLIENTS names folders that have them

@@ -42,6 +42,7 @@ from covey.model.objects import (
     Service,
     StoredFile,
     Task,
+    VolumeClaim,
     VolumeLocation,
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
@@ -135,6 +136,10 @@ CLUSTER_IMAGES = Feature(
     KINDS_SINCE[ClusterImage], "images that the cluster keeps", Scope.MANAGERS | Scope.NODE
 )
 FIXED_ADDRESSES = _feature(Endpoint, "standby", "fixed addresses and gateway priorities", Scope.ALL_NODES)
+LAST_ADDRESSES = _feature(
+    VolumeClaim, "addresses", "the last addresses of replicas", Scope.MANAGERS | Scope.NODE
+)
+DRAINS_KEEP_MEMBERS = Feature(6, "drains that wait for missing replicas")
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")
 DNS_CHALLENGES = _feature(Cluster, "dns_secret_id", "--dns")
 STAND_INS = _feature(RouteCertificate, "stand_in", f"the label {CERTIFICATE_LABEL}={UNTIL_ACME}")

@@ -2,6 +2,8 @@
 
 A task is prepared as any other, but without the addresses of its endpoints on standby. Its network is built once more
 when the managers give it the addresses, and if they have taken them back while this node was silent.
+
+Any address of a member (`has_members`) may be that of the task before it, and is treated like a fixed one.
 """
 
 from collections.abc import Iterable
@@ -9,6 +11,7 @@ from collections.abc import Iterable
 from covey.model.fixed_addresses import AddressKey, fixed_numbers
 from covey.model.objects import Endpoint
 from covey.model.states import TaskState
+from covey.model.volumes import has_members
 
 from .assignment_cache import AssignmentCache
 from .lifecycle import AddressPhase, Goal
@@ -31,11 +34,12 @@ def address_phase(
         )
         return AddressPhase.CHANGED if is_taken else AddressPhase.SETTLED
     revision = assignments.revisions.get(record.task.revision_id)
-    if (
-        revision is None
-        or record.status.state > TaskState.READY
-        or not (fixed := fixed_numbers(revision.spec).items())
-    ):
+    if revision is None or record.status.state > TaskState.READY:
+        return AddressPhase.SETTLED
+    fixed = set(fixed_numbers(revision.spec).items())
+    if has_members(revision.spec):
+        fixed.update((each.network_id, each.number) for each in endpoints)
+    if not fixed:
         return AddressPhase.SETTLED
     held = held_addresses(endpoints).intersection(fixed)
     # The end of a task is reported before its network is removed.

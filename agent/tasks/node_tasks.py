@@ -332,7 +332,7 @@ class NodeTasks:
         while record.action is None and self.now_ms >= record.retry_at_ms:
             record.files_in_use = files_are_in_use(record, self.records.values())
             record.address = address_phase(record, self.assignments, self.records.values())
-            if record.files_in_use or (record.goal is Goal.RUN and record.address.waits):
+            if record.files_in_use or record.address.waits:
                 self._awaiting_files.add(record.task.id)
             self._sidecars.refresh(record, self.records)
             situation = record.situation(self.now_ms, self.ready_networks, volumes_free=volumes_free)

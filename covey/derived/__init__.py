@@ -3,6 +3,7 @@
 The functions are pure, and are not part of the public API.
 
 * `serving`: whether a task serves, which means that it is healthy and that requests reach it.
+* `members`: how many replicas of a clustered service a drain leaves.
 * `failed_task`: the task that shows best why a service fails.
 * `limits_hit`: OOM kills, CPU throttling and forced stops of a task, in words.
 * `slot_key`: which slot a task is in.

@@ -10,7 +10,7 @@ from .reasons import TaskReason
 from .released_texts import task_reason
 from .specs import FOREVER_NS, ClusterSpec, ServiceSpec
 from .states import Availability, DataState, TaskState
-from .volumes import is_folder
+from .volumes import has_members, is_folder
 
 
 def awaited_data(task: Task) -> MissingData | None:
@@ -72,7 +72,7 @@ def data_wait_ns(cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = No
     replicas = extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas
     if spec.autoscale is not None:  # load must not cut the wait short
         replicas = spec.autoscale.min_replicas
-    return cluster.data_wait.single_ns if replicas <= 1 else cluster.data_wait.others_ns
+    return cluster.data_wait.single_ns if replicas <= 1 or has_members(spec) else cluster.data_wait.others_ns
 
 
 def waiting_text(

@@ -764,6 +764,8 @@ class VolumeClaim(Part, frozen=True):
     service: str = ""
     slot: int = 0
     constraints: tuple[str, ...] = ()
+    addresses: Annotated[tuple[str, ...], Option(since=6)] = ()
+    """Of a volume with the slot in its name: the addresses that the slot's last task had on overlay networks."""
 
 
 class VolumeMove(Part, frozen=True):

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 
 from .objects import Node, Task
 from .specs import Mount, ServiceSpec
-from .states import MountKind
+from .states import MountKind, ServiceModeKind
 
 VANISHED, REPLACED, UNMOUNTED = "vanished", "replaced", "unmounted"  # the faults of a volume
 ANONYMOUS_LABEL = "com.docker.volume.anonymous"
@@ -59,6 +59,23 @@ def local_mounts(spec: ServiceSpec) -> tuple[Mount, ...]:
         and not is_shared(mounted_type(mount.volume_options))
         and not _uses(mount, ".Task.ID", ".Task.Name")
     )
+
+
+def member_mounts(spec: ServiceSpec) -> tuple[Mount, ...]:
+    """Return the writable local volumes that the user has named by the slot. Compose's anonymous ones do not count."""
+    named = (each for each in local_mounts(spec) if not each.read_only and ANONYMOUS_LABEL not in each.labels)
+    return tuple(each for each in named if _uses(each, ".Task.Slot"))
+
+
+def has_members(spec: ServiceSpec) -> bool:
+    """Tell whether each replica has a volume of its own, and so an identity, like a member of an etcd cluster.
+
+    A *member* waits for its data like a single replica, and gets its last address again. A drain keeps it while another
+    member is missing.
+    """
+    if not spec.task.container.mounts or spec.one_off is not None:
+        return False
+    return spec.mode.kind is ServiceModeKind.REPLICATED and bool(member_mounts(spec))
 
 
 def folders_label(mounts: Iterable[Mount]) -> str:

@@ -829,14 +829,16 @@ class FileContent(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., file_id: _Optional[str] = ..., version: _Optional[int] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class VolumeClaim(_message.Message):
-    __slots__ = ("service", "slot", "constraints")
+    __slots__ = ("service", "slot", "constraints", "addresses")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     SLOT_FIELD_NUMBER: _ClassVar[int]
     CONSTRAINTS_FIELD_NUMBER: _ClassVar[int]
+    ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     service: str
     slot: int
     constraints: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, service: _Optional[str] = ..., slot: _Optional[int] = ..., constraints: _Optional[_Iterable[str]] = ...) -> None: ...
+    addresses: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service: _Optional[str] = ..., slot: _Optional[int] = ..., constraints: _Optional[_Iterable[str]] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
     __slots__ = ("id", "to_node_id", "renewals")

@@ -17,6 +17,7 @@ task that cannot have them is PENDING too, says why, and is `blocked` until some
 | `addresses` | the pools of all networks, and who has which address |
 | `ports` | published ports |
 | `endpoints` | the endpoints of a task, from its creation to its end |
+| `last_addresses` | the addresses that a member of a clustered service gets again |
 | `address_claims`, `standby` | whether a service may have a fixed address; which of its tasks holds it |
 
 What always holds:
@@ -25,7 +26,7 @@ What always holds:
   are a cache that `observe` keeps, of commits and drafts alike. Observing is idempotent, and
   after a refused draft, observing what the store has corrects the cache.
 * An address or port that was freed is used again only after the rest of its range: packets and DNS answers for its last
-  user may still be around.
+  user may still be around. The exception is a member's address, which passes to the next task of its slot.
 * An endpoint is joining when it is created, active once its task is seen running, draining once its task is told to
   stop, and deleted when the task has ended.
 """

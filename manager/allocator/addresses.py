@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from covey.model.addressing import number_of
 from covey.model.fixed_addresses import AddressKey, fixed_numbers, kept_free
-from covey.model.objects import Endpoint, Network, Node, Revision, Service, Subnet
+from covey.model.objects import Endpoint, Network, Node, Revision, Service, Subnet, VolumeLocation
 
 from .pool import Pool, pools_of
 from .subnets import node_addresses
@@ -24,6 +24,8 @@ class AddressPools:
         self._holders: dict[str, set[str]] = {}  # by network
         self._fixed_by: dict[str, tuple[AddressKey, ...]] = {}  # a revision or a network
         self._fixed = Counter[AddressKey]()  # how many name it; automatic addresses leave it out
+        self._preferred_by: dict[str, list[int]] = {}  # by volume location
+        self._preferred = Counter[int]()  # the numbers that members last had, on whichever network
         self._newest: dict[str, tuple[int, int]] = {}
         self._nodes: dict[str, Node] = {}
         # The nodes' own IPv4 addresses as numbers; computed lazily, because only macvlan networks need them.
@@ -73,6 +75,15 @@ class AddressPools:
         """Take note of a revision's fixed addresses, and return them. Those of old ones stay free for a rollback."""
         return self._set_fixed(id, () if revision is None else tuple(fixed_numbers(revision.spec).items()))
 
+    def observe_location(self, id: str, location: VolumeLocation | None) -> None:
+        """Take note of the last addresses of the slots that claim a volume."""
+        claims = () if location is None else location.claims
+        if before := self._preferred_by.pop(id, None):
+            self._preferred -= Counter(before)
+        if numbers := [number_of(address) for claim in claims for address in claim.addresses]:
+            self._preferred_by[id] = numbers
+            self._preferred.update(numbers)
+
     def _set_fixed(self, id: str, fixed: tuple[AddressKey, ...]) -> tuple[AddressKey, ...]:
         if before := self._fixed_by.pop(id, ()):
             self._fixed -= Counter(before)
@@ -84,6 +95,10 @@ class AddressPools:
     def is_fixed(self, key: AddressKey) -> bool:
         """Tell whether a revision or its network names this as a fixed address."""
         return key in self._fixed
+
+    def is_free(self, key: AddressKey) -> bool:
+        """Tell whether an address may be allocated: it is in a pool of its network, and is neither in use nor fixed."""
+        return not self.is_fixed(key) and any(pool.is_free(key[1]) for pool in self._pools.get(key[0], ()))
 
     def holders_of(self, key: AddressKey) -> list[str]:
         """List the ids of the endpoints and services that have an address."""
@@ -129,16 +144,20 @@ class AddressPools:
     def take(self, network_id: str, *, on_lan: bool = False) -> int | None:
         """Find the next free number of a network; None if all are in use. The caller observes who has it.
 
-        Fixed addresses are skipped, and with `on_lan` those of the nodes.
+        Fixed addresses are skipped, and with `on_lan` those of the nodes. The last address of a member is taken only
+        if no other is free.
         """
         excluded = self._taken_by_nodes() if on_lan else ()
+        last_resort = None
         for pool in self._pools[network_id]:
-            for _ in range(len(excluded) + len(self._fixed) + 1):
+            for _ in range(len(excluded) + len(self._fixed) + len(self._preferred) + 1):
                 if (number := pool.take()) is None:
                     break
                 if number not in excluded and (network_id, number) not in self._fixed:
-                    return number
-        return None
+                    if number not in self._preferred:
+                        return number
+                    last_resort = number
+        return last_resort
 
     def holds(self, network_id: str, number: int) -> bool:
         """Tell whether an address of a network is in use or reserved."""

@@ -22,6 +22,7 @@ from covey.model.objects import (
     Task,
     TaskStatus,
     VirtualIp,
+    VolumeLocation,
 )
 from covey.model.reasons import TaskReason, with_reason
 from covey.model.specs import ServiceSpec
@@ -105,6 +106,10 @@ class Allocator:
                 self._addresses.observe_node(change.id, after if isinstance(after, Node) else None)
                 if before is None or after is None:
                     self._dirty_nodes.add(change.id)
+            elif kind is VolumeLocation:
+                self._addresses.observe_location(
+                    change.id, after if isinstance(after, VolumeLocation) else None
+                )
             elif kind is Cluster:
                 self._dirty_networks = self._retry_blocked = True
                 self._dirty_services.update(self._one_offs.values())  # the feature level decides their ports

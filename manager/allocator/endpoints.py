@@ -17,6 +17,7 @@ from covey.model.states import EndpointState, HealthState, TaskState
 from manager.store.draft import Draft
 from manager.store.view import BY_TASK, View
 
+from . import last_addresses
 from .addresses import AddressPools
 from .pool import numbered_subnets
 
@@ -40,6 +41,8 @@ def update_endpoints(draft: Draft, addresses: AddressPools, task_id: str) -> boo
     if not endpoints:
         return False
     task = draft.get(Task, task_id)
+    if task is not None:
+        last_addresses.remember(draft, addresses, task)
     if task is None or task.status.state.terminal:
         for endpoint in endpoints:
             draft.delete(Endpoint, endpoint.id)
@@ -108,7 +111,11 @@ def create_endpoints(
     for network_id in networks:
         if network_id in had:
             continue
-        reason, number, given = take_address(draft, addresses, network_id, fixed.get(network_id))
+        wanted, standby = fixed.get(network_id), network_id in fixed
+        if wanted is None and revision is not None:
+            wanted = last_addresses.preferred_number(draft, addresses, revision.spec, task, network_id)
+            standby = wanted is not None and addresses.holds(network_id, wanted)
+        reason, number, given = take_address(draft, addresses, network_id, wanted)
         if reason:
             for endpoint in made:
                 addresses.observe_endpoint(endpoint.id, None)
@@ -121,7 +128,7 @@ def create_endpoints(
             service_id=task.service_id,
             number=number,
             addresses=given,
-            standby=network_id in fixed,
+            standby=standby,
         )
         addresses.observe_endpoint(endpoint.id, endpoint)
         made.append(endpoint)

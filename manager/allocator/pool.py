@@ -41,6 +41,10 @@ class Pool:
         index = self._index(number)
         return index is not None and bool(self._held[index])
 
+    def is_free(self, number: int) -> bool:
+        """Tell whether a number belongs to this pool, and may be allocated."""
+        return self._index(number) is not None and not self.holds(number)
+
     def hold(self, number: int) -> None:
         """Add a user of a number. A number outside this pool is ignored."""
         index = self._index(number)

@@ -3,6 +3,7 @@
 * A running task of a replicated service gets a *replacement* on another node, and stops when `hand_over` allows it.
   While the replacement finds no node, or fails, the old task runs on.
 * If the replacement waits for its data on the drained node, the old task stops at once: the drain must complete.
+* But a member of a clustered service runs on while another member is missing (`covey.derived.members`).
 * A sidecar gets no replacement: it ends with its owner, and follows that.
 * A task of a job runs to its end if it can.
 * All others stop at once (`eviction`): those of global services, whose slot is the node, and those that do not run yet.
@@ -21,6 +22,7 @@ a node, tasks with local volumes stay, and so do the tasks of jobs and global se
 from collections.abc import Mapping
 
 from covey import limits
+from covey.derived.members import lacks_other_member
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Task
 from covey.model.states import Availability, NodeState, TaskState, UpdateOrder
@@ -113,6 +115,8 @@ def _may_leave(ctx: ServiceContext, slot: Slot, leaving: list[Task], others: lis
         # The slot has the old and the new task of a rollout, so the rollout decides which one stops. The exception is a
         # leaving task that does not serve while another task does: the rollout must not wait for it.
         return any(map(ctx.serves, others)) and not any(map(ctx.serves, leaving))
+    if _is_needed_for_quorum(ctx, slot, leaving) and not any(map(ctx.serves, others)):
+        return False
     replacement = max(others, key=lambda task: task.status.state)
     awaited = awaited_data(replacement)
     if awaited and any(task.node_id == awaited.node_id for task in leaving):
@@ -127,6 +131,14 @@ def _may_leave(ctx: ServiceContext, slot: Slot, leaving: list[Task], others: lis
     order = ctx.plan.revision(replacement.revision_id).spec.update.order
     last_waits = any(not task.canary for task in in_other_slots)
     return hand_over.may_stop(ctx, leaving, replacement, order, last_waits=last_waits)
+
+
+def _is_needed_for_quorum(ctx: ServiceContext, slot: Slot, leaving: list[Task]) -> bool:
+    """Tell whether a member on a drained node must run on, because another one does not serve."""
+    has_deadline = any(task.node_id in ctx.plan.drain_until_ms and not task.canary for task in leaving)
+    return has_deadline and lacks_other_member(
+        ctx.plan.draft, ctx.revision.spec, ctx.live_tasks(), slot.key.number
+    )
 
 
 def is_replacement(ctx: ServiceContext, replacement: Task, leaving: Task) -> bool:

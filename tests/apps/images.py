@@ -105,6 +105,10 @@ def wordpress() -> Image:
     return Image((debian_packages.layer("php-fpm php-mysql php-xml", _WORDPRESS_SETUP, site), own), config)
 
 
+def etcd() -> Image:
+    return Image((debian_packages.layer("etcd-server etcd-client"),), {"Cmd": ["etcd"], "Env": [_PATH]})
+
+
 def mariadb() -> Image:
     plain = mariadb_image.like_official()
     check = oci_layout.text("bin/healthcheck.sh", f"#!/bin/sh\nexec {mariadb_image.HEALTH}\n", 0o755)
@@ -114,7 +118,12 @@ def mariadb() -> Image:
 def redis() -> Image:
     """The official image is compiled to accept clients of other containers without a password."""
     plain = redis_image.like_official()
-    start = ["sh", "-c", 'exec /bin/entry-point "$@" --protected-mode no', "sh"]
+    start = [
+        "sh",
+        "-c",
+        '[ "$1" = redis-server ] || exec "$@"; exec /bin/entry-point "$@" --protected-mode no',
+        "sh",
+    ]
     return Image(plain.layers, {**plain.config, "Entrypoint": start})
 
 
@@ -123,6 +132,7 @@ STAND_INS = {
     "nginx:1.28": nginx,
     "postgres:17": postgres_image.like_official,
     "python:3.13-slim": python,
+    "quay.io/coreos/etcd:v3.5.21": etcd,
     "redis:7": redis,
     "wordpress:6-fpm": wordpress,
 }

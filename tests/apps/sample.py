@@ -38,8 +38,10 @@ class Sample:
         (folder / "secrets").mkdir(mode=0o700)
         for name in re.findall(r"file: (secrets/\w+)", file.read_text()):
             (folder / name).write_text(f"{secrets.token_hex(24)}\n")
-        for name in re.findall(r"image: ([^$\s]+)\s", file.read_text()):
-            images.load(dev, name, images.STAND_INS[name]())
+        for name in sorted(set(re.findall(r"image: ([^$\s]+)\s", file.read_text()))):
+            short = name.rpartition("/")[2]  # a name with a registry's host would be pulled from there
+            self.edit(file.name, name, short)
+            images.load(dev, short, images.STAND_INS[name]())
 
     def covey(self, *arguments: str, exit_code: int = 0) -> str:
         """Run a command, and print and return all its output."""

@@ -145,7 +145,7 @@ def _needlessly_pending(world: "World", tables: Tables, waiting: dict[SlotKey, T
         for node in _eligible(tables, world.history.revisions[task.revision_id]):
             if (
                 missing is not None
-                and spec.placement.data_wait_ns == FOREVER_NS
+                and spec.placement.data_wait_ns in (None, FOREVER_NS)
                 and node.id != missing.node_id
             ):
                 continue

@@ -205,6 +205,21 @@ def forget_versions_in_use(patch: pytest.MonkeyPatch) -> None:
     )
 
 
+def let_members_start_empty(patch: pytest.MonkeyPatch) -> None:
+    """A member waits for its data only as long as any other replica."""
+    patch.setattr("covey.model.missing_data.has_members", lambda spec: False)
+
+
+def drain_members_at_once(patch: pytest.MonkeyPatch) -> None:
+    """A drain stops a member while another one is missing."""
+    patch.setattr(drain, "lacks_other_member", lambda *_: False)
+
+
+def forget_last_addresses(patch: pytest.MonkeyPatch) -> None:
+    """A member gets the next free address."""
+    patch.setattr("manager.allocator.last_addresses.remember", lambda *_: None)
+
+
 def ignore_volumes(patch: pytest.MonkeyPatch) -> None:
     """Tasks are placed as if their volumes were everywhere."""
     patch.setattr(ServiceVolumes, "find", lambda self, task: SlotData((), ()))
@@ -247,6 +262,9 @@ PLANTS: list[tuple[Plant, str, str]] = [
     (ignore_dependencies, "rollout", "its service waits for"),
     (remove_secrets_in_use, "secrets", "version"),
     (forget_versions_in_use, "secrets", "and its revision pins"),
+    (let_members_start_empty, "data", "nobody allowed it"),
+    (drain_members_at_once, "data", "members"),
+    (forget_last_addresses, "data", "the last address"),
     (ignore_volumes, "data", "rows of"),
     (never_wait_for_data, "data", "nobody allowed it"),
     (start_beside_removed_tasks, "data", "both have volume"),

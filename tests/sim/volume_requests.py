@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from tests.sim.client import Client
 
 # Two of them never leave their data: they wait for ever, their constraints never change, and nobody releases them.
-_WAITS_NS = {"db": FOREVER_NS, "ledger": FOREVER_NS, "cache": 2_000_000_000, "queue": 0, "index": FOREVER_NS}
+_WAITS_NS = {"db": None, "ledger": FOREVER_NS, "cache": 2_000_000_000, "queue": 0, "index": FOREVER_NS}
 _MAY_LEAVE = ("cache", "queue", "index")
 
 

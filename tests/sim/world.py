@@ -21,7 +21,7 @@ from covey import errors
 from covey.derived.stable_revision import current_revision
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Network, Node, NodeDescription, NodeStatus, Revision, Service
-from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec
+from covey.model.specs import ClusterSpec, DataWait, NetworkSpec, NodeSpec
 from covey.model.states import Availability, NodeRole
 from manager.group.roles import quorum
 from manager.group.roles.admission import next_step
@@ -45,6 +45,7 @@ from tests.sim.history import History
 from tests.sim.lingering import LingerChecker
 from tests.sim.logs import LogChecker
 from tests.sim.manager import Manager
+from tests.sim.members import MemberChecker
 from tests.sim.network import Network as Net
 from tests.sim.profiles import ORCHESTRATION, WITH_AGENTS, requests_of
 from tests.sim.rebalancing import AFTER_NS, RebalanceChecker
@@ -72,6 +73,7 @@ class World:
         self.autoscaling, self.schedules = Autoscaling(self), ScheduleChecker(self)
         self.canaries, self.rebalancing = CanaryChecker(self), RebalanceChecker(self)
         self.volumes = VolumeChecker(self)
+        self.members = MemberChecker(self)
         self.registers = [Register() for _ in range(REGISTERS)]
         self.faults = Faults(self)
         self.trace: Callable[[str], None] = lambda text: None  # set by `transcript`
@@ -174,7 +176,10 @@ class World:
         assert first.leads, "the founding member is the leader"
 
         def content(draft: Draft) -> None:
-            settings = ClusterSpec(rebalance_after_ns=AFTER_NS if self.profile == "automatic" else None)
+            settings = ClusterSpec(
+                rebalance_after_ns=AFTER_NS if self.profile == "automatic" else None,
+                data_wait=DataWait(others_ns=2 * 10**9) if self.profile == "data" else None,
+            )
             draft.put(Cluster(id="c", spec=settings, feature_level=FEATURE_LEVEL))
             for name in self.managers:
                 spec = NodeSpec(role=NodeRole.MANAGER, availability=Availability.DRAIN)
@@ -275,6 +280,7 @@ class World:
                 self.acknowledged.record_rollback(change.after)
         if self.profile in WITH_AGENTS and self.history.committed(commit, tables, self.clock.now_ms):
             read = self.rollouts.committed(commit, tables)
+            self.members.committed(commit, read)
             self.lingering.committed(commit, tables)
             self.autoscaling.committed(commit)
             self.schedules.committed(commit, tables)

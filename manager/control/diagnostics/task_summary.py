@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 
 from covey.derived.limits_hit import limits_hit, oom_text, throttling_text
+from covey.derived.members import lacks_other_member
+from covey.derived.stable_revision import stable_revision
 from covey.model.dependencies import describe_wait
 from covey.model.missing_data import awaited_data
 from covey.model.names import node_name, place_name
@@ -11,7 +13,7 @@ from covey.model.objects import Node, Revision, Service, Task
 from covey.model.quantity import counted
 from covey.model.reasons import TaskReason, pending_check
 from covey.model.states import Availability, HealthState, NodeState, RestartCondition, SilenceState, TaskState
-from manager.store.view import View
+from manager.store.view import BY_SERVICE, View
 
 S = TaskState
 _FAILED = (S.FAILED, S.REJECTED, S.ORPHANED)
@@ -116,10 +118,17 @@ def _running(view: View, task: Task, where: str) -> str:
         text += f"; the node is {node.status.state.name.lower()}, so this may be out of date"
         text += "; many nodes are silent, so it is not replaced for now" * node.status.keeps_tasks
     elif node is not None and node.spec.availability is Availability.DRAIN:
-        text += (
-            "; the node is drained: the task stops when its replacement is ready, or at the drain deadline"
-        )
+        text += f"; the node is drained: the task stops when {_awaited_by_drain(view, task)}, or at the drain deadline"
     return text
+
+
+def _awaited_by_drain(view: View, task: Task) -> str:
+    service = view.get(Service, task.service_id)
+    if service is not None:
+        spec, tasks = stable_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
+        if lacks_other_member(view, spec, tasks, task.slot):
+            return "all other replicas serve"
+    return "its replacement is ready"
 
 
 def _stopping(view: View, task: Task, where: str) -> str:

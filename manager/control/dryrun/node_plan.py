@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 from covey import limits
+from covey.derived.members import drain_warning
+from covey.derived.stable_revision import stable_revision
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.quantity import counted, duration_text
@@ -14,7 +16,7 @@ from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Change
-from manager.store.view import BY_NODE, View
+from manager.store.view import BY_NODE, BY_SERVICE, View
 
 from .plan_report import INCOMPLETE, PlanReport
 from .simulation import Simulation
@@ -32,6 +34,7 @@ def plan_node_update(
     pending = {task.id: task.service_id for task in tables.all(Task) if is_live(task) and not task.node_id}
     concerned = {*pending.values(), *_concerned(tables, node)}
     reports = {each.id: PlanReport(tables, each) for each in tables.all(Service) if each.id in concerned}
+    at_risk = dict(_quorum_warnings(tables, node))
 
     def write(draft: Draft) -> Sequence[str]:
         change(draft)
@@ -54,8 +57,10 @@ def plan_node_update(
         for step in steps:
             if step.task_id in pending and step.node_id and step.action == pb.PLAN_ACTION_KEEP:
                 step.action, step.reason = pb.PLAN_ACTION_CREATE, "it is pending now"
-        harms = reports[service.id].harms(service, drained_id=drained_id)
-        if steps := [step for step in steps if step.action != pb.PLAN_ACTION_KEEP]:
+        harms = [at_risk[service.id]] if service.id in at_risk else []
+        harms += reports[service.id].harms(service, drained_id=drained_id)
+        steps = [step for step in steps if step.action != pb.PLAN_ACTION_KEEP]
+        if steps or service.id in at_risk:
             plan = pb.PlanServiceResponse(steps=steps[:room], warnings=harms, harms=harms)
             if len(steps) > room:
                 plan.warnings.append(f"{len(steps) - room} steps of {service.name} are not listed")
@@ -69,6 +74,14 @@ def _concerned(view: View, node: Node) -> Iterator[str]:
     """Yield the ids of the services that have tasks on a node, or want some on every node."""
     yield from (task.service_id for task in view.find(Task, BY_NODE, node.id) if is_live(task))
     yield from (each.id for each in view.all(Service) if _revision(view, each).spec.mode.kind.everywhere)
+
+
+def _quorum_warnings(view: View, node: Node) -> Iterator[tuple[str, str]]:
+    """Yield the ids of services with their warnings. Call it before the simulation, where every task turns healthy."""
+    for service in view.all(Service) if node.spec.availability is Availability.DRAIN else ():
+        tasks = view.find(Task, BY_SERVICE, service.id)
+        if text := drain_warning(view, stable_revision(view, service).spec, tasks, node):
+            yield service.id, text
 
 
 def _left_running(view: View, node: Node) -> list[str]:

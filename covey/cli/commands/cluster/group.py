@@ -107,7 +107,7 @@ def status(host: Host, form: str | ListTemplate) -> int:
     "--data-wait",
     type=ParsedType("duration", cluster_wait),
     help="How long tasks wait for the nodes that have their volumes, unless their service says otherwise: a duration, "
-    f"forever, or auto (forever with one replica, else {duration_text(limits.data_wait_ns)}).",
+    f"forever, or auto (forever with one replica or a volume per slot, else {duration_text(limits.data_wait_ns)}).",
 )
 @click.option(
     "--rebalance-after",
@@ -278,7 +278,9 @@ def _data_wait_text(wait: DataWait | None) -> str:
         return "not set (tasks fail over to empty volumes; see `covey cluster status`)"
     if wait.single_ns == wait.others_ns:
         return wait_text(wait.single_ns)
-    both = f"{wait_text(wait.single_ns)} with one replica, else {wait_text(wait.others_ns)}"
+    both = (
+        f"{wait_text(wait.single_ns)} with one replica or a volume per slot, else {wait_text(wait.others_ns)}"
+    )
     return f"auto ({both})" if wait == DataWait() else both
 
 

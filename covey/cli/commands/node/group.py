@@ -308,7 +308,10 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
         update_node_spec,  # here, because `covey node ls` needs none of it
     )
 
+    from .members import drain_warnings
+
     chosen = given_options(options)
+    drains = chosen.get("availability") is Availability.DRAIN
     if planned:
         if move_volumes:
             raise click.UsageError("--plan does not show what --move-volumes does; leave one of them out")
@@ -317,7 +320,7 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
     if move_volumes:
         from ..volume.moves import move_volumes_off
 
-        if chosen.get("availability") is not Availability.DRAIN:
+        if not drains:
             raise click.UsageError("--move-volumes needs --availability drain")
         move_volumes_off(host, name, lambda spec: update_node_spec(spec, chosen), detach=detach)
 
@@ -327,13 +330,16 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
             async def act() -> Node:
                 found = await find_node(cluster, host, name)
                 spec = update_node_spec(found.spec, chosen)
-                return await cluster.update_node(found.id, found.meta.version, spec)
+                warnings = await drain_warnings(cluster, replace(found, spec=spec)) if drains else []
+                changed = await cluster.update_node(found.id, found.meta.version, spec)
+                print_warnings(warnings)
+                return changed
 
             changed = await retry_on_conflict(act)
             if chosen.get("routes") == "deny":
                 print_warnings(limits_of_denial(changed, await cluster.cluster()))
             echo(name)
-            if chosen.get("availability") is Availability.DRAIN:
+            if drains:
                 await _follow_drain(cluster, changed, name, detach)
 
     run(work)

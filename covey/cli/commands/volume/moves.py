@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import click
 from click import echo
+from msgspec.structs import replace
 
 from covey import limits
 from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, run
@@ -30,6 +31,8 @@ from covey.model.volumes import REPLACED, VANISHED
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume
 from covey.wire.channel import Channel
+
+from ..node.members import wait_for_members
 
 DRAIN_ROUNDS_MAX = 5  # tasks with new volumes may come to a node while others are moved off it
 
@@ -147,9 +150,10 @@ def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpe
     The node stays as it is meanwhile. So whenever the command ends, each task can run where its data is.
     """
 
-    async def check_change() -> None:
+    async def prepare() -> None:
         async with connect(host) as cluster:
-            change((await find_node(cluster, host, node)).spec)
+            found = await find_node(cluster, host, node)
+            await wait_for_members(cluster, replace(found, spec=change(found.spec)))
 
     async def name_the_rest() -> None:
         async with connect(host) as cluster:
@@ -161,7 +165,7 @@ def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpe
                 [f"volume {listed(rest)} binds no task and stays on {node}; `covey volume move` moves it"]
             )
 
-    run(check_change)
+    run(prepare)
     for _ in range(DRAIN_ROUNDS_MAX):
         try:
             plan = run(lambda: _plan(host, (), "", node))
