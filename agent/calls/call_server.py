@@ -8,10 +8,14 @@ from contextlib import aclosing, nullcontext
 
 from covey import limits
 from covey.errors import InvalidArgument, ResourceExhausted, Unavailable
+from covey.io.thread_lanes import Lane, in_lane
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.viewer_shares import ViewerShares
 
 from .received_call import Operations, ReceivedCall
+
+_CALLS = Lane("calls", 8)
+_TREE_WALKS = Lane("walks", 2)  # they can take minutes
 
 
 class CallServer:
@@ -60,7 +64,8 @@ class CallServer:
             )
         self._running += 1
         try:
-            with self._viewers.take(first.viewer):
+            walks = _measures(first) or name == "list_file_changes"
+            with self._viewers.take(first.viewer), in_lane(_TREE_WALKS if walks else _CALLS):
                 async with (
                     self._measuring if first.viewer and _measures(first) else nullcontext(),
                     aclosing(self.operations[name](ReceivedCall(first, requests))) as responses,

@@ -45,6 +45,19 @@ def parse(line: bytes) -> FileLine | None:
     return FileLine(at_ns, parts[1] == b"stderr", not parts[2].startswith(b"P"), data)
 
 
+def are_before(text: bytes, since_ns: int) -> bool:
+    """Tell whether these lines of a file are certainly all older, by parsing only one of them.
+
+    In one time zone, the latest line sorts last, to within a second. A binary search would miss lines if the clock was
+    ever set back.
+    """
+    lines = text.split(b"\n")
+    latest = max(lines)
+    line, stamp = parse(latest), latest.partition(b" ")[0]
+    zone = b"Z" if stamp.endswith(b"Z") else stamp[-len("+00:00") :]
+    return line is not None and line.at_ns + 10**9 <= since_ns and text.count(zone + b" std") == len(lines)
+
+
 def _time_ns(text: str) -> int | None:
     """Read an RFC 3339 time with nanoseconds, which are more digits than datetime has."""
     head, dot, rest = text.partition(".")
@@ -81,6 +94,11 @@ class LineJoiner:
             return OutputLine(at_ns, line.stderr, bytes(data))
         self._parts[line.stderr] = (at_ns, data)
         return self._take(line.stderr) if len(data) >= limits.container_log_record_bytes_max else None
+
+    @property
+    def newest_ns(self) -> int:
+        """The time of the newest line that has begun and not ended; 0 if there is none."""
+        return max((at_ns for at_ns, _ in self._parts.values()), default=0)
 
     def flush(self) -> Iterator[OutputLine]:
         """What is there of lines whose end has not been written."""

@@ -10,9 +10,13 @@ from pathlib import Path
 from agent.session.messages import LogSelection
 
 from .cursors import FILE_HEAD_BYTES, LogCursors
-from .lines import LineJoiner, OutputLine, is_selected, parse
+from .lines import LineJoiner, OutputLine, are_before, is_selected, parse
 
 CONTAINER_LOG_READ_BYTES = 64 * 1024
+SKIPPED_BLOCKS_PER_TURN = 32  # that takes about as long as parsing one
+
+PAUSE = OutputLine(-1, False, b"")
+"""No line, but the end of a reader's turn. Its time sorts it first, so a merge of logs passes it on at once."""
 
 
 class LogFiles:
@@ -38,6 +42,7 @@ class LogFiles:
             self.close()
             raise
         self._offset = self._ranges[-1][1] if self._current >= 0 else 0  # the place in the current file
+        self.may_have_more = False  # `appended` has read something, perhaps without a selected line
         self._resumes = bool(cursor)
         stdout, stderr = self._cursors.decode(cursor) if cursor else (0, 0)
         self._first = (stdout or 0, stderr or 0)  # the places before which the reader has all lines
@@ -86,6 +91,10 @@ class LogFiles:
 
     def history(self) -> Iterator[OutputLine]:
         """The selected lines that were there when this object was made, oldest first."""
+        return (each for each in self.history_in_turns() if each is not PAUSE)
+
+    def history_in_turns(self) -> Iterator[OutputLine]:
+        """As `history`, with a `PAUSE` after a bounded amount of work, however few lines are selected."""
         tail = self._options.tail
         if self._resumes or tail is None or tail < 0:
             yield from self._records(min(self._first), cut=False)
@@ -98,9 +107,8 @@ class LogFiles:
         while True:
             skipped = max(0, self._place - window)
             # One more than needed: the first may be half a line.
-            newest = deque(
-                _lines(self._records(skipped, cut=skipped > 0)), maxlen=min(tail, sys.maxsize - 1) + 1
-            )
+            newest = deque[list[OutputLine]](maxlen=min(tail, sys.maxsize - 1) + 1)
+            yield from _collect_lines(self._records(skipped, cut=skipped > 0), newest)
             if skipped == 0 or len(newest) > tail:
                 yield from chain.from_iterable(list(newest)[-tail:])
                 return
@@ -108,7 +116,8 @@ class LogFiles:
 
     def _records(self, skip: int, *, cut: bool) -> Iterator[OutputLine]:
         """The history from the place `skip` on. If `cut`, that may be within a line."""
-        joiner, rest, begin = LineJoiner(), b"", 0
+        joiner, rest, begin, skipped = LineJoiner(), b"", 0, 0
+        since_ns = self._options.since_ns
         for fd, size in self._ranges:
             offset = max(0, skip - begin)
             while offset < size:
@@ -117,11 +126,18 @@ class LogFiles:
                     break
                 place = begin + offset - len(rest)
                 offset += len(block)
-                *lines, rest = (rest + block).split(b"\n")
-                if cut and lines:
-                    place += len(lines.pop(0)) + 1
-                    cut = False
-                yield from self._wanted(lines, place, joiner)
+                text, newline, rest = (rest + block).rpartition(b"\n")
+                if cut and newline:
+                    half, _, text = text.partition(b"\n")
+                    place, cut = place + len(half) + 1, False
+                if joiner.newest_ns < since_ns and are_before(text, since_ns):
+                    _skip(text, place, joiner)
+                    skipped += 1
+                    if skipped % SKIPPED_BLOCKS_PER_TURN:
+                        continue
+                else:
+                    yield from self._wanted(text.split(b"\n"), place, joiner)
+                yield PAUSE
             begin += size
         # `appended` completes a line that was cut off at the end of the current file.
         self._joiner, self._rest = joiner, rest
@@ -154,6 +170,7 @@ class LogFiles:
         self._close_older()  # the history is over, and a file that rotation deletes must free its space
         place = self._place - len(self._rest)
         block = self._read()
+        self.may_have_more = bool(block)
         if not block and flush:
             return list(self._flushed())
         *lines, self._rest = (self._rest + block).split(b"\n")
@@ -178,14 +195,29 @@ class LogFiles:
             self._current = -1
 
 
-def _lines(records: Iterable[OutputLine]) -> Iterator[list[OutputLine]]:
-    """Each line as the list of its parts. A list grows after it was returned."""
+def _skip(text: bytes, place: int, joiner: LineJoiner) -> None:
+    """Pass over lines that nobody wants. Only the last one of each stream matters: it may be continued."""
+    for stream in (b" stdout ", b" stderr "):
+        end = len(text)
+        while (found := text.rfind(stream, 0, end)) >= 0:
+            end = text.rfind(b"\n", 0, found) + 1
+            line = parse(text[end:].partition(b"\n")[0])
+            if line is not None and line.stderr == (stream == b" stderr "):
+                joiner.feed(line, place + end)
+                break
+
+
+def _collect_lines(records: Iterable[OutputLine], lines: deque[list[OutputLine]]) -> Iterator[OutputLine]:
+    """Append each line to `lines`, as the list of its parts. Yields only the pauses."""
     unfinished: dict[bool, list[OutputLine]] = {}
     for record in records:
+        if record is PAUSE:
+            yield record
+            continue
         line = unfinished.pop(record.stderr, None)
         if line is None:
             line = []
-            yield line
+            lines.append(line)
         line.append(record)
         if record.partial:
             unfinished[record.stderr] = line

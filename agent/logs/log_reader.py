@@ -9,20 +9,25 @@ from contextlib import ExitStack, aclosing, closing, contextmanager
 from functools import partial
 from itertools import islice
 from pathlib import Path
+from typing import TypeVar
 
 from msgspec.structs import replace
 
 from agent.session.messages import LogSelection
 from covey import limits
 from covey.io.own_thread import run_to_end
+from covey.io.thread_lanes import Lane, in_lane
 from covey.v1.logs_pb2 import LogRecord, LogStream
 
 from .lines import OutputLine
-from .log_files import LogFiles
+from .log_files import PAUSE, LogFiles
 
 CONTAINER_LOG_BATCH_RECORDS = 256
 CONTAINER_LOG_FOLLOW_MS = 200
 
+_READERS = Lane("log-reader", 1)  # parsing holds the GIL, so more threads would only slow down the event loop
+
+T = TypeVar("T")
 TaggedLine = tuple[OutputLine, str]
 """A line, and the id of its task."""
 
@@ -41,7 +46,7 @@ async def read_runs(
     paths: Mapping[str, Path], options: LogSelection, ended: Callable[[str], bool]
 ) -> AsyncGenerator[Sequence[TaggedLine], None]:
     """As `read_logs` for tasks that have run one after another, the oldest first. The tail is that of all together."""
-    for task_id, tail in await run_to_end(partial(_tails, paths, options)):
+    for task_id, tail in await _tails(paths, options):
         async with aclosing(
             read_logs({task_id: paths[task_id]}, replace(options, tail=tail), ended)
         ) as batches:
@@ -49,14 +54,21 @@ async def read_runs(
                 yield batch
 
 
-def _tails(paths: Mapping[str, Path], options: LogSelection) -> list[tuple[str, int | None]]:
+async def _turn(work: Callable[[], T]) -> T:
+    with in_lane(_READERS):
+        return await run_to_end(work)
+
+
+async def _tails(paths: Mapping[str, Path], options: LogSelection) -> list[tuple[str, int | None]]:
     """Share out the tail: the tasks that have lines of it, each with their number."""
     left, found = options.tail, list[tuple[str, int | None]]()
     for task_id in reversed(list(paths)):
         found.append((task_id, left))
         if left is not None and left >= 0 and len(found) < len(paths):
             with closing(LogFiles(paths[task_id], replace(options, tail=left))) as files:
-                left -= sum(not line.partial for line in files.history())
+                history = _merged({task_id: files})
+                while (batch := await _turn(partial(_batch, history))) is not None:
+                    left -= sum(not line.partial for line, _ in batch)
             if left <= 0:
                 break
     return found[::-1]
@@ -82,7 +94,7 @@ async def read_files(
     With `follow`, an empty batch comes after the history, and this ends once all tasks have `ended`.
     """
     history = _merged(files)
-    while batch := await run_to_end(lambda: _batch(history)):
+    while (batch := await _turn(partial(_batch, history))) is not None:
         for part in _parts(batch):
             yield part
     if follow:
@@ -92,9 +104,10 @@ async def read_files(
         over = {task_id for task_id in files if ended(task_id)}
         flushed = set(files) if waited else over
         waited = False
-        if batch := await run_to_end(partial(_appended, files, flushed)):
-            for part in _parts(batch):
-                yield part
+        batch = await _turn(partial(_appended, files, flushed))
+        for part in _parts(batch):
+            yield part
+        if batch or any(each.may_have_more for each in files.values()):
             continue
         for task_id in over:  # it had ended before its file was read to the end
             files.pop(task_id).close()
@@ -122,7 +135,7 @@ def _merged(files: dict[str, LogFiles]) -> Iterator[TaggedLine]:
     """The histories of all files, merged by time."""
 
     def tagged(task_id: str) -> Iterator[TaggedLine]:
-        return ((record, task_id) for record in files[task_id].history())
+        return ((record, task_id) for record in files[task_id].history_in_turns())
 
     return heapq.merge(*map(tagged, files), key=_time)
 
@@ -146,16 +159,19 @@ def _parts(batch: Sequence[TaggedLine]) -> Iterator[Sequence[TaggedLine]]:
             yield batch[first:place]
             first, size = place, 0
         size += len(record.data)
-    yield batch[first:]
+    if batch:
+        yield batch[first:]
 
 
-def _batch(records: Iterator[TaggedLine]) -> list[TaggedLine]:
-    """The next records: a limited number of them, and of bytes."""
+def _batch(records: Iterator[TaggedLine]) -> list[TaggedLine] | None:
+    """The next records, up to a pause, a number or a size; None at the end."""
     batch: list[TaggedLine] = []
     size = 0
     for each in islice(records, CONTAINER_LOG_BATCH_RECORDS):
+        if each[0] is PAUSE:
+            return batch
         batch.append(each)
         size += len(each[0].data)
         if size >= limits.container_log_batch_bytes:
             break
-    return batch
+    return batch or None
