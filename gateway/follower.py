@@ -21,6 +21,8 @@ from covey.io.unix_socket import is_served
 from covey.io.waiting import Broadcast, cancel_and_wait, within
 from covey.model.objects import ClusterVersion, StoredFile
 from covey.model.states import FileKind
+from covey.v1.control_pb2 import GetClusterRequest
+from covey.wire.services import ControlService
 
 from .kept_connection import KeptConnection
 from .read_model import ReadModel, StateTables
@@ -53,6 +55,7 @@ class Follower:
         self._problem = ""  # that was logged last
         self._status = ClusterStatus()  # of the managers, as the leader knew it
         self._status_until_s = 0.0  # when to ask the leader again
+        self._own = ("", ClusterStatus())  # a position of the manager, and its own status there or later
         self._asking: asyncio.Task[ClusterStatus] | None = None
         self._next: asyncio.Task[ClusterStatus] | None = None
 
@@ -164,16 +167,25 @@ class Follower:
         is_outdated = asyncio.get_running_loop().time() >= self._status_until_s
         asking = [asyncio.create_task(self._ask_leader(cluster))] if is_outdated else []
         try:
-            found = await cluster.cluster()  # answered once this manager knows all that was acknowledged
-            own = await retry_unavailable(lambda: cluster.status(local=True))
+            cluster_id, own = await self._confirmed(cluster)
             await asyncio.gather(*asking)
         finally:
             await cancel_and_wait(*asking)
         if _roles(self._status) != _roles(own):  # as after an election, for which the read has waited
             await self._ask_leader(cluster)
-        await self._reached(found.id, ClusterVersion(own.epoch, own.applied_index))
+        await self._reached(cluster_id, ClusterVersion(own.epoch, own.applied_index))
         # The managers have just confirmed that they have a quorum, which the one on this host may not know yet.
         return replace(self._status, applied_index=own.applied_index, epoch=own.epoch, has_quorum=True)
+
+    async def _confirmed(self, cluster: ClusterClient) -> tuple[str, ClusterStatus]:
+        """Return the cluster's id and the manager's own status, once it knows all that was acknowledged."""
+        request = GetClusterRequest(brief=True)
+        found = await retry_unavailable(lambda: cluster.channel.call(ControlService.get_cluster, request))
+        position, own = self._own
+        if not position or position != found.position:
+            own = await retry_unavailable(lambda: cluster.status(local=True))
+            self._own = found.position, own
+        return found.cluster.id, own
 
     async def _ask_leader(self, cluster: ClusterClient) -> None:
         self._status = await retry_unavailable(cluster.status)

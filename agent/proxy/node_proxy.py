@@ -162,6 +162,10 @@ class NodeProxy:
         backends = self._api.read_backends([each.backend for each in entries.values()])
         return list(route_traffic(served, entries, backends))
 
+    def read_activity(self) -> str:
+        """See `Proxy`."""
+        return self._api.ask("show stat routes 1 -1") if self._running else ""
+
     def read_log(self, asked: ReadRouteLog) -> AsyncGenerator[RouteLog, None]:
         """See `Proxy`."""
         return self._log.read(asked)

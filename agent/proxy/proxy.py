@@ -44,6 +44,10 @@ class Proxy(Protocol):
         """The figures of each route. This blocks, so call it in a thread. Raises `Unavailable`."""
         ...
 
+    def read_activity(self) -> str:
+        """A text that stays the same while no request begins or ends. As `read_traffic`, but cheap."""
+        ...
+
     def read_log(self, asked: ReadRouteLog) -> AsyncGenerator[RouteLog, None]:
         """Yield the last requests, and with `follow` the next ones until cancelled. Raises `Unavailable`."""
         ...

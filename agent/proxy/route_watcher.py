@@ -32,6 +32,7 @@ class RouteWatcher:
     def __init__(self, proxy: Proxy, tables: Callable[[], Iterable[NetworkTable]]) -> None:
         self._proxy, self._tables = proxy, tables
         self._health = RouteHealth()
+        self._activity: str | None = None  # before the last reading of the counters
         self._probing = asyncio.Semaphore(PROBES_AT_ONCE_MAX)
 
     async def run(self, report: Callable[[tuple[RouteFault, ...]], None]) -> None:
@@ -50,7 +51,10 @@ class RouteWatcher:
     async def check(self) -> tuple[RouteFault, ...]:
         """Read the counters once, probe what is suspect, and return the faults."""
         try:
-            self._health.count(await asyncio.to_thread(self._proxy.read_traffic), now_ms())
+            activity = await asyncio.to_thread(self._proxy.read_activity)
+            if activity != self._activity or self._health.suspects:
+                self._health.count(await asyncio.to_thread(self._proxy.read_traffic), now_ms())
+                self._activity = activity
         except Unavailable as error:  # a proxy that fails is a condition of the node
             log.debug("cannot read the counters of routes: %s", error)
         if suspects := self._health.suspects:

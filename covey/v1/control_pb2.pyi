@@ -52,14 +52,18 @@ STACK_ACTION_UPDATE: StackAction
 STACK_ACTION_REMOVE: StackAction
 
 class GetClusterRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("brief",)
+    BRIEF_FIELD_NUMBER: _ClassVar[int]
+    brief: bool
+    def __init__(self, brief: _Optional[bool] = ...) -> None: ...
 
 class GetClusterResponse(_message.Message):
-    __slots__ = ("cluster",)
+    __slots__ = ("cluster", "position")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
     cluster: _objects_pb2.Cluster
-    def __init__(self, cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ...) -> None: ...
+    position: str
+    def __init__(self, cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ..., position: _Optional[str] = ...) -> None: ...
 
 class UpdateClusterRequest(_message.Message):
     __slots__ = ("version", "spec")

@@ -100,7 +100,11 @@ class ControlServer:
         cluster = find_cluster(self._store)
         if cluster is None:
             raise Unavailable("the cluster is still being created; try again in a moment")
-        return pb.GetClusterResponse(cluster=visible(cluster).cluster)
+        leader = self._store.leader_status
+        return pb.GetClusterResponse(
+            cluster=objects_pb2.Cluster(id=cluster.id) if request.brief else visible(cluster).cluster,
+            position=f"{cluster.id} {cluster.epoch} {self._store.index} {leader.term} {leader.leader}",
+        )
 
     async def _update_cluster(
         self, request: pb.UpdateClusterRequest, caller: Caller

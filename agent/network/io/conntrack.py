@@ -31,13 +31,21 @@ _PROTOCOL_STATE, _ID = 4, 12
 _PROTOCOL_TCP, _TCP_STATE = 1, 1
 _TIME_WAIT, _CLOSE = 7, 8
 _TUPLE_IP = 1
+_STATUS, _STATUS_MASK = 3, 26
+_DESTINATION_NAT = (1 << 5).to_bytes(4, "big")
 _SOURCE: dict[int, int] = {socket.AF_INET: 1, socket.AF_INET6: 3}
 _DESTINATION: dict[int, int] = {socket.AF_INET: 2, socket.AF_INET6: 4}
 
 
-def entries(channel: NetlinkChannel) -> list[bytes]:
-    """The entries of the channel's namespace, as the kernel wrote them. Decoding takes several times as long."""
-    return [body for _, body in channel.dump(NetlinkMessage(_SUBSYSTEM | _GET, 0, _BODY))]
+def entries(channel: NetlinkChannel, *, only_translated: bool = False) -> list[bytes]:
+    """The entries of the channel's namespace, as the kernel wrote them. Decoding takes several times as long.
+
+    With `only_translated`, the kernel leaves out those without destination NAT. Before Linux 5.15 it lists all.
+    """
+    wanted = (
+        attribute(_STATUS, _DESTINATION_NAT) + attribute(_STATUS_MASK, _DESTINATION_NAT)
+    ) * only_translated
+    return [body for _, body in channel.dump(NetlinkMessage(_SUBSYSTEM | _GET, 0, _BODY + wanted))]
 
 
 @decoding()

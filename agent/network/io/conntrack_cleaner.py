@@ -12,6 +12,7 @@ from covey.model.audit import Finding
 from .. import stale_flows
 from ..desired import NetworkFacts
 from ..stale_flows import Flow, StaleFlowFilter
+from ..state import NODE
 from . import conntrack
 from .netns_channels import NetnsChannels
 
@@ -127,7 +128,7 @@ class ConntrackCleaner:
         if flow_filter is None or not conntrack.count(channel := self._channels.netfilter(netns)):
             return None
         try:
-            return flow_filter, conntrack.entries(channel)
+            return flow_filter, conntrack.entries(channel, only_translated=netns == NODE)
         except OSError:
             self._channels.forget(netns)  # a socket with an unfinished listing refuses the next one
             raise

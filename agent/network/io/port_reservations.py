@@ -9,6 +9,7 @@ there were no socket (UDP packets are ignored).
 import errno
 import logging
 import socket
+from collections import deque
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -23,6 +24,8 @@ _log = logging.getLogger(__name__)
 _KINDS = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}
 _TABLES = {"tcp": ("tcp", "tcp6"), "udp": ("udp", "udp6")}
 _LISTENING = {"tcp": "0A", "udp": "07"}
+_ownerless = deque[tuple[int, str]](maxlen=16)
+"""Ports and inodes of the kernel's UDP sockets. A search for their owner reads every descriptor on the host, in vain."""
 
 
 class HostPorts:
@@ -142,8 +145,12 @@ def port_owner(protocol: str, port: int) -> str:
         for line in path.read_text().splitlines()[1:] if path.exists() else ():
             fields = line.split()
             listens = int(fields[1].rpartition(":")[2], 16) == port and fields[3] == _LISTENING[protocol]
-            if listens and (program := _program_of(fields[9])):
+            if not listens or (port, fields[9]) in _ownerless:
+                continue
+            if program := _program_of(fields[9]):
                 return program
+            if protocol == "udp":
+                _ownerless.append((port, fields[9]))
     return ""
 
 

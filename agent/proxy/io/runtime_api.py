@@ -84,7 +84,8 @@ class RuntimeApi:
     def read_backends(self, names: Collection[str]) -> dict[str, BackendFigures]:
         """Return the figures of backends."""
         if len(names) > 100:  # each answer has a long head, so this is the shorter way
-            found = parse_backends(self.ask("show stat -1 2 -1"))
+            wanted, lines = {"# pxname", *names}, self.ask("show stat -1 2 -1").splitlines()
+            found = parse_backends("\n".join(each for each in lines if each.partition(",")[0] in wanted))
         else:
             found = (
                 parse_backends(self.ask(";".join(f"show stat {name} 2 -1" for name in names)))

@@ -5,12 +5,14 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
 import pytest
 
-from covey.client.cluster import ClusterClient
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.io.waiting import cancel_and_wait
+from covey.model.specs import NetworkSpec
 from covey.v1.node_pb2 import InfoRequest, InfoResponse
 from covey.wire import server as wire
 from covey.wire.channel import connect_unix
@@ -84,3 +86,30 @@ def test_the_first_request_does_not_wait_for_the_next_check(monkeypatch: pytest.
 def test_a_read_waits_for_the_next_manager_if_the_last_one_has_just_died() -> None:
     with TemporaryDirectory(prefix=f"{prefix()}-follower-") as folder, FakeCluster(Path(folder)) as cluster:
         assert cluster.start(_nodes_after_init(cluster, JustDied())).result(60) == len(NODES)
+
+
+def test_a_read_of_an_unchanged_cluster_makes_one_call(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(follower, "GATEWAY_MANAGERS_S", 3600)
+
+    async def story(host: Host) -> None:
+        manager = KeptConnection()
+        gateway = Follower(host, manager)
+        following = asyncio.create_task(gateway.run())
+        try:
+            with patch.object(
+                ClusterClient, "status", autospec=True, side_effect=ClusterClient.status
+            ) as status:
+                for _ in range(50):
+                    await gateway.read()
+                before = status.call_count
+                assert before < 10  # the planners may still be writing
+                async with connect(host) as cluster:
+                    await cluster.create_network(NetworkSpec(name="new"))
+                await gateway.read()
+                assert status.call_count > before
+        finally:
+            await cancel_and_wait(following)
+            await manager.close()
+
+    with TemporaryDirectory(prefix=f"{prefix()}-follower-") as folder, FakeCluster(Path(folder)) as cluster:
+        cluster.start(story(Host.parse(cluster.host))).result(60)

@@ -231,6 +231,13 @@ def test_a_port_whose_connection_is_closed_is_free_for_another(bed: Bed) -> None
         bed.push()
         wait_until("the flow to find a backend", lambda: _asked(asking) == "t4")
     assert _tracked(client) == (2, ["10.7.0.4"])
+    with netns.socket_inside(client, socket.AF_INET, socket.SOCK_DGRAM) as direct:
+        for port in range(9_000, 9_050):
+            direct.sendto(b"?", ("10.7.0.4", port))
+    with NetlinkChannel(NETLINK_NETFILTER, client) as channel:
+        assert (
+            len(conntrack.entries(channel, only_translated=True)) <= 2 < 50 <= len(conntrack.entries(channel))
+        )
     with _from_port(client, 40_000) as opened:
         assert greet(opened)[0] == "t4", "the kernel makes a new connection of it"
 

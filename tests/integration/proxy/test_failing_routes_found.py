@@ -1,6 +1,7 @@
 """A route that fails is found from the counters of a real HAProxy."""
 
 from contextlib import closing
+from unittest.mock import patch
 
 import pytest
 
@@ -17,6 +18,8 @@ def test_a_dead_route_is_named_although_its_clients_leave_before_the_answer(bed:
     bed.apply(table)
     watcher = RouteWatcher(bed.proxy, lambda: [table])
     assert bed.wait(watcher.check) == ()
+    with patch.object(bed.proxy, "read_traffic", side_effect=AssertionError("idle routes are not read")):
+        assert bed.wait(watcher.check) == ()
     with closing(bed.client.connect("http://plain.test")) as connection:
         connection.request("GET", "/")
         wait_until("the request to have a task", lambda: " srv=e1_" in bed.api.ask("show sess"))
