@@ -10,24 +10,34 @@ import tarfile
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
+from pathlib import Path
 
+from agent.tasks.lifecycle import ContainerPhase
+from covey import limits
 from covey.backups.destination import Repository
 from covey.backups.io.restic import Restic
-from covey.errors import FailedPrecondition, Unavailable
-from covey.io.waiting import cancel_and_wait
+from covey.errors import Corrupt, FailedPrecondition, Unavailable
+from covey.io.waiting import Poll, cancel_and_wait
 from covey.model.backups import DUMP_FILE, VOLUME_FILE
-from covey.v1.backups_pb2 import LoadBackup, SaveBackup, SavedBackup
+from covey.v1.backups_pb2 import DumpFile, LoadBackup, LoadedDump, SaveBackup, SavedBackup
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import VolumeList
 from covey.wire.codec import from_message
 
+from .dump_file import place_dump
 from .dumps import load_dump, make_dump
+from .exec_operations import known_task_id
 from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
 from .volume_users import volume_users
 
+_POLL_S = 0.05
 # The calls that users' commands make on volumes. They cancel a running `save_backup` of the same volume.
 _PREEMPTING_CALLS = ("back_up_volume", "restore_volume", "revert_volume", "digest_volume", "remove_volumes")
+
+
+class _DamagedDump(Corrupt):
+    """The repository of a `DumpFile` is damaged."""
 
 
 class BackupOperations:
@@ -95,18 +105,45 @@ class BackupOperations:
     async def load(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Replace the files of a volume, or pass a dump to a command."""
         request = call.request.load_backup
-        if request.command or request.database:
-            async with aclosing(_read(request, DUMP_FILE)) as dump:
-                loaded = await load_dump(self._node, call, self._volumes.with_room(dump))
-            if loaded.failure_count:
-                raise FailedPrecondition("\n".join(["the dump was loaded with errors", *loaded.failures]))
-            warnings = [*loaded.warnings, *loaded.notes]
+        if not (request.command or request.database):
+            try:
+                yield await self._load_volume(request)
+            except _DamagedDump as error:
+                yield NodeCallResponse(loaded_dump=LoadedDump(damage=str(error)))
+            return
+        if request.detailed:
+            await self._wait_closed(known_task_id(self._node, call))
+        async with aclosing(_read(request, DUMP_FILE)) as dump:
+            loaded = await load_dump(self._node, call, self._volumes.with_room(dump))
+        if request.detailed:
+            yield NodeCallResponse(loaded_dump=loaded)
+        elif loaded.failure_count:  # an older leader takes any response for a success
+            raise FailedPrecondition("\n".join(["the dump was loaded with errors", *loaded.failures]))
         else:
-            warnings = await self._load_volume(request)
-        yield NodeCallResponse(volumes=VolumeList(warnings=warnings))
+            yield NodeCallResponse(volumes=VolumeList(warnings=[*loaded.warnings, *loaded.notes]))
 
-    async def _load_volume(self, request: LoadBackup) -> list[str]:
-        name = request.volume
+    async def _wait_closed(self, task_id: str) -> None:
+        """Wait until a task's container runs, and its network is closed. The call may have overtaken either."""
+        record, poll = self._node.tasks.records[task_id], Poll(_POLL_S, limits.task_action_timeout_s)
+        while not (record.task.unloaded and record.container is ContainerPhase.RUNNING):
+            if record.status.state.terminal or not await poll.again():
+                raise Unavailable(f"task {task_id} is not ready for the dump; see `covey service ps`")
+        await self._node.networks.limit_ports(task_id, record.allow_from, closed=True)
+
+    async def _load_volume(self, request: LoadBackup) -> NodeCallResponse:
+        name, is_placed = request.volume, False
+
+        async def add_dump(files: Path) -> None:
+            nonlocal is_placed
+            async with (
+                aclosing(_read(request.dump_file, DUMP_FILE)) as dump,
+                aclosing(self._volumes.with_room(dump)) as pieces,
+            ):
+                try:
+                    is_placed = await place_dump(files, request.dump_file.database, pieces)
+                except Corrupt as error:
+                    raise _DamagedDump(str(error)) from error
+
         async with self._no_backups(name):
             uses = self._volumes.uses(name)
             if users := [each for each in (await volume_users(self._node)).get(name, ()) if not each.ended]:
@@ -123,7 +160,13 @@ class BackupOperations:
                     await anext(dump, b"")
             archive = _empty_archive() if request.only_empty else _read(request, VOLUME_FILE)
             async with aclosing(archive):
-                return list(await self._volumes.restore(name, archive, uses, keep=not request.no_keep))
+                amend = add_dump if request.HasField("dump_file") else None
+                warnings = await self._volumes.restore(
+                    name, archive, uses, keep=not request.no_keep, amend=amend
+                )
+        if is_placed:
+            return NodeCallResponse(loaded_dump=LoadedDump(warnings=warnings))
+        return NodeCallResponse(volumes=VolumeList(warnings=warnings))
 
 
 async def _save(request: SaveBackup, name: str, data: AsyncGenerator[bytes, None]) -> SavedBackup:
@@ -141,7 +184,7 @@ async def _save(request: SaveBackup, name: str, data: AsyncGenerator[bytes, None
     return saved
 
 
-def _read(request: LoadBackup, name: str) -> AsyncGenerator[bytes, None]:
+def _read(request: LoadBackup | DumpFile, name: str) -> AsyncGenerator[bytes, None]:
     return Restic(from_message(request.repository, Repository)).read(request.snapshot_id, name)
 
 

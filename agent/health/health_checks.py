@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from zlib import crc32
 
 from agent.runtime.runtime import ExecResult
+from covey.model.objects import Task
 from covey.model.states import HealthState
 
 from .check import Check
@@ -39,6 +40,7 @@ class HealthChecks:
     monitors: dict[str, HealthMonitor] = field(default_factory=dict[str, HealthMonitor])
     running: set[str] = field(default_factory=set[str])
     _queue: deque[str] = field(default_factory=deque[str])
+    _suspended: set[str] = field(default_factory=set[str])  # their check is due, but they await a dump
     _due: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
 
     @property
@@ -59,12 +61,26 @@ class HealthChecks:
     def end(self, task_id: str) -> None:
         """Stop checking the container. A check under way still counts until it has ended."""
         self.monitors.pop(task_id, None)
+        self._suspended.discard(task_id)
 
     def set_paused(self, task_id: str, *, paused: bool) -> None:
         """Let the checks of a container rest while it is paused."""
         if (monitor := self.monitors.get(task_id)) is not None:
             monitor.is_paused = paused
             monitor.is_interrupted |= paused
+
+    def follow_load(self, task: Task, now_ms: int) -> None:
+        """Suspend the checks of a task that awaits a dump. Afterwards they begin as after a start."""
+        if (monitor := self.monitors.get(task.id)) is None:
+            return
+        waited = monitor.awaits_load
+        monitor.unloaded, monitor.unchecked = task.unloaded, task.unchecked
+        monitor.is_interrupted |= monitor.awaits_load
+        if waited and not monitor.awaits_load:
+            monitor.restart(now_ms)
+            if task.id in self._suspended:
+                self._suspended.remove(task.id)
+                self._schedule(task.id, monitor.plan_next_check(now_ms))
 
     def due_probes(self, now_ms: int) -> list[Probe]:
         """The checks to run now: those that are due, in order, as long as the limit allows."""
@@ -74,7 +90,9 @@ class HealthChecks:
         while self._queue and len(self.running) < HEALTH_PROBES_AT_ONCE:
             task_id = self._queue.popleft()
             monitor = self.monitors.get(task_id)
-            if monitor is not None and monitor.is_paused:
+            if monitor is not None and monitor.awaits_load:
+                self._suspended.add(task_id)
+            elif monitor is not None and monitor.is_paused:
                 self._schedule(task_id, monitor.plan_next_check(now_ms))
             elif monitor is not None:
                 assert task_id not in self.running, f"two checks of {task_id} at once"

@@ -40,10 +40,21 @@ class HealthMonitor:
     not_run: int = 0  # checks in a row that could not be run, which says nothing about the container
     is_paused: bool = False  # then no check runs, and none that was under way counts
     is_interrupted: bool = False  # a pause has begun since the last check was started
+    unloaded: bool = False  # see `Task`
+    unchecked: bool = False
     recent: deque[CompletedCheck] = field(default_factory=lambda: deque(maxlen=limits.health_results_kept))
     _started_ms: int = 0  # when the last check was started
     _regular_ms: int = 0  # when the next regular check is due
     _is_early: bool = False  # the last check was started before that, so it counts only if it passes
+
+    @property
+    def awaits_load(self) -> bool:
+        """Whether no check runs until a dump is loaded."""
+        return self.unchecked or (self.unloaded and self.state is HealthState.HEALTHY)
+
+    def restart(self, now_ms: int) -> None:
+        """Begin the start period again, and forget earlier failures."""
+        self.since_ms, self.failures, self._is_early = now_ms, 0, False
 
     def plan_next_check(self, now_ms: int, fraction: float = 1.0) -> int:
         """Return when the next check is due, after a `fraction` of the pause. Call it when the last one has ended.

@@ -29,8 +29,18 @@ HOST_RETURN_TABLE = "covey_host_return"
 EGRESS_TABLE = "covey_egress"
 UNDERLAY_TABLE = "covey_underlay"
 INVALID_TABLE = "covey_invalid"
+CLOSED_TABLE = "covey_closed"
 TABLES = frozenset(
-    {VIP_TABLE, MESH_TABLE, GATEWAY_TABLE, RETURN_TABLE, HOST_RETURN_TABLE, UNDERLAY_TABLE, INVALID_TABLE}
+    {
+        VIP_TABLE,
+        MESH_TABLE,
+        GATEWAY_TABLE,
+        RETURN_TABLE,
+        HOST_RETURN_TABLE,
+        UNDERLAY_TABLE,
+        INVALID_TABLE,
+        CLOSED_TABLE,
+    }
 )
 """Tables of IPv4. IPv6 has the same, each with a `6` behind its name."""
 TABLES_IPV6 = frozenset(f"{name}6" for name in TABLES)

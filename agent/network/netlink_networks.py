@@ -114,14 +114,14 @@ class NetlinkNetworks:
 
         await self._run(work)
 
-    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
+    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...], *, closed: bool = False) -> None:
         """See `Networks.limit_ports`."""
         state = self._state
 
         def work() -> None:
             if (sandbox := state.sandboxes.get(task_id)) is not None:
-                state.sandboxes[task_id] = replace(sandbox, allow_from=allow_from)
-                self._converge({NODE})
+                state.sandboxes[task_id] = replace(sandbox, allow_from=allow_from, closed=closed)
+                self._converge({NODE, task_id})
 
         await self._run(work)
 

@@ -56,6 +56,7 @@ class Sandbox:
     `bridge` for the gateway, and "" for a number that is free.
 
     It is `self_managed` once a container that can change it has been started in it (`agent.network.self_managed`).
+    While it is `closed`, it accepts connections only from loopback.
     """
 
     task_id: str
@@ -67,6 +68,7 @@ class Sandbox:
     places: tuple[str, ...] = ()
 
     self_managed: bool = False
+    closed: bool = False
 
     def place_of(self, network_id: str) -> int:
         """The number of its interface to a network."""
@@ -106,8 +108,8 @@ class Networks(Protocol):
         """
         ...
 
-    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
-        """Replace the allow list of the task's host-mode ports, also for open connections. No error if it is not here."""
+    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...], *, closed: bool = False) -> None:
+        """Set the task's `allow_from` and `closed`, also for open connections. No error if it is not here."""
         ...
 
     async def leave_alone(self, task_id: str) -> None:

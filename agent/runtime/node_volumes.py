@@ -1,7 +1,16 @@
 """The interface to the volumes of a node: `VolumeRecord` and `NodeVolumes`."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from pathlib import Path
 from typing import Protocol
 
@@ -162,10 +171,12 @@ class NodeVolumes(Protocol):
         *,
         cause: str = "restore",
         keep: bool = True,
+        amend: Callable[[Path], Awaitable[None]] | None = None,
     ) -> Sequence[str]:
         """Replace the volume's files by those of a tar archive, or leave them as they are if that fails.
 
         The volume is created if it is not there. With `uses` None, containers may use it meanwhile. Returns warnings.
+        `amend` may change the unpacked files, in the directory that it gets, before they replace the old ones.
 
         With `keep`, the old files are set aside with the `cause`, unless there are none or the volume has options. Of
         its copies, the oldest and the newest stay. Room is made as by `with_room`.

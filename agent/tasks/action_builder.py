@@ -203,7 +203,7 @@ class ActionBuilder:
         record.awaited_networks = frozenset(attachment.network.id for attachment in sandbox.attachments)
         record.start_deadline_ms = now_ms + TASK_TABLE_WAIT_MS
         drains = record.goal >= Goal.STOP and record.drain.drain_time_ms
-        record.allow_from = sandbox.allow_from
+        record.allow_from, record.closed = sandbox.allow_from, sandbox.closed
         return dataclasses.replace(sandbox, host_ports=()) if drains else sandbox
 
     def resolver(self, record: TaskRecord, sandbox: Sandbox) -> Resolver | None:

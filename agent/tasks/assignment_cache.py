@@ -114,9 +114,17 @@ class AssignmentCache:
                 attachments.append(Attachment(self.networks[network_id], endpoints[network_id]))
         ports = tuple(p for p in revision.spec.endpoint.ports if p.publish_mode is PublishMode.HOST)
         if kind == predefined.NONE:
-            return Sandbox(task.id, loopback_only=True)
+            return Sandbox(task.id, loopback_only=True, closed=task.unloaded)
         on_bridge = kind == predefined.BRIDGE and len(revision.spec.task.networks) > 1
-        return Sandbox(task.id, tuple(attachments), ports, False, host_mode_allow_list(revision), on_bridge)
+        return Sandbox(
+            task.id,
+            tuple(attachments),
+            ports,
+            False,
+            host_mode_allow_list(revision),
+            on_bridge,
+            closed=task.unloaded,
+        )
 
 
 def host_mode_allow_list(revision: Revision) -> tuple[str, ...]:

@@ -404,10 +404,11 @@ class UpdateResolver(Struct, frozen=True):
 
 
 class LimitPorts(Struct, frozen=True):
-    """Replace the allow list of a task's ports in host mode."""
+    """Replace the allow list of a task's ports in host mode, and close or open its whole network."""
 
     task_id: str
     allow_from: tuple[str, ...]
+    closed: bool = False
 
 
 class RemoveOrphans(Struct, frozen=True):

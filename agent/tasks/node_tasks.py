@@ -227,13 +227,14 @@ class NodeTasks:
                     self._effects.append(UpdateResolver(resolver))
 
     def _follow_allow_list(self, record: TaskRecord) -> None:
-        """Tell the networks if the task's allow list has changed. While it is being attached, that has to wait."""
+        """Tell the networks if who may connect has changed. While it is being attached, that has to wait."""
         revision = self.assignments.revisions.get(record.task.revision_id)
         if revision is None or not record.network_exists or record.action is ActionKind.ATTACH:
             return
-        if (allow_from := host_mode_allow_list(revision)) != record.allow_from:
-            record.allow_from = allow_from
-            self._effects.append(LimitPorts(record.task.id, allow_from))
+        wanted = host_mode_allow_list(revision), record.task.unloaded
+        if wanted != (record.allow_from, record.closed):
+            record.allow_from, record.closed = wanted
+            self._effects.append(LimitPorts(record.task.id, *wanted))
 
     def _apply_assignments(self, message: Assignments) -> None:
         for record in self.records.values():
@@ -279,6 +280,8 @@ class NodeTasks:
             self._add_task(task)
             return
         record.task = task
+        self._follow_allow_list(record)
+        self.checks.follow_load(task, self.now_ms)
         record.drain.update(self.assignments, task)
         if record.goal is Goal.REMOVE:
             # It was removed, and is assigned again before it has ended: it still ends, but that is reported now.
@@ -426,7 +429,7 @@ class NodeTasks:
             return
         record.action = kind
         if isinstance(action, AttachNetwork) and action.sandbox is not None:
-            record.allow_from = action.sandbox.allow_from
+            record.allow_from, record.closed = action.sandbox.allow_from, action.sandbox.closed
         elif isinstance(action, StartContainer) and action.manages:
             self._effects.append(SaveRow("local", action.manages, self.records[action.manages].saved_state))
         self._effects.append(action)
@@ -504,6 +507,7 @@ class NodeTasks:
             self.checks.set_paused(task_id, paused=record.status.paused)
         else:
             self.checks.begin(task_id, check, self.now_ms)
+        self.checks.follow_load(record.task, self.now_ms)
 
     # --- health ----------------------------------------------------------------------------------------
 

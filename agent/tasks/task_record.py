@@ -104,6 +104,7 @@ class TaskRecord:
         str, ...
     ] = ()  # its addresses on the gateway bridge, until the container is created
     allow_from: tuple[str, ...] = ()  # of its ports in host mode, as the networks were last told
+    closed: bool = False  # see `Sandbox`; as the networks were last told
     addresses: frozenset[AddressKey] = frozenset()  # those that it may use, as the networks were last told
     address: AddressPhase = AddressPhase.SETTLED
     awaited_networks: frozenset[str] = frozenset()  # their tables should be in force before the start

@@ -32,6 +32,8 @@ class TaskReason(StrEnum):
     """The files of its volume have vanished from its node. The leader turns this into a wait for data."""
     AWAITS_MOVE = "awaits-move"
     """Its volume is being moved."""
+    AWAITS_RESTORE = "awaits-restore"
+    """The restore of its volumes is still running, or was interrupted."""
     AWAITS_OWNER = "awaits-owner"
     """It is a sidecar, and the task whose network it needs is not there yet."""
     KEEPS_ADDRESS = "keeps-address"

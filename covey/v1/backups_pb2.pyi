@@ -235,13 +235,15 @@ class DumpFile(_message.Message):
     def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., database: _Optional[str] = ...) -> None: ...
 
 class LoadedDump(_message.Message):
-    __slots__ = ("warnings", "notes", "failures", "failure_count")
+    __slots__ = ("warnings", "notes", "failures", "failure_count", "damage")
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
     FAILURE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    DAMAGE_FIELD_NUMBER: _ClassVar[int]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     notes: _containers.RepeatedScalarFieldContainer[str]
     failures: _containers.RepeatedScalarFieldContainer[str]
     failure_count: int
-    def __init__(self, warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., failures: _Optional[_Iterable[str]] = ..., failure_count: _Optional[int] = ...) -> None: ...
+    damage: str
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., failures: _Optional[_Iterable[str]] = ..., failure_count: _Optional[int] = ..., damage: _Optional[str] = ...) -> None: ...

@@ -5,6 +5,7 @@
 * `planner`: keeps a `BackupSeries` for each such item, begins attempts to save it, and records how they end.
 * `known_series`: corrects the destination's list of series by what the store knows, such as backups that are missing.
 * `restore_target`: the slot and the node that get a restore.
+* `restore_warnings`: what a restore cannot close, hold back or undo.
 * `restore_plan`: where the backups that people have chosen go, and what the store notes before and after.
 * `cluster_restore`: the data that a restored cluster waits for.
 

@@ -2,11 +2,13 @@
 
 Volumes are written in the same way as by `covey volume restore`, so a task that waits for its data goes to their node
 (`manager.volumes`). Before a dump is loaded, the volumes that it stands for are emptied, also in that way. The slot is
-marked as `unloaded` before they are emptied, and stays so until the load has succeeded.
+marked as `unloaded` before they are emptied, and stays so until the load has succeeded. A dump that is a copy of its
+database's file needs no task: the node writes it together with the other files of its volume.
 """
 
 import posixpath
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -18,11 +20,11 @@ from covey.backups.selection import ChosenBackup
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.feature_level import BACKUPS, DATABASES, SET_ASIDE, Scope
+from covey.feature_level import BACKUPS, DATABASES, GUARDED_RESTORES, SET_ASIDE, Scope, cluster_level
 from covey.model.backups import has_dump, time_text
 from covey.model.missing_data import awaits_lost_data
 from covey.model.names import listed, node_name
-from covey.model.objects import AwaitedBackup, Node, Service, Task, VolumeLocation, location_id
+from covey.model.objects import AwaitedBackup, Cluster, Node, Service, Task, VolumeLocation, location_id
 from covey.model.quantity import plural
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState
@@ -35,6 +37,7 @@ from manager.volumes.claims import claim_restored
 from manager.volumes.inventory import mounted_volumes
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
+from .restore_warnings import older_manager_warnings, open_way, overwrite_warnings
 from .sources import best_tasks, has_data, mounts_on
 
 
@@ -50,6 +53,8 @@ class RestoredVolume(NamedTuple):
     mount: Mount | None
     is_dumped: bool = False
     """Whether the service's dump stands for any of its files."""
+    dump_file: str = ""
+    """Set if the dump is one of its files: `KIND:PATH`, as if the volume were mounted at `/`."""
 
     @property
     def is_whole(self) -> bool:
@@ -85,8 +90,10 @@ class RestorePlan(NamedTuple):
     """For such a restore: the volumes and host paths that the `original` uses."""
     touched: Collection[str] = ()
     """For such a restore: the volumes and host paths that it may write to."""
-    owner: str = ""
-    """For a sidecar: its owner, through which clients reach it even while it is unloaded."""
+    open_way: str = ""
+    """How clients reach the slot even while it is unloaded; empty if they cannot."""
+    defers_checks: bool = False
+    """Whether health checks begin only after the load. A database's script waits for the server by itself."""
 
 
 class NodeHasData(FailedPrecondition):
@@ -139,13 +146,38 @@ def plan_restore(
         service=target.name,
         database="" if command or dump is None else spec.backup_database,
         ends_load=not dumped or any(each.is_dumped for each in volumes),
-        owner=spec.task.network_of,
     )
     if into:
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
         check_no_shared_storage(plan, {})
     _check_node(view, plan, force=force)
-    return plan._replace(warnings=_warnings(plan, spec, absent))
+    if dump is not None:
+        plan = _with_load(view, plan, spec)
+    warnings = older_manager_warnings(view, [each.name for each in volumes])
+    return plan._replace(warnings=[*_warnings(plan, spec, absent), *warnings])
+
+
+def _with_load(view: View, plan: RestorePlan, spec: ServiceSpec) -> RestorePlan:
+    """Add to a plan how its dump is loaded."""
+    plan = plan._replace(open_way=open_way(view, spec, plan.node))
+    if not plan.database or plan.node.description.feature_level < GUARDED_RESTORES.level:
+        return plan
+    plan = plan._replace(defers_checks=cluster_level(view.all(Cluster)) >= GUARDED_RESTORES.level)
+    kind, _, path = plan.database.partition(":")
+    above = [each for each in spec.task.container.mounts if PurePosixPath(path).is_relative_to(each.target)]
+    if not above:
+        return plan
+    mount = max(above, key=lambda each: len(PurePosixPath(each.target).parts))
+    file = f"{kind}:{PurePosixPath('/', mount.subpath, PurePosixPath(path).relative_to(mount.target))}"
+    # Only the volume's restored files tell who must own the database.
+    return plan._replace(
+        volumes=[
+            each._replace(dump_file=file)
+            if each.chosen and each.mount and each.mount.source == mount.source
+            else each
+            for each in plan.volumes
+        ]
+    )
 
 
 def _lost_last(view: View, node: Node, volumes: Sequence[RestoredVolume]) -> list[RestoredVolume]:
@@ -384,12 +416,12 @@ def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> li
             f"too, or go on without it: covey service start --empty {plan.service}"
             for name in absent
         ]
-    warnings = [*_mismatch_warnings(plan, plan.dump), *_emptied_warnings(plan, spec)]
-    if owner := spec.task.network_of:
-        warnings.append(
-            f"clients still reach {plan.service} through {owner}, also before its dump is loaded; stop them"
-        )
-    return warnings
+    has_volumes = any(each.is_dumped for each in plan.volumes)
+    return [
+        *_mismatch_warnings(plan, plan.dump),
+        *_emptied_warnings(plan, spec),
+        *overwrite_warnings(spec, has_volumes=has_volumes),
+    ]
 
 
 def _mismatch_warnings(plan: RestorePlan, dump: ChosenBackup) -> Iterator[str]:
@@ -463,7 +495,8 @@ def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:
         for copy in (*filter(None, written), *claimed):
             draft.put(replace(copy, awaits_dump=False))
     now = (*others, plan.place) if awaits else others
-    draft.put(replace(service, unloaded=now, dumps_loaded=service.dumps_loaded + awaits))
+    unchecked = tuple(e for e in now if (plan.defers_checks if e == plan.place else e in service.unchecked))
+    draft.put(replace(service, unloaded=now, unchecked=unchecked, dumps_loaded=service.dumps_loaded + awaits))
     return has_waited or others != service.unloaded
 
 

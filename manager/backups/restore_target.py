@@ -157,7 +157,11 @@ def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> 
             return ready[id]
     if target.service is not None and not is_global_place(slot.place):
         names = {*(copy.name for copy in slot.copies), *volumes}
-        filled = {e.node_id for name in names for e in view.find(VolumeLocation, BY_VOLUME, name) if e.used}
+        copies = [each for name in sorted(names) for each in view.find(VolumeLocation, BY_VOLUME, name)]
+        for each in copies:
+            if each.unfinished_restore is not None and not each.claims and each.node_id in ready:
+                return ready[each.node_id]  # an interrupted restore has chosen it
+        filled = {each.node_id for each in copies if each.used}
         near = target.nodes_of_partners(view)
         for node in sorted(ready.values(), key=lambda e: (e.id not in near, _node_rank(view, target, e))):
             is_able = node.description.feature_level >= BACKUPS.level and node.id not in filled

@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from covey.derived.serving import awaits_dump
 from covey.derived.stable_revision import current_revision
 from covey.feature_level import SINGLE_CONTAINERS
 from covey.model.access import access_of, merged, without_loosening
@@ -65,7 +66,7 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
             revision.spec.one_off is None or level < SINGLE_CONTAINERS.level
         ):
             continue
-        tasks.append(_for_agent(task))
+        tasks.append(_with_load_state(_for_agent(task), view))
         if revision.id not in revisions:
             revisions[revision.id] = _with_allow_list(_with_current_settings(revision, view), view, level)
         for endpoint in view.find(Endpoint, BY_TASK, task.id):
@@ -98,6 +99,16 @@ def _for_agent(task: Task) -> Task:
         timeline=_NO_TIMELINE,
         missing_data=task.missing_data if gave_up_lost_data(task) else None,
         silence=SilenceState.NONE,
+    )
+
+
+def _with_load_state(task: Task, view: View) -> Task:
+    """Tell the agent that a task's slot awaits a dump."""
+    service = view.get(Service, task.service_id)
+    if service is None or not service.unloaded or not awaits_dump(view, task):
+        return task
+    return replace(
+        task, unloaded=True, unchecked=not {str(task.slot), task.node_id}.isdisjoint(service.unchecked)
     )
 
 

@@ -113,18 +113,24 @@ class DirtySet:
 
 
 def _for_tasks(view: View, item: object) -> object:
-    """Return what agents must learn at once for running tasks: whether to sample them, who may connect, and the ports
-    that a one-off task gets at its start.
+    """Return what agents must learn at once for running tasks: whether to sample them, who may connect, the ports
+    that a one-off task gets at its start, and which slots await a dump.
 
     The view may be ahead and lack a revision of the service as it was. Then that is unknown, and differs.
     """
     if not isinstance(item, Service):
-        return None, (), ()
+        return None, (), (), (), ()
     if any(view.get(Revision, id) is None for id in access_revision_ids(item)):
         return object()
     revision = view.get(Revision, settings_revision_id(item))
     ports = item.ports if revision is not None and revision.spec.one_off is not None else ()
-    return revision and revision.spec.autoscale, access_in_force(view, item).allow_from, ports
+    return (
+        revision and revision.spec.autoscale,
+        access_in_force(view, item).allow_from,
+        ports,
+        item.unloaded,
+        item.unchecked,
+    )
 
 
 def _is_own_report(change: Change) -> bool:

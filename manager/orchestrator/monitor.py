@@ -12,7 +12,7 @@ A new task has failed if one of these is true. Each counts once.
 from collections.abc import Mapping
 
 from covey import limits
-from covey.derived.serving import is_open_to_clients
+from covey.derived.serving import awaits_dump, is_open_to_clients
 from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
 from covey.model.quantity import deadline_text
@@ -120,6 +120,7 @@ def _is_awaited(
     if (
         (task.desired_state < TaskState.RUNNING and has_to_wait)
         or lingers
+        or awaits_dump(ctx.plan.draft, task)
         or data_wait.waits_with_timeout(ctx, task)
     ):
         update.is_deadline_paused = True

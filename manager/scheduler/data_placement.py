@@ -32,6 +32,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.volumes import claims
 from manager.volumes.service_volumes import SlotData
+from manager.volumes.unfinished_restores import unfinished_for_task
 
 from .feasibility import fits_once_stopped
 from .filters import Reason
@@ -75,6 +76,8 @@ class DataPlacer:
             if self._writer.left <= 0:
                 break
             data = self._volumes.find(task)
+            if self._waits_for_restore(task, data):
+                continue
             if data.copies:
                 self._place_bound(task, data)
             elif self._waits_for_move(task, self._volumes.moving(task)):
@@ -98,7 +101,11 @@ class DataPlacer:
                 return
         if self._try(task, data, data.nodes, "its data is there") or self._return_to_paused_node(task, data):
             return
-        infos = [self._nodes.nodes[id] for id in sorted(data.nodes) if id in self._nodes.nodes]
+        infos = [
+            self._nodes.nodes[id]
+            for id in sorted(data.nodes - self._unfinished_nodes(task))
+            if id in self._nodes.nodes
+        ]
         soon = next((info for info in infos if fits_once_stopped(self._group, task, info.node)), None)
         if soon is not None:
             self._writer.explain(task, f"needs the room of a task that has yet to stop on node {soon.name}")
@@ -120,6 +127,19 @@ class DataPlacer:
             self._writer.explain(task, text, waiting_reason(wait_ns), missing)
         elif not self._waits_for_move(task, other_move):
             self._place_elsewhere(task, data, "it waits for its data no longer")
+
+    def _unfinished_nodes(self, task: Task) -> set[str]:
+        return {each.node_id for each in unfinished_for_task(self._draft, self._group.revision.spec, task)}
+
+    def _waits_for_restore(self, task: Task, data: SlotData) -> bool:
+        """Keep a task pending during an unfinished restore, unless it can run on its data on another node."""
+        unfinished = self._unfinished_nodes(task)
+        if not unfinished or any(
+            self._rejection(id) is None for id in (data.nodes | data.restored_nodes) - unfinished
+        ):
+            return False
+        self._writer.wait_for_restore(task, self._group)
+        return True
 
     def _waits_in_doubt(self, task: Task, data: SlotData) -> bool:
         """Keep a task pending while a restored cluster cannot tell whether its copy is the newest.
@@ -220,6 +240,7 @@ class DataPlacer:
 
     def _try(self, task: Task, data: SlotData, node_ids: frozenset[str], why: str) -> bool:
         """Assign a task to one of these nodes, if one can take it. Returns whether it was assigned."""
+        node_ids -= self._unfinished_nodes(task)
         if len(node_ids) == 1:  # as for almost all tasks: there is nothing to choose
             (node_id,) = node_ids
             chosen = [] if self._rejection(node_id) is not None else [self._nodes.nodes[node_id]]

@@ -77,6 +77,11 @@ class PlanWriter:
             self.explain(task, text, TaskReason.AWAITS_DATA_FOREVER, missing)
         return awaited is not None
 
+    def wait_for_restore(self, task: Task, group: TaskGroup) -> None:
+        """Have a task say that it waits for an unfinished restore."""
+        text = f"waits for the restore of its volumes to finish; see `covey service why {group.service.name}`"
+        self.explain(task, text, TaskReason.AWAITS_RESTORE)
+
     def explain(
         self,
         task: Task,

@@ -11,6 +11,7 @@ from covey.model.states import TaskState
 from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
+from manager.volumes.unfinished_restores import unfinished_for_task
 
 from .data_placement import DataPlacer
 from .demand import Demand, Reservation, demand_of, occupies_node
@@ -137,7 +138,7 @@ class Scheduler:
                 self._dirty.update(key for key in self._with_volumes if key[0] == after.id)
             elif kind is VolumeLocation or kind is Cluster:
                 self._dirty.update(self._with_volumes if kind is VolumeLocation else self._pending)
-                self._dirty_bound.update(self._bound if kind is Cluster else ())
+                self._dirty_bound.update(self._bound)
         if change is not None:  # they depend on the tasks, specs and volumes of other services
             self._dirty |= self._paired
 
@@ -279,7 +280,9 @@ class Scheduler:
             info = self._nodes.nodes.get(task.node_id)
             if info is None or writer.waits_for_backup(task, group):
                 continue
-            if ruled_out := reject(group, (info,)):
+            if unfinished_for_task(draft, group.revision.spec, task):
+                writer.wait_for_restore(task, group)
+            elif ruled_out := reject(group, (info,)):
                 writer.explain(task, explain_bound(ruled_out))
             else:
                 moved = task.move and f"rebalancing found it better than {task.move.from_node}"

@@ -50,6 +50,7 @@ class Index:
 BY_NAME = Index("name", folded=True, unique=frozenset({Service, Network, StoredFile}))
 BY_SERVICE = Index("service")
 BY_LEAVER = Index("leaver")  # the volumes that a service went on without, by its name
+BY_UNFINISHED = Index("unfinished")  # True finds the volumes whose restore has not finished
 BY_NODE = Index("node")  # "" finds the tasks that have no node yet
 BY_NETWORK = Index("network")
 BY_TASK = Index("task")
@@ -126,6 +127,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_VOLUME: lambda location: (location.name,),
         BY_NODE: lambda location: (location.node_id,),
         BY_SERVICE: lambda location: {claim.service for claim in location.claims},  # by its name
+        BY_UNFINISHED: lambda location: (True,) if location.unfinished_restore else (),
         BY_LEAVER: lambda location: location.left_by,
         BY_SLOT: lambda location: {(claim.service, claim.slot) for claim in location.claims},
     },

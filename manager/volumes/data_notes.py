@@ -10,6 +10,8 @@ from covey.model.volume_doubts import choice_text, copies_in_doubt
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_LEAVER, BY_SERVICE, BY_VOLUME, View
 
+from .unfinished_restores import unfinished_for_service, unfinished_text
+
 NOTES_MAX = 10  # of one kind, for one service
 
 
@@ -50,6 +52,8 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
         if not any(text in each for each in waiting)
     ]
     unloaded = [unloaded_text(service.name)] if service.unloaded else []
+    if unfinished := unfinished_for_service(view, service):
+        unloaded = [unfinished_text(view, service.name, unfinished)]
     return _first_few([*unloaded, *doubts, *_sentences(service, texts), *earlier])
 
 

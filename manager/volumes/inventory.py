@@ -82,9 +82,11 @@ def _write_changes(
     for location in gone:
         if is_folder(location.name) and location.claims:
             continue  # agents do not report folders
-        if truncated and (location.claims or location.superseded or location.move):
+        if truncated and (
+            location.claims or location.superseded or location.move or location.unfinished_restore
+        ):
             continue  # the report may have left it out, and these marks must not be lost
-        if is_gone(location) or (location.used and not location.reported):
+        if is_gone(location) or ((location.used or location.unfinished_restore) and not location.reported):
             continue  # it stays until the doubt is settled, or the report may be older than the volume
         if location.name not in expected and not location.move:
             draft.delete(VolumeLocation, location.id)
@@ -142,6 +144,10 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         emptied_ns=volume.emptied_ns or known.emptied_ns,
         lineage="" if _was_emptied(known, volume) and not restored else known.lineage,
     )
+    if restored and (mark := known.unfinished_restore) is not None:
+        location = replace(
+            location, unfinished_restore=replace(mark, undo=mark.pending_undo, pending_undo="")
+        )
     draft.put(location)
     if restored and not location.claims:
         return 1 + _note_restore(draft, volume.name, was_on="", now_on=known.node_id)

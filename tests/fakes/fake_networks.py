@@ -67,11 +67,11 @@ class FakeNetworks:
         if task_id in self.sandboxes:
             self.sandboxes[task_id] = replace(self.sandboxes[task_id], self_managed=True)
 
-    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
+    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...], *, closed: bool = False) -> None:
         """See `Networks.limit_ports`."""
         self._raise_injected_error(task_id)
         if task_id in self.sandboxes:
-            self.sandboxes[task_id] = replace(self.sandboxes[task_id], allow_from=allow_from)
+            self.sandboxes[task_id] = replace(self.sandboxes[task_id], allow_from=allow_from, closed=closed)
 
     async def wait_drained(self, pid: int) -> None:
         """See `Networks.wait_drained`."""

@@ -3,7 +3,7 @@
 import asyncio
 import hashlib
 from collections import Counter
-from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from pathlib import Path
 
 from msgspec import Struct
@@ -116,8 +116,10 @@ class FakeVolumes:
         *,
         cause: str = "restore",
         keep: bool = True,
+        amend: Callable[[Path], Awaitable[None]] | None = None,
     ) -> Sequence[str]:
         """Keep the archive."""
+        assert amend is None, "the fake unpacks no files"
         received = b"".join([piece async for piece in archive])
         self._check(name, uses)
         self._replace(self.stored.setdefault(name, FakeVolume(VolumeRecord(name))), received, cause, keep)

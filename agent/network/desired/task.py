@@ -69,11 +69,28 @@ def desired(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
     rest, families = known[1], facts.families(sandbox)
     # the table of IPv4 is always there, and may be empty
     tables = [vip_table(facts, sandbox, each) for each in FAMILIES if each in families or each is Family.IPV4]
+    if sandbox.closed:
+        tables += [_closed_table(each.family) for each in tables]
     return replace(
         rest,
         nft_states={**{table.name: table.state() for table in tables}, **rest.nft_states},
         nft_tables={**{table.name: table for table in tables}, **rest.nft_tables},
     )
+
+
+def _closed_table(family: Family) -> NftTable:
+    """The table that refuses inbound connections, new and open ones. ICMP passes, as IPv6 finds neighbours by it.
+
+    It is in the task's own namespace, because traffic from a LAN or an overlay passes no rule of the node.
+    """
+    rules = (
+        (firewall.Iifname("lo"), firewall.Accept()),
+        (firewall.IsReply(), firewall.Accept()),
+        (firewall.IsTcp(), firewall.TcpReset()),
+        (firewall.IsUdp(), firewall.Drop()),
+    )
+    chain = Chain("input", rules, BaseChain("filter", Hook.INPUT, FILTER))
+    return NftTable(names.table_name(names.CLOSED_TABLE, family), (chain,), family=family)
 
 
 def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:

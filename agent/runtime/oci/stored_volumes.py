@@ -268,6 +268,7 @@ class StoredVolumes:
         *,
         cause: str = "restore",
         keep: bool = True,
+        amend: Callable[[Path], Awaitable[None]] | None = None,
     ) -> Sequence[str]:
         """See `NodeVolumes.restore`."""
         with self._as_busy(name, "restored"):
@@ -276,7 +277,13 @@ class StoredVolumes:
             volume = known or await self.create(VolumeRecord(name))
             restored = False
             try:
-                fill = partial(self._unpack, volume, archive)
+
+                async def fill(stage: Path) -> Sequence[str]:
+                    said = await self._unpack(volume, archive, stage)
+                    if amend is not None:
+                        await amend(stage / "new")
+                    return said
+
                 warnings = await self._replace_files(volume, fill, uses, cause if keep else None)
                 restored = True
                 # An import gets no warning about space: it takes any warning to mean that the files differ.

@@ -345,7 +345,7 @@ class ActionRunner:
         due[task_id] = limit
         while due.get(task_id) is limit:
             try:
-                await self.networks.limit_ports(task_id, limit.allow_from)
+                await self.networks.limit_ports(task_id, limit.allow_from, closed=limit.closed)
             except (CoveyError, OSError) as error:
                 line = f"task {task_id}: its allow list is not in force yet, trying again: {error}"
                 if self._failures.is_new(line):

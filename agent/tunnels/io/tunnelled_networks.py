@@ -49,9 +49,9 @@ class TunnelledNetworks:
         """See `Networks.close_ports`."""
         await self._inner.close_ports(task_id)
 
-    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...]) -> None:
+    async def limit_ports(self, task_id: str, allow_from: tuple[str, ...], *, closed: bool = False) -> None:
         """See `Networks.limit_ports`."""
-        await self._inner.limit_ports(task_id, allow_from)
+        await self._inner.limit_ports(task_id, allow_from, closed=closed)
 
     async def leave_alone(self, task_id: str) -> None:
         """See `Networks.leave_alone`."""

@@ -275,8 +275,8 @@ def restore(
 ) -> None:
     """Restore the volumes of one task, and load its dump. Without :BACKUP, the newest backup is taken.
 
-    A task that waits for its node goes to the restored volumes. For a dump, it starts without its database, and gets
-    no clients until the dump is loaded. If a name may mean several series, they are listed, and nothing is done.
+    A task that waits for its node goes to the restored volumes. A database server accepts no connections until
+    all of its dump is loaded. If a name may mean several series, they are listed, and nothing is done.
     Files that are replaced are set aside: `covey volume revert` brings them back.
 
     cluster.images brings back the images of the cluster that no node holds any more.

@@ -4,6 +4,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from functools import partial
 
 from covey import limits
@@ -13,12 +14,14 @@ from covey.backups.selection import ChosenBackup
 from covey.client.volumes import NodeVolume, volume_from
 from covey.derived.serving import is_healthy
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.feature_level import GUARDED_RESTORES
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
 from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.names import listed, node_name
-from covey.model.objects import Service, Task, VolumeLocation, location_id
-from covey.model.quantity import duration_text
+from covey.model.objects import Service, Task, UnfinishedRestore, VolumeLocation, location_id
+from covey.model.quantity import counted, duration_text
+from covey.model.states import TaskState
 from covey.v1 import backups_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
@@ -36,9 +39,12 @@ from manager.backups.restore_plan import (
     set_awaits_dump,
     task_of,
 )
+from manager.backups.sources import has_data
 from manager.control.services.changes import start_service
+from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.volumes.inventory import mounted_volumes
+from manager.volumes.unfinished_restores import clear_unfinished, mark_unfinished, unfinished_text
 
 from .attempts import CallNode, last_response
 
@@ -71,7 +77,12 @@ class Restorer:
         self._force = force
         self._failed_loads = failed_loads(store, plan)
         self._to_set_aside = {each.name for each in plan.volumes if keep} - self._failed_loads
-        self._before = dict[str, NodeVolume]()  # the volumes in `_to_set_aside`, as they were before
+        self._before = dict[str, NodeVolume]()  # the volumes as they were before
+        self._keep = keep
+        self._undo = dict[str, str]()  # by volume: the command that brings back its earlier files
+        self._is_changed = False  # some data may have been replaced
+        self._is_placed = False  # the node has written the dump as a file of a volume
+        self._target = plan.service if plan.place == plan.node.id else f"{plan.service}.{plan.place}"
         self._slot = f"{plan.service}.{plan.place[:12]}"
         self._there = f"node {node_name(plan.node)}"
 
@@ -80,10 +91,14 @@ class Restorer:
         plan = self._plan
         for step in await self._prepare():
             yield step
-        for volume in plan.volumes:
-            yield self._announce(volume)
-            for step in await self._write(volume):
-                yield step
+        try:
+            async with aclosing(self._write_all()) as steps:
+                async for step in steps:
+                    yield step
+        except CoveyError as error:
+            if remedy := self._unfinished_remedy():
+                raise FailedPrecondition(f"{error}\n{remedy}") from error
+            raise
         if plan.service_id and plan.ends_load:
             # The files replace what the failed load of a dump has left.
             await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
@@ -119,44 +134,114 @@ class Restorer:
     async def load_dump(self, dump: ChosenBackup, command: str) -> AsyncGenerator[pb.BackupProgress, None]:
         """Give the slot its volumes, and load the dump into its task. It gets clients only if that succeeds."""
         plan, slot = self._plan, self._slot
-        for step in await self._prepare():
+        is_file = any(each.dump_file for each in plan.volumes)
+        for step in [*await self._prepare(), *([] if is_file else self._load_warnings())]:
             yield step
-        # While `is_changed` is false, the slot's data is intact, so a failure can let its clients come back.
-        is_changed = await self._store.update(partial(set_awaits_dump, plan=plan, awaits=True))
+        was_closed = await self._store.update(partial(set_awaits_dump, plan=plan, awaits=True))
         try:
-            for volume in plan.volumes:
-                yield self._announce(volume)
-                steps, is_changed = await self._write(volume), True
-                for step in steps:
+            async with aclosing(self._write_all()) as steps:
+                async for step in steps:
                     yield step
-            await self._store.update(lambda draft: start_service(draft, plan.service_id))
-            clients = "" if plan.owner else "; it gets no clients yet"
-            yield pb.BackupProgress(note=f"waiting for {slot} to run on {self._there}{clients}")
-            task = await self._wait_for_task()
-            yield pb.BackupProgress(note=f"loading the dump of {time_text(dump.backup)} into {slot}")
-            is_changed = True
-            answer = await self._load_in_time(task, dump, command)
-            if plan.database and database_of(plan.database)[0].needs_restart and self._has_dumped_volumes():
-                yield pb.BackupProgress(
-                    note=f"starting {slot} again, so that its program reads the data anew"
-                )
-                await self._store.update(partial(replace_task, task_id=task.id))
-                await self._wait_for_task()
+            if not self._is_placed:
+                for step in self._load_warnings() if is_file else []:
+                    yield step
+                async with aclosing(self._load_in_task(dump, command)) as steps:
+                    async for step in steps:
+                        yield step
         except CoveyError as error:
-            if not is_changed:
+            if not (was_closed or self._is_changed):
                 await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
                 raise
-            first, newline, said = str(error).partition("\n")
-            clients = f"still gets clients through {plan.owner}" if plan.owner else "gets no clients now"
             raise FailedPrecondition(
-                f"{first}. {slot} {clients}. To try again: `covey service stop {plan.service}`, then restore "
-                f"with --force; to go on with what it has, or with the files that `covey volume revert` brings back: "
-                f"`covey service start --empty {plan.service}`, which deletes nothing{newline}{said}"
+                f"{error}\n{self._unfinished_remedy() or self._unloaded_remedy()}"
             ) from error
-        await self._store.update(partial(note_loaded, plan=plan))
-        for warning in answer.volumes.warnings:
-            yield pb.BackupProgress(warning=warning)
+        await self._store.update(self._note_loaded)
         yield pb.BackupProgress(result=f"{dump.series.name}:{dump.backup.id}")
+        yield pb.BackupProgress(note=f"the data is restored; waiting for {slot} to be ready")
+        await self._wait_for_task(healthy=True)
+
+    def _note_loaded(self, draft: Draft) -> None:
+        note_loaded(draft, self._plan)
+        if self._is_placed:
+            start_service(draft, self._plan.service_id)
+
+    def _load_warnings(self) -> list[pb.BackupProgress]:
+        """Say what can disturb a dump that a running task loads."""
+        plan, warnings = self._plan, list[str]()
+        if plan.open_way:
+            warnings.append(
+                f"clients still reach {plan.service} {plan.open_way}, also before its dump is loaded; stop them"
+            )
+        if plan.database and (path := database_of(plan.database)[1]):
+            why = f"the directory of {path} is not among the restored files of a named local volume"
+            if plan.node.description.feature_level < GUARDED_RESTORES.level:
+                why = f"{self._there} runs an older release"
+            warnings.append(
+                f"{plan.service} runs before its database is loaded, and may change its other files: {why}"
+            )
+        return [pb.BackupProgress(warning=each) for each in warnings]
+
+    async def _load_in_task(
+        self, dump: ChosenBackup, command: str
+    ) -> AsyncGenerator[pb.BackupProgress, None]:
+        """Start the slot's task, and have it load the dump. Raises an error unless all of it was loaded."""
+        plan, slot = self._plan, self._slot
+        await self._store.update(lambda draft: start_service(draft, plan.service_id))
+        clients = "" if plan.open_way else "; it gets no clients yet"
+        yield pb.BackupProgress(note=f"waiting for {slot} to run on {self._there}{clients}")
+        task = await self._wait_for_task(healthy=not plan.defers_checks)
+        yield pb.BackupProgress(note=f"loading the dump of {time_text(dump.backup)} into {slot}")
+        self._is_changed = True
+        answer = await self._load_in_time(task, dump, command)
+        loaded = answer.loaded_dump
+        for step in (*_warnings_of(answer), *(pb.BackupProgress(note=each) for each in loaded.notes)):
+            yield step
+        if loaded.failure_count:
+            for failure in loaded.failures:  # not in the error, whose length is limited
+                yield pb.BackupProgress(warning=f"not loaded: {failure}")
+            shown = (
+                f"the first {len(loaded.failures)} " if loaded.failure_count > len(loaded.failures) else ""
+            )
+            raise FailedPrecondition(
+                f"{counted(loaded.failure_count, 'statement')} of the dump failed (see {shown}above); the rest was loaded"
+            )
+        if plan.database and database_of(plan.database)[0].needs_restart and self._has_dumped_volumes():
+            yield pb.BackupProgress(note=f"restarting {slot}, so that it reads the restored database")
+            await self._store.update(partial(replace_task, task_id=task.id))
+            await self._wait_for_task(healthy=not plan.defers_checks)
+
+    def _unloaded_remedy(self) -> str:
+        """Say how to go on after a load has failed."""
+        plan = self._plan
+        clients = f"still gets clients {plan.open_way}" if plan.open_way else "gets no clients now"
+        stop, accept = f"covey service stop {plan.service}", f"covey service start --empty {self._target}"
+        back = " && ".join([stop, *self._undo.values(), accept])
+        unkept = [each.name for each in plan.volumes if each.name not in self._undo]
+        except_ = f" (none were kept of {listed(unkept)})" if unkept else ""
+        return (
+            f"{self._slot} {clients}.\nTo accept the data as it is now: `{accept}`, which deletes nothing\n"
+            + (f"To go back to the earlier files{except_}: `{back}`\n" if self._undo else "")
+            + f"To try again: `{stop}`, then restore with --force"
+        )
+
+    def _unfinished_remedy(self) -> str:
+        """Say how to go on if only some volumes were written; empty otherwise."""
+        copies = (self._copy(each.name) for each in self._plan.volumes)
+        marked = [each for each in copies if each.unfinished_restore is not None]
+        return unfinished_text(self._store, self._plan.service, marked) if marked else ""
+
+    def _finish_command(self) -> str:
+        """Return the command that repeats this restore. The value of `--command` may have a password."""
+        plan = self._plan
+        chosen = filter(None, (plan.dump, *(each.chosen for each in plan.volumes)))
+        words = (
+            f"covey backup restore --force --node {node_name(plan.node)}",
+            "" if self._keep else "--no-keep",
+            f"--into {self._target}" if plan.original else "",
+            "--command COMMAND" if plan.dump and not plan.database else "",
+            *(f"{each.series.name}:{each.backup.id}" for each in chosen),
+        )
+        return " ".join(filter(None, words))
 
     def _has_dumped_volumes(self) -> bool:
         return any(each.is_dumped for each in self._plan.volumes)
@@ -165,6 +250,7 @@ class Restorer:
         """Have the task load the dump, within the time limit. The node kills the command when the call ends."""
         load, limit_ns = await self._load_request(dump), self._plan.load_limit_ns
         load.command, load.database = command, self._plan.database
+        load.restored_paths.extend(each.mount.target for each in self._plan.volumes if each.mount)
         try:
             async with asyncio.timeout(limit_ns / 1e9):
                 return await self._load(NodeCallRequest(task_id=task.id, load_backup=load), dump)
@@ -177,7 +263,11 @@ class Restorer:
     async def _load(self, request: NodeCallRequest, chosen: ChosenBackup) -> NodeCallResponse:
         """Send a node a request to load a backup. Damage in the series' present repository is recorded for a check."""
         try:
-            return await last_response(self._call_node, request)
+            answer = await last_response(self._call_node, request)
+            if answer.loaded_dump.damage and self._plan.dump is not None:
+                chosen = self._plan.dump
+                raise Corrupt(answer.loaded_dump.damage)
+            return answer
         except Corrupt as error:
             if chosen.backup.repository == chosen.series.damaged_repositories:
                 await self._store.update(
@@ -208,10 +298,11 @@ class Restorer:
             request = NodeCallRequest(node_id=plan.node.id, list_volumes=ListVolumes())
             present = (await last_response(self._call_node, request)).volumes.volumes
             check_no_shared_storage(plan, {each.name: each.options.get("device", "") for each in present})
-        for name in sorted(self._to_set_aside):
+        for name in sorted(names):
             if self._force and (found := await self._find_volume(name)) is not None:
                 self._before[name] = found
-                warnings += not_kept_warnings(found, plan.node)
+                if name not in self._failed_loads:
+                    warnings += not_kept_warnings(found, plan.node)
         return [pb.BackupProgress(warning=each) for each in warnings]
 
     async def _find_volume(self, name: str) -> NodeVolume | None:
@@ -228,6 +319,37 @@ class Restorer:
         made = time_text(volume.chosen.backup)
         return pb.BackupProgress(note=f"restoring volume {volume.name} on {self._there}, as it was at {made}")
 
+    async def _write_all(self) -> AsyncGenerator[pb.BackupProgress, None]:
+        """Write the volumes. No task starts on them until all are written (`manager.volumes.unfinished_restores`)."""
+        ids = [location_id(self._plan.node.id, each.name) for each in self._plan.volumes]
+        was_unfinished = bool(self._unfinished_remedy())
+        try:
+            for volume in self._plan.volumes:
+                yield self._announce(volume)
+                for step in await self._write(volume):
+                    yield step
+        except CoveyError:
+            if not (was_unfinished or self._is_changed):
+                await self._store.update(partial(clear_unfinished, ids=ids))
+            raise
+        await self._store.update(partial(clear_unfinished, ids=ids))
+
+    async def _mark(self, name: str, undo: str, pending_undo: str = "") -> None:
+        if len(self._plan.volumes) > 1:  # one volume is replaced all or nothing
+            mark = UnfinishedRestore(self._finish_command(), undo, pending_undo)
+            await self._store.update(
+                partial(mark_unfinished, node_id=self._plan.node.id, name=name, mark=mark)
+            )
+
+    def _undo_command(self, name: str) -> str:
+        """Return the command that will bring back a volume's files after the write; empty if they will not be kept."""
+        before = self._before.get(name)
+        if before is None or not_kept_warnings(before, self._plan.node):
+            return ""
+        is_kept = name in self._to_set_aside and has_data(self._copy(name))
+        was_kept = name in self._failed_loads and before.set_aside
+        return f"covey volume revert --node {before.node} --newest {name}" if is_kept or was_kept else ""
+
     async def _write(self, volume: RestoredVolume) -> list[pb.BackupProgress]:
         """Have the node restore or empty a volume, note that in the store, and return the progress to show."""
         node_id, mount = self._plan.node.id, volume.mount
@@ -236,23 +358,39 @@ class Restorer:
         load = await self._load_request(chosen)
         load.only_empty, load.no_keep = volume.chosen is None, volume.name not in self._to_set_aside
         load.volume, load.overwrite = volume.name, self._force
-        restored_ns = self._restored_ns(volume.name)
+        if volume.dump_file and self._plan.dump is not None:
+            dump = await self._load_request(self._plan.dump)
+            load.dump_file.CopyFrom(
+                pb.DumpFile(
+                    repository=dump.repository, snapshot_id=dump.snapshot_id, database=volume.dump_file
+                )
+            )
+        restored_ns = self._copy(volume.name).restored_ns
+        earlier = (self._copy(volume.name).unfinished_restore or UnfinishedRestore()).undo
+        undo = self._undo_command(volume.name)
+        await self._mark(volume.name, earlier, undo)
         try:
             if mount is not None:  # create the volume with the labels and options that its task would give it
                 create = CreateVolume(name=volume.name, labels=mount.labels, options=mount.volume_options)
                 await last_response(self._call_node, NodeCallRequest(node_id=node_id, create_volume=create))
             answer = await self._load(NodeCallRequest(node_id=node_id, load_backup=load), chosen)
         except CoveyError as error:
+            # Without an answer, the node may have replaced the files, or may do so when it is back.
+            self._is_changed |= isinstance(error, Unavailable)
             raise type(error)(f"on {self._there}: {error}") from None
+        self._is_changed = True
+        self._is_placed |= answer.HasField("loaded_dump")
         # Wait for the node to report the restored volume, since that report decides whether a task goes there.
         poll = Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
         note = partial(note_written, plan=self._plan, volume=volume, is_whole=volume.is_whole)
         await self._store.update(note)
-        if self._restored_ns(volume.name) == restored_ns:
-            while self._restored_ns(volume.name) == restored_ns and await poll.again():
+        if self._copy(volume.name).restored_ns == restored_ns:
+            while self._copy(volume.name).restored_ns == restored_ns and await poll.again():
                 pass
             await self._store.update(note)  # again, because the report has cleared `awaits_dump`
-        steps = [pb.BackupProgress(warning=each) for each in answer.volumes.warnings]
+        steps = _warnings_of(answer)
+        if undo:
+            self._undo[volume.name] = undo
         if volume.name in self._before and (after := await self._find_volume(volume.name)) is not None:
             steps += [
                 pb.BackupProgress(note=each) for each in set_aside_notes(self._before[volume.name], after)
@@ -261,25 +399,40 @@ class Restorer:
             steps.append(pb.BackupProgress(result=f"{chosen.series.name}:{chosen.backup.id}"))
         return steps
 
-    def _restored_ns(self, name: str) -> int:
-        copy = self._store.get(VolumeLocation, location_id(self._plan.node.id, name))
-        return copy.restored_ns if copy else 0
+    def _copy(self, name: str) -> VolumeLocation:
+        return self._store.get(VolumeLocation, location_id(self._plan.node.id, name)) or VolumeLocation()
 
     async def _load_request(self, chosen: ChosenBackup) -> pb.LoadBackup:
         repository = await self._catalog.repository(chosen.series, chosen.backup.repository)
-        return pb.LoadBackup(repository=to_message(repository, pb.Repository), snapshot_id=chosen.backup.id)
+        return pb.LoadBackup(
+            repository=to_message(repository, pb.Repository), snapshot_id=chosen.backup.id, detailed=True
+        )
 
-    async def _wait_for_task(self) -> Task:
-        """Wait until the slot has a healthy task, and return it. It must be on the node of the restored volumes."""
+    async def _wait_for_task(self, *, healthy: bool) -> Task:
+        """Wait until the slot's task has started or is `healthy`. It must be on the node of the restored volumes."""
         slot, poll = self._slot, Poll(TASK_POLL_S, limits.backup_task_start_s)
-        while (task := task_of(self._store, self._plan)) is None or not is_healthy(task) or _is_waiting(task):
+        is_ready = is_healthy if healthy else _has_started
+        while (task := task_of(self._store, self._plan)) is None or not is_ready(task) or _is_waiting(task):
             if not await poll.again():
-                raise Unavailable(f"{slot} has not started within {limits.backup_task_start_s:g} s")
+                raise FailedPrecondition(
+                    f"{slot} is not ready after {limits.backup_task_start_s:g} s; see "
+                    f"`covey service why {self._plan.service}`"
+                )
         if task.node_id != self._plan.node.id and self._plan.volumes:
             raise FailedPrecondition(
                 f"{slot} has gone on with its own data, on another node, so nothing was loaded"
             )
         return task
+
+
+def _warnings_of(answer: NodeCallResponse) -> list[pb.BackupProgress]:
+    return [
+        pb.BackupProgress(warning=each) for each in (*answer.volumes.warnings, *answer.loaded_dump.warnings)
+    ]
+
+
+def _has_started(task: Task) -> bool:
+    return task.status.state in (TaskState.STARTING, TaskState.RUNNING)
 
 
 def _is_waiting(task: Task) -> bool:

@@ -26,6 +26,7 @@ from manager.scheduler.feasibility import Feasibility, check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.view import BY_NAME, BY_SERVICE, View
 from manager.volumes.data_notes import left_notes
+from manager.volumes.unfinished_restores import unfinished_for_service
 
 from .name_deadlock import deadlock_advice
 from .service_summary import advice, summarize_service
@@ -65,6 +66,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         for task in tasks if service.update_status.state.unfinished else ():
             summary = summary.replace(f"task {task.id}", f"task {task_name(view, service, task)}")
         summary = "; ".join(filter(None, (summary, lingering_text(view, revision.spec))))
+    usual = advice(service, revision.spec, shown if isinstance(target, Task) else tasks, feasibility)
     deadlock = deadlock_advice(view, service, revision.spec)
     return ExplainServiceResponse(
         service_id=service.id,
@@ -72,7 +74,7 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         deadlock=deadlock,
         advice=[
             *filter(None, [deadlock]),
-            *advice(service, revision.spec, shown if isinstance(target, Task) else tasks, feasibility),
+            *(() if service.stopped and unfinished_for_service(view, service) else usual),
             *lingering_advice(view, revision.spec),
             *certificate_advice(view, revision.spec),
             *left_notes(view, service, tasks),

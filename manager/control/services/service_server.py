@@ -31,6 +31,7 @@ from manager.store.lookup import find_service
 from manager.store.store import Store
 from manager.store.view import BY_SERVICE
 from manager.store.watch_queue import Lagged
+from manager.volumes.unfinished_restores import check_no_unfinished_restore
 
 from . import changes, details
 from .change_warnings import rollback_warnings
@@ -202,7 +203,11 @@ class ServiceServer:
     async def _start_service(
         self, request: pb.StartServiceRequest, caller: Caller
     ) -> pb.StartServiceResponse:
-        await self._store.update(lambda draft: changes.start_service(draft, request.service_id))
+        def start(draft: Draft) -> None:
+            check_no_unfinished_restore(draft, changes.get_service(draft, request.service_id))
+            changes.start_service(draft, request.service_id)
+
+        await self._store.update(start)
         return pb.StartServiceResponse()
 
     async def _start_service_empty(

@@ -17,6 +17,7 @@ from manager.scheduler.task_group import read_group
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 from manager.volumes.awaited_backups import awaited_by, end_waits
+from manager.volumes.unfinished_restores import clear_unfinished, unfinished_for_service
 
 
 def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[Task]:
@@ -40,11 +41,14 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None) -> list[
     if service.stopped:
         done = {task.slot for task in changed}
         changed += _release_stopped(draft, service, [task for task in tasks if task.slot not in done])
+    unfinished = [each.id for each in unfinished_for_service(draft, service, slot)]
+    clear_unfinished(draft, unfinished)
     unloaded = tuple(each for each in service.unloaded if slot is not None and each != str(slot))
     if unloaded != service.unloaded:
         # Loading a dump into these slots has failed. The user accepts the data that they have, so they serve again.
-        draft.put(replace(service, unloaded=unloaded))
-    elif not changed and not given_up:
+        unchecked = tuple(each for each in service.unchecked if each in unloaded)
+        draft.put(replace(service, unloaded=unloaded, unchecked=unchecked))
+    elif not (changed or given_up or unfinished):
         raise FailedPrecondition(_nothing_waits(service, slot, has_tasks=bool(tasks)))
     for task in changed:
         draft.put(task)

@@ -355,7 +355,7 @@ async def test_the_command_that_loads_a_dump_has_a_time_limit(
     store = Mock(wraps=cluster.tables, update=AsyncMock(side_effect=cluster.call))
     catalog = Mock(repository=AsyncMock(return_value=Repository("s3:there", "key")))
     restorer = Restorer(store, catalog, hanging, plan._replace(load_limit_ns=10**7), force=True)
-    with pytest.raises(FailedPrecondition, match=r"exceeded its time limit of 10ms.*gets no clients now"):
+    with pytest.raises(FailedPrecondition, match=r"(?s)exceeded its time limit of 10ms.*gets no clients now"):
         _ = [step async for step in restorer.load_dump(dump, "psql")]
     assert (ended, cluster.service(plan.service_id).unloaded) == (["psql"], ("1",))
 

@@ -52,7 +52,8 @@ def stop(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> No
     "--empty",
     is_flag=True,
     help="Start the tasks that wait for the node of their volume on another node, without their data. SERVICE.SLOT "
-    "chooses one task. The data stays on its node. A task whose volume has vanished gets an empty one.",
+    "chooses one task. The data stays on its node. A task whose volume has vanished gets an empty one. After a "
+    "failed or interrupted restore, accept the data as it is.",
 )
 @_quiet
 @detach
