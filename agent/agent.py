@@ -41,7 +41,6 @@ from agent.metrics.agent_metrics import agent_families, read_agent, usage_reader
 from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.proxy.route_watcher import RouteWatcher
-from agent.runtime.node_volumes import SpacePolicy
 from agent.runtime.runtime import Runtime
 from agent.session.events import RouteFaultsChanged
 from agent.session.manager_session import ManagerSession, SessionPhase
@@ -169,8 +168,8 @@ class Agent:
         self.collector = ImageCollector(parts.images, parts.collection, lambda: known().images)
         parts.images.make_room = self._make_room
         self._events = NodeEvents()
-        high_percent = parts.collection.policy.high_percent
-        parts.runtime.volumes.space_policy = SpacePolicy(high_percent, self._events.set_aside_removed)
+        parts.runtime.trash.on_evicted = self._events.trash_evicted
+        parts.runtime.trash.collect_images = self.collector.try_collect
         self._observer = ContainerObserver(tasks, self._events)
         self._health_ports, self._active_tasks = HealthPortServer(), ActiveTasks(tasks.node.node_id)
         self._session_errors, self._logged_session = RepeatFilter(), 0
@@ -191,10 +190,9 @@ class Agent:
             self._parts.local.calls.operations = all_operations(self._node_parts)
             self._spawn(self._kept.run(), "files of one-off tasks")
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
-            volumes = self._parts.runtime.volumes
-            self._spawn(
-                self.collector.run(self.session.rng, volumes.collect_set_aside), "collection of images"
-            )
+            volumes, trash = self._parts.runtime.volumes, self._parts.runtime.trash
+            self._spawn(self.collector.run(self.session.rng, trash.collect), "collection of images")
+            self._spawn(trash.run(), "trash")
             if self._cluster_blobs:
                 self._spawn(self._cluster_blobs.run(self._is_connected), "blobs of the cluster's images")
             self._spawn(self._report_remarks(), "remarks")
@@ -227,7 +225,7 @@ class Agent:
 
     async def _make_room(self) -> bool:
         """Remove images because there is no space for another one. Returns whether there is more now."""
-        freed = await self.collector.make_room() or await self._parts.runtime.volumes.collect_set_aside()
+        freed = await self.collector.make_room() or await self._parts.runtime.trash.collect()
         if not freed and self._parts.disks is not None:
             self._parts.disks.note_image_did_not_fit()
         return freed

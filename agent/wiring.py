@@ -34,6 +34,7 @@ from agent.network.settings import NetworkSettings
 from agent.paths.path_prober import PathProber
 from agent.proxy.io.haproxy_process import HaproxyProcess
 from agent.proxy.node_proxy import NodeProxy
+from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.oci.docker_socket import GatewaySockets
 from agent.runtime.oci.garbage import mounted_images
 from agent.runtime.oci.oci_runtime import OciRuntime
@@ -95,6 +96,7 @@ async def _open_parts(
             config.cgroup_parent,
             gateway=_gateway_sockets(config),
             cdi_dirs=config.cdi_spec_dirs,
+            trash_policy=TrashPolicy(config.trash_retention_ns, config.image_disk_high_percent),
         )
         try:
             await runtime.open()

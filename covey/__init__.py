@@ -18,6 +18,7 @@ agents never import each other; they share only the packages here.
 * `covey.statemachine`: the interface of all code that decides: an event in, effects out, without clock and
   randomness.
 * `covey.io`: access to the operating system that several programs need (namespaces, processes, files, logs).
+* `covey.trash`: how a node stores removed data.
 * `covey.archives` and `covey.images`: tar archives of files; registries, and archives of images.
 * `covey.client` and `covey.cli`: the asynchronous API client, and the command that uses it.
 * `covey.wording`: what the command and the dashboard tell people, in the same words.

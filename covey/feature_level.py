@@ -130,6 +130,7 @@ DATABASES = _feature(ServiceSpec, "backup_database", "backups of databases", Sco
 RESTORE_INTO = Feature(5, "a restore into another service")
 GUARDED_RESTORES = _feature(Service, "unchecked", "restores that close networks and hold back tasks")
 SET_ASIDE = Feature(5, "files that are set aside")
+TRASH = Feature(6, "the trash", Scope.NODE)
 EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files have vanished")
 LOST_VOLUMES = _feature(VolumeLocation, "lost", "the wait for volumes whose files have vanished")
 CLUSTER_IMAGES = Feature(

@@ -451,7 +451,8 @@ exec_background_output_s = 2.0  # after the end of a `docker exec`, for the outp
 # --- volumes -----------------------------------------------------------------------------------------
 volume_stall_s = 120.0  # how long the files of a volume may give or take nothing during a backup or restore
 volume_work_timeout_s = 3600.0  # to write a restored volume to the disk, or to delete the files of one
-volume_set_aside_s = 7 * 86_400  # how long the files that a restore has replaced are kept
+trash_retention_ns = 7 * 86_400 * 10**9  # how long removed and replaced data is kept, by default
+trash_entries_per_kind_max = 200  # in the trash of one node; named volumes have no limit
 volume_size_timeout_s = 60.0  # to measure volumes; those that take longer have no size
 volumes_reported_max = (
     10_000  # of one node that the managers know; of more, anonymous and unused ones are left out

@@ -69,7 +69,7 @@ def coveyd(paths: ClusterPaths, node: str) -> list[str]:
     return [sys.executable, "-P", "-m", "node", "--config", str(file)]
 
 
-def settings(paths: ClusterPaths, node: str) -> dict[str, bool | str | Sequence[str]]:
+def settings(paths: ClusterPaths, node: str) -> dict[str, int | str | Sequence[str]]:
     """Return the node's settings, and write the `resolv.conf` that they name."""
     resolv_conf = paths.home(node) / "resolv.conf"
     resolv_conf.write_text("# A dev cluster has no DNS server for names outside the cluster.\n")
@@ -82,6 +82,7 @@ def settings(paths: ClusterPaths, node: str) -> dict[str, bool | str | Sequence[
         "docker-socket": str(paths.docker_socket(node)),
         "replace-docker-socket": True,  # this machine's Docker knows nothing of the cluster
         "metrics-address": "127.0.0.1",
+        "image-gc-high-threshold": 100,  # images and the trash must not depend on how full this machine's disk is
         "insecure-registry": [address_of(REGISTRY)],
         "generic-resource": cluster_config.load(paths).generic_of(node),
         "allow": cluster_config.load(paths).allowed_on(node),

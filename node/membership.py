@@ -4,7 +4,6 @@ Where its addresses come from is in `STATE/interfaces.json`, because earlier rel
 `STATE/leaving` exists while the host is leaving. It is written first and removed last.
 """
 
-import tempfile
 from pathlib import Path
 
 import msgspec
@@ -20,6 +19,7 @@ from covey.model import bootstrap
 from covey.model.address import join_host_port
 from covey.model.node_config import NodeConfig
 from covey.model.refused_nodes import CLONE_FILE
+from covey.trash.folders import TrashFolders
 
 from .addresses import ALL_ADDRESSES
 from .settings import DaemonSettings
@@ -116,7 +116,7 @@ def is_leaving(state: Path) -> bool:
 def forget(state: Path, run: Path) -> None:
     """Delete everything that makes this host a node. Images and volumes stay, because they belong to the host.
 
-    The files of one-off tasks are set aside, where the agent of another cluster does not delete them.
+    The files of one-off tasks go to the trash, and stay there until the user deletes them.
 
     The tasks must have been removed, so that nothing is mounted in these directories.
     """
@@ -124,8 +124,7 @@ def forget(state: Path, run: Path) -> None:
     for folder in ("manager", _ASIDE, "agent"):
         with logged_cleanup(state / folder):
             _remove_state(state / folder)
-    if any(state.glob("kept/*")):
-        (state / "kept").rename(tempfile.mkdtemp(prefix="kept.left-", dir=state))
+    TrashFolders(state).pin_containers(state / "kept", "leave")
     files.remove(bootstrap.path_in(state))
     files.remove(state / _RECORD)
     files.remove(state / _INTERFACES)

@@ -138,6 +138,10 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         "How long an image can be unused before it is removed even if there is space, such as 720h [no limit].",
         into="image_age_max_ns",
     )] = "0"
+    trash_retention: Annotated[str, Setting(
+        "How long removed volumes and files of containers stay in the trash; 0 turns it off [{default}].",
+        into="trash_retention_ns",
+    )] = f"{limits.trash_retention_ns // 3_600_000_000_000}h"
     log_level: Annotated[str, Setting(
         "Log level: debug, info, warning or error; and for parts, as in info,manager.raft=debug [{default}].",
     )] = "info"
@@ -168,12 +172,17 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     @property
     def image_age_min_ns(self) -> int:
         """The age from which unused images can be removed."""
-        return _age("min", self.image_gc_min_age)
+        return _age("--image-gc-min-age", self.image_gc_min_age)
 
     @property
     def image_age_max_ns(self) -> int:
         """The age at which unused images are always removed; 0 means never."""
-        return _age("max", self.image_gc_max_age)
+        return _age("--image-gc-max-age", self.image_gc_max_age)
+
+    @property
+    def trash_retention_ns(self) -> int:
+        """How long the trash keeps its entries; 0 means that it is off."""
+        return _age("--trash-retention", self.trash_retention)
 
     @property
     def container_log(self) -> LogConfig:
@@ -248,11 +257,11 @@ def load(file: Path | None, flags: Mapping[str, Any]) -> DaemonSettings:
     return settings
 
 
-def _age(which: str, text: str) -> int:
+def _age(flag: str, text: str) -> int:
     try:
         return duration_ns(text)
     except InvalidArgument as error:
-        raise InvalidArgument(f"--image-gc-{which}-age {error}") from None
+        raise InvalidArgument(f"{flag} {error}") from None
 
 
 def _labels(texts: tuple[str, ...]) -> dict[str, str]:
@@ -308,6 +317,7 @@ def _check(settings: DaemonSettings) -> None:
     if settings.memory and settings.memory_bytes < limits.memory_bytes_min:
         raise InvalidArgument(f"--memory {settings.memory!r} is less than {limits.memory_bytes_min} bytes")
     _check_images(settings)
+    _ = settings.trash_retention_ns
     if settings.gateway_subnet:
         _check_gateway_subnet(settings.gateway_subnet)
     _ = settings.generic_resources, settings.engine_labels  # these raise an error with the reason

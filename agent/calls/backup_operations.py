@@ -33,7 +33,14 @@ from .volume_users import volume_users
 
 _POLL_S = 0.05
 # The calls that users' commands make on volumes. They cancel a running `save_backup` of the same volume.
-_PREEMPTING_CALLS = ("back_up_volume", "restore_volume", "revert_volume", "digest_volume", "remove_volumes")
+_PREEMPTING_CALLS = (
+    "back_up_volume",
+    "restore_volume",
+    "revert_volume",
+    "restore_trash",
+    "digest_volume",
+    "remove_volumes",
+)
 
 
 class _DamagedDump(Corrupt):

@@ -77,4 +77,5 @@ class CallServer:
 
 
 def _measures(request: NodeCallRequest) -> bool:
-    return request.HasField("read_disk_usage") or request.list_containers.sizes or request.list_volumes.sizes
+    lists = (request.list_containers, request.list_volumes, request.list_trash)
+    return request.HasField("read_disk_usage") or any(each.sizes for each in lists)

@@ -227,7 +227,9 @@ async def measure(node: NodeParts) -> DiskUsage:
     unused = count_unused(contents, used)
     containers = await node.runtime.list()
     volumes = [each.name for each in await node.runtime.volumes.list()]
-    volume_sizes, aside = await measure_volumes(node.runtime.volumes, volumes)
+    (volume_sizes, aside), trash = await asyncio.gather(
+        measure_volumes(node.runtime.volumes, volumes), node.runtime.trash.list(sizes=True)
+    )
     users = await volume_users(node)
     in_use = {*users, *kept_volumes(node, volumes)}
     folders = [node.runtime.log_path(each.id).parent for each in containers]
@@ -252,6 +254,8 @@ async def measure(node: NodeParts) -> DiskUsage:
         volume_reclaimable_bytes=sum(size for each, size in volume_sizes.items() if each not in in_use),
         set_aside=len(aside),
         set_aside_bytes=sum(max(each.bytes, 0) for each in aside),
+        trash=len(trash),
+        trash_bytes=sum(max(each.bytes, 0) for each in trash),
         log_bytes=sum(sizes.get(each, 0) for each in logs),
         free_bytes=disk.free,
         disk_bytes=disk.total,

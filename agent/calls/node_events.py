@@ -7,10 +7,10 @@ import time
 from collections import deque
 from collections.abc import AsyncGenerator, Mapping
 
-from agent.runtime.node_volumes import SetAside
 from covey import limits
 from covey.errors import ResourceExhausted
 from covey.io.waiting import Broadcast
+from covey.trash.entries import TrashedFiles, TrashKind
 from covey.v1.containers_pb2 import ContainerEvent
 
 
@@ -43,10 +43,12 @@ class NodeEvents:
         self._containers.pop(container_id, None)
         self.removal.notify()
 
-    def set_aside_removed(self, copy: SetAside, reason: str) -> None:
-        """Tell that files which were set aside have been removed before their time."""
-        attributes = {"driver": "local", "cause": copy.cause, "reason": reason}
-        self.publish("volume", "remove-set-aside", copy.volume, attributes)
+    def trash_evicted(self, entry: TrashedFiles, reason: str) -> None:
+        """Tell that an entry of the trash was deleted before its time."""
+        note = entry.note
+        action = "remove-set-aside" if note.kind is TrashKind.REPLACED else "remove-from-trash"
+        attributes = {"driver": "local", "kind": note.kind, "cause": note.cause, "reason": reason}
+        self.publish("volume", action, note.name, attributes)
 
     def publish(self, kind: str, action: str, id: str, attributes: Mapping[str, str]) -> None:
         """Tell what has just happened, in Docker's words: `container`, `die`."""

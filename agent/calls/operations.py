@@ -27,6 +27,7 @@ from .node_parts import NodeParts
 from .port_operations import PortOperations
 from .received_call import Operations, ReceivedCall
 from .start_operations import StartOperations
+from .trash_operations import TrashOperations
 from .usage_operations import UsageOperations
 from .volume_operations import VolumeOperations
 
@@ -95,6 +96,7 @@ def all_operations(node: NodeParts) -> Operations:
         **PortOperations(node).operations(),
         **(RouteOperations(node.proxy).operations() if node.proxy else {}),
         **StartOperations(node.start_holds, service_of).operations(),
+        **TrashOperations(node).operations(),
         **UsageOperations(node).operations(),
         **VolumeOperations(node).operations(),
     }

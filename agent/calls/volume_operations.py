@@ -8,6 +8,7 @@ from contextlib import aclosing
 from uuid import uuid4
 
 from agent.images.selection import has_labels
+from agent.runtime.node_trash import Disposal, Eviction
 from agent.runtime.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeLost, VolumeRecord, check_receives
 from covey.errors import Conflict, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.waiting import Poll
@@ -22,6 +23,7 @@ from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, V
 from .backup_operations import BackupOperations
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
+from .trash_operations import trash_message
 from .volume_users import Users, kept_volumes, one_offs_among, volume_users
 
 _REMOVAL_WAIT_S = 2.0  # for this node to hear that a one-off task was removed just before its volume
@@ -47,6 +49,7 @@ class VolumeOperations:
             "back_up_volume": self.back_up,
             "restore_volume": self.restore,
             "revert_volume": self.revert,
+            "restore_trash": self.restore_trashed,
             "digest_volume": self.digest,
         }
         return BackupOperations(self._node).operations(own)
@@ -101,22 +104,23 @@ class VolumeOperations:
         if not request.names:
             yield NodeCallResponse(removed=await self._prune(request))
             return
-        removed, problems = [], list[CoveyError]()
+        removed, problems = Removed(), list[CoveyError]()
         poll = Poll(_REMOVAL_POLL_S, _REMOVAL_WAIT_S)
         for name in request.names:
             try:
                 if request.force:
                     await self._wait_for_removals(name, poll)
-                await self._remove(name, ended_count=not request.force)
-                removed.append(name)
+                if disposal := await self._remove(name, "remove", ended_count=not request.force):
+                    removed.trashed.append(trash_message(self._node, disposal))
+                removed.names.append(name)
             except NotFound as error:
                 problems += [] if request.force else [error]
             except CoveyError as error:
                 problems.append(error)
         if problems:
-            done = f"; removed: {', '.join(removed)}" if removed else ""
+            done = f"; removed: {', '.join(removed.names)}" if removed.names else ""
             raise type(problems[0])("; ".join(map(str, problems)) + done)
-        yield NodeCallResponse(removed=Removed(names=removed))
+        yield NodeCallResponse(removed=removed)
 
     async def _wait_for_removals(self, name: str, poll: Poll) -> None:
         """Wait for the one-off tasks of a volume to go: a call can overtake the assignments that remove them."""
@@ -138,31 +142,43 @@ class VolumeOperations:
         ]
         removed = Removed(kept=kept_volumes(self._node, unused))
         unused = [name for name in unused if name not in removed.kept]
-        with_aside = [each.name for each in chosen] if request.set_aside else unused
+        with_aside = [each.name for each in chosen] if request.set_aside else []
         sizes, aside = await asyncio.gather(
             self._volumes.sizes(unused), self._volumes.set_aside(with_aside, sizes=True)
         )
+        aside = [each for each in aside if await self._volumes.remove_set_aside(each)]
+        removed.bytes += sum(max(each.bytes, 0) for each in aside)
+        disposals = dict[str, Disposal | None]()
         for name in unused:
             if kept := kept_volumes(self._node, [name]):  # since the prune began
                 removed.kept.update(kept)
                 continue
             try:
-                await self._remove(name, ended_count=True)
+                disposals[name] = await self._remove(name, "prune", ended_count=True)
             except (NotFound, FailedPrecondition, Conflict):
                 # Somebody has just begun to use it, or removed it.
                 continue
             removed.names.append(name)
-            removed.bytes += sizes.get(name, 0)
-        for copy in aside:
-            if copy.volume not in removed.names:
-                if not (request.set_aside and await self._volumes.remove_set_aside(copy)):
-                    continue
-                if copy.volume not in removed.set_aside:
-                    removed.set_aside.append(copy.volume)
-            removed.bytes += max(copy.bytes, 0)
+        removed.set_aside.extend(
+            name for name in dict.fromkeys(e.volume for e in aside) if name not in disposals
+        )
+        await self._note_disposals(removed, disposals, sizes)
         return removed
 
-    async def _remove(self, name: str, *, ended_count: bool) -> None:
+    async def _note_disposals(
+        self, removed: Removed, disposals: Mapping[str, Disposal | None], sizes: Mapping[str, int]
+    ) -> None:
+        """Say what became of pruned volumes. They may be more than the trash takes."""
+        await self._node.runtime.trash.trim()
+        kept = {each.number for each in await self._node.runtime.trash.list()}
+        for name, each in disposals.items():
+            is_kept = each is not None and each.entry is not None and each.entry.number in kept
+            removed.bytes += 0 if is_kept else sizes.get(name, 0)
+            if each is not None:
+                disposal = each if is_kept else Disposal(each.note, each.deleted_because or Eviction.TOO_MANY)
+                removed.trashed.append(trash_message(self._node, disposal))
+
+    async def _remove(self, name: str, cause: str, *, ended_count: bool) -> Disposal | None:
         uses = self._volumes.uses(name)
         users = (await volume_users(self._node)).get(name, ())
         if one_offs := self._needed_by(name, users):
@@ -177,7 +193,7 @@ class VolumeOperations:
             raise FailedPrecondition(
                 f"volume {name} is in use by {_named(users)}; force its removal, or remove the service first"
             )
-        await self._volumes.remove(name, uses)
+        return await self._volumes.remove(name, uses, cause)
 
     async def back_up(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send a volume's files."""
@@ -211,15 +227,26 @@ class VolumeOperations:
         )
         yield await self._answer(await self._record(request.name), warnings)
 
+    async def restore_trashed(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Replace a volume's files by those of an entry of the trash."""
+        request = call.request.restore_trash
+        entry = next((each for each in await self._node.runtime.trash.list() if each.id == request.id), None)
+        if entry is None:
+            raise NotFound(f"there is no trash entry {request.id} on this node; see `covey trash ls`")
+        uses = await self._require_unused(request.name, "restore into another volume")
+        warnings = await self._volumes.restore_trashed(request.name, entry.number, uses)
+        yield await self._answer(await self._record(request.name), warnings)
+
     async def _check_unused(self, name: str, *, force: bool) -> int | None:
         """Refuse to replace the files of a volume that tasks use. Returns its `uses`, or None if they do not matter."""
-        if force:
-            return None
+        return None if force else await self._require_unused(name, "force it")
+
+    async def _require_unused(self, name: str, alternative: str) -> int:
         uses = self._volumes.uses(name)
         if users := [each for each in (await volume_users(self._node)).get(name, ()) if not each.ended]:
             raise FailedPrecondition(
                 f"volume {name} is in use by {_named(users)}; stop the service until the volume is restored "
-                "(`covey service stop`), or force it"
+                f"(`covey service stop`), or {alternative}"
             )
         return uses
 

@@ -73,17 +73,18 @@ class ImageCollector:
         """Collect from time to time, until cancelled. `then` removes what is worth more than unused images."""
         while True:
             await asyncio.sleep(limits.image_collection_period_s * rng.uniform(0.5, 1.5))
-            try:
-                await self.collect()
-            except (CoveyError, OSError) as error:
-                log.warning("unused images cannot be removed now: %s", error)
+            await self.try_collect()
             if then is not None:
                 await then()
 
     async def make_room(self) -> bool:
         """Remove images because there is no space for another one. Returns whether there is more space now."""
+        return await self.try_collect(pull_failed=True)
+
+    async def try_collect(self, *, pull_failed: bool = False) -> bool:
+        """Do as `collect`, and log its errors."""
         try:
-            return await self.collect(pull_failed=True)
+            return await self.collect(pull_failed=pull_failed)
         except (CoveyError, OSError) as error:
             log.warning("unused images cannot be removed now: %s", error)
             return False

@@ -16,12 +16,13 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from covey import limits
 from covey.errors import AlreadyExists, NotFound, Unavailable
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import ANONYMOUS_LABEL, REPLACED, VANISHED
+
+from .node_trash import Disposal
 
 IMPORT = "import"
 """The cause of a restore whose files come from a swarm."""
@@ -50,6 +51,7 @@ class VolumeRecord(Struct, frozen=True):
     `restored_ns` is of the last restore that was completed. While it is `restoring`, its files are being exchanged.
     `emptied_ns` is when it last began anew because its directory had vanished. It was no longer `used` then.
     `generation_ns` is when it last got another directory, and always rises. Those that it has left keep a lower one.
+    `made_for` is SERVICE:PATH of the mount for which an anonymous volume was created.
 
     The last fields count only in the copy that outlives the volume's disk. `is_mount`: its directory was a mount point.
     `identity` is the `file_identity` of that directory. `is_lost`: it was found missing, and has not come back.
@@ -64,6 +66,7 @@ class VolumeRecord(Struct, frozen=True):
     restoring: bool = False
     emptied_ns: int = 0
     generation_ns: int = 0
+    made_for: str = ""
     is_mount: bool = False
     identity: str = ""
     is_lost: bool = False
@@ -84,13 +87,6 @@ class SetAside(Struct, frozen=True):
     bytes: int = -1
 
 
-class SpacePolicy(Struct, frozen=True):
-    """Nothing stays set aside on a disk above `high_percent`. `tell` gets each copy that goes for space, and why."""
-
-    high_percent: int = limits.image_disk_high_percent
-    tell: Callable[[SetAside, str], None] = lambda _copy, _reason: None
-
-
 class NodeVolumes(Protocol):
     """The volumes of this node that have names. Those without belong to their containers.
 
@@ -102,9 +98,6 @@ class NodeVolumes(Protocol):
 
     changed: asyncio.Event
     """Set when a volume was created, first used, restored or removed, or to ask for a report. The reporter clears it."""
-
-    space_policy: SpacePolicy
-    """Set by the agent."""
 
     async def report(self) -> VolumeReport:
         """All volumes, as the managers are told of them. No file server is asked."""
@@ -149,11 +142,18 @@ class NodeVolumes(Protocol):
         """A number that changes whenever another container is given the volume."""
         ...
 
-    async def remove(self, name: str, uses: int) -> None:
-        """Remove a volume with its files. Raises `NotFound` or `FailedPrecondition`.
+    async def remove(
+        self, name: str, uses: int, cause: str = "remove", *, keep: bool = True
+    ) -> Disposal | None:
+        """Remove a volume. Raises `NotFound` or `FailedPrecondition`.
 
+        With `keep`, its files are offered to the trash. Returns what became of them then; None if there were none.
         Directories and file servers that were mounted keep their files.
         """
+        ...
+
+    async def preview_removal(self, name: str) -> Disposal | None:
+        """Say what `remove` would do with the files of a volume."""
         ...
 
     def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
@@ -178,8 +178,8 @@ class NodeVolumes(Protocol):
         The volume is created if it is not there. With `uses` None, containers may use it meanwhile. Returns warnings.
         `amend` may change the unpacked files, in the directory that it gets, before they replace the old ones.
 
-        With `keep`, the old files are set aside with the `cause`, unless there are none or the volume has options. Of
-        its copies, the oldest and the newest stay. Room is made as by `with_room`.
+        With `keep`, the old files go to the trash with the `cause`, unless there are none or the volume has options.
+        Room is made as by `with_room`.
         """
         ...
 
@@ -187,23 +187,20 @@ class NodeVolumes(Protocol):
         """Do as `restore` with files that were set aside. If it fails, they still are. Raises `NotFound`."""
         ...
 
+    async def restore_trashed(self, name: str, number: int, uses: int) -> Sequence[str]:
+        """Do as `revert` with any entry of the trash. A removed volume gets its labels back if it gets its name."""
+        ...
+
     async def set_aside(self, names: Collection[str], *, sizes: bool = False) -> Sequence[SetAside]:
-        """What is set aside of these volumes, the oldest first."""
+        """The replaced files of these volumes in the trash, oldest first; not those of earlier volumes of a name."""
         ...
 
     async def remove_set_aside(self, copy: SetAside) -> bool:
-        """Delete a copy, in the background. Returns whether it was still there."""
-        ...
-
-    async def collect_set_aside(self) -> bool:
-        """Delete the copies that have expired, then the oldest while the disk is too full. Returns whether any has gone.
-
-        It raises nothing. Unused images should be removed first.
-        """
+        """Delete a copy. Returns whether it was still there."""
         ...
 
     def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-        """Pass on what is written to volumes. If their disk is about to be full, first delete the oldest copy."""
+        """Pass on what is written to volumes. If their disk is about to be full, first delete from the trash."""
         ...
 
     async def receive(

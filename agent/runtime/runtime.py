@@ -16,6 +16,7 @@ from covey.model.log_origin import LogOrigin
 from covey.model.specs import ContainerSpec, Device, Mount, Resources
 
 from .capabilities import DEFAULT_CAPABILITIES
+from .node_trash import Disposal, NodeTrash
 from .node_volumes import NodeVolumes
 
 HOST_NETNS = "host"
@@ -74,6 +75,7 @@ class Container(Struct, frozen=True, kw_only=True):
     - `files`, `secret_variables`: secrets and configs. They are gone once the container has ended.
     - `labels`, `image_id`, `exposed_ports`, and `entrypoint`, which is how `args` begin: only for `Runtime.describe`.
     - `log_origin`: set if its log is sent to a collector; saved for the next agent (`ContainerFacts.log_origin`).
+    - `service`: the name of its service or one-off task, by which users find its files in the trash.
     - `owner`: set if its files and log outlive it (`KeptFiles`).
     - `made_sources`: sources of bind mounts that are created as directories if they are missing.
     - `starts_empty`: volumes whose files have vanished are created anew. Otherwise they raise `VolumeLost`.
@@ -105,6 +107,7 @@ class Container(Struct, frozen=True, kw_only=True):
     image_id: str = ""
     exposed_ports: tuple[str, ...] = ()
     entrypoint: tuple[str, ...] = ()
+    service: str = ""
     owner: Owner | None = None
     made_sources: tuple[str, ...] = ()
     starts_empty: bool = False
@@ -295,19 +298,27 @@ class ContainerRun(Struct, frozen=True, gc=False):
 
 
 class KeptContainer(Struct, frozen=True):
-    """A one-off task that has files on this node. `anonymous` are those of its `volumes` that the node has named."""
+    """A one-off task that has files on this node. `anonymous` are those of its `volumes` that the node has named.
+
+    `epoch` is the cluster's when the managers last assigned it to this node; 0 if that is not known.
+    """
 
     owner: Owner
     created_ns: int
     volumes: tuple[str, ...] = ()
     anonymous: tuple[str, ...] = ()
     last_run: ContainerRun | None = None
+    name: str = ""
+    epoch: int = 0
 
 
 class KeptFiles(Protocol):
     """The writable layers and logs of one-off tasks. They begin with the first container of an owner, and last until
     `discard`. An owner has at most one container that has not ended.
     """
+
+    epoch: int
+    """The cluster's present epoch, which new owners get. Set by the agent."""
 
     @property
     def containers(self) -> Mapping[str, KeptContainer]:
@@ -338,9 +349,18 @@ class KeptFiles(Protocol):
         """As `Runtime.changes`."""
         ...
 
-    async def discard(self, owner_id: str, gone: Callable[[str], None], *, set_aside: bool = False) -> None:
-        """Delete the layer and the logs, or leave them for people. Volumes stay.
+    async def note_assigned(self, owner_id: str, name: str, epoch: int) -> None:
+        """Save an owner's name, and the epoch in which the managers have assigned it."""
+        ...
 
+    async def preview_removal(self, owner_id: str, *, volumes: bool) -> Sequence[Disposal]:
+        """Say what `discard` would do with an owner's files; with `volumes`, also with its anonymous volumes."""
+        ...
+
+    async def discard(self, owner_id: str, gone: Callable[[str], None]) -> None:
+        """Move the layer and the logs to the trash, unless the owner is temporary or has changed no file. Volumes stay.
+
+        If it was last assigned in another epoch, a restored cluster may only have forgotten it: then the entry is pinned.
         Calls `gone` as the owner leaves `containers`, since deleting can be slow. Does nothing while it has a container.
         """
         ...
@@ -361,6 +381,11 @@ class Runtime(Protocol):
     @property
     def kept(self) -> KeptFiles:
         """The files of one-off tasks."""
+        ...
+
+    @property
+    def trash(self) -> NodeTrash:
+        """The data that was removed or replaced."""
         ...
 
     async def open(self) -> None:
@@ -464,8 +489,12 @@ class Runtime(Protocol):
     async def remove(self, container_id: str) -> None:
         """Kill the container if it runs, and remove every trace of it, but for what its owner keeps.
 
-        Does nothing if there is none.
+        Its anonymous volumes go to the trash. Does nothing if there is no such container.
         """
+        ...
+
+    async def preview_removal(self, container_ids: Sequence[str]) -> Sequence[Disposal]:
+        """Say what `remove` would do with the anonymous volumes of these containers."""
         ...
 
     async def list(self) -> Sequence[ObservedContainer]:

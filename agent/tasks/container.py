@@ -99,6 +99,7 @@ def build_container(
         exposed_ports=image.config.exposed_ports,
         entrypoint=_entrypoint(spec, image.config),
         starts_empty=gave_up_lost_data(task),
+        service=revision.spec.name,
     )
     container = replace(container, log_origin=_log_origin(container, log, task, revision, node))
     return _with_owner(_joining(container, joined, node) if joined else container, revision)

@@ -45,6 +45,7 @@ _SECTIONS = {
         "route": LazyCommand("route.group", "Show the HTTPS routes to services, and manage certificates."),
         "network": LazyCommand("network", "Manage networks."),
         "volume": LazyCommand("volume.group", "Manage volumes."),
+        "trash": LazyCommand("trash", "Restore removed volumes and files of containers."),
         "backup": LazyCommand("backup", "Manage the scheduled backups of volumes and databases."),
         "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
         "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),

@@ -64,6 +64,7 @@ class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     cdi_spec_dirs: tuple[str, ...] = CDI_SPEC_DIRS
     signature_policy: str = ""
     container_log: LogConfig = LogConfig()
+    trash_retention_ns: int = limits.trash_retention_ns
 
     @property
     def control_address(self) -> str:

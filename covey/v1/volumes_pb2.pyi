@@ -1,3 +1,4 @@
+from covey.v1 import trash_pb2 as _trash_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -137,7 +138,7 @@ class RemoveVolumes(_message.Message):
     def __init__(self, names: _Optional[_Iterable[str]] = ..., named: _Optional[bool] = ..., labels: _Optional[_Iterable[str]] = ..., force: _Optional[bool] = ..., set_aside: _Optional[bool] = ...) -> None: ...
 
 class Removed(_message.Message):
-    __slots__ = ("names", "bytes", "kept", "set_aside")
+    __slots__ = ("names", "bytes", "kept", "set_aside", "trashed")
     class KeptEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -149,11 +150,13 @@ class Removed(_message.Message):
     BYTES_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
     SET_ASIDE_FIELD_NUMBER: _ClassVar[int]
+    TRASHED_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
     bytes: int
     kept: _containers.ScalarMap[str, str]
     set_aside: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, names: _Optional[_Iterable[str]] = ..., bytes: _Optional[int] = ..., kept: _Optional[_Mapping[str, str]] = ..., set_aside: _Optional[_Iterable[str]] = ...) -> None: ...
+    trashed: _containers.RepeatedCompositeFieldContainer[_trash_pb2.TrashEntry]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., bytes: _Optional[int] = ..., kept: _Optional[_Mapping[str, str]] = ..., set_aside: _Optional[_Iterable[str]] = ..., trashed: _Optional[_Iterable[_Union[_trash_pb2.TrashEntry, _Mapping]]] = ...) -> None: ...
 
 class BackUpVolume(_message.Message):
     __slots__ = ("name",)

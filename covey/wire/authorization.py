@@ -22,6 +22,8 @@ VIEWER_NODE_CALLS = (
     "read_route_traffic",
     "read_route_log",
     "list_volumes",
+    "list_trash",
+    "preview_trash",
     "list_images",
     "read_disk_usage",
     "end_of_input",

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from covey import limits
 from covey.client.volumes import NodeVolume, SetAsideCopy
 from covey.feature_level import SET_ASIDE
 from covey.gotemplate import Fields
@@ -90,14 +89,8 @@ def set_aside_notes(before: NodeVolume | None, after: NodeVolume) -> list[str]:
     if all(each.id in earlier for each in after.set_aside):
         return []
     choice = " --newest" if len(after.set_aside) > 1 else ""
-    is_displaced = len(earlier) > 1 and any(e.cause != "revert" for e in after.set_aside[-1:])
     return [
-        *(
-            ["it keeps the oldest and the newest copy, so the one between them is deleted"]
-            if is_displaced
-            else []
-        ),
-        f"the files that it had are set aside for up to {limits.volume_set_aside_s // 86_400} days; "
+        "the files that it had are set aside in the trash; "
         f"to get them back: covey volume revert --node {after.node}{choice} {after.name}",
     ]
 

@@ -71,3 +71,18 @@ def test_a_week_of_the_blog(dev: DevCluster, tmp_path: Path) -> None:
     blog.edit("nginx.conf", "fastcgi_path", "fastcgi_pass")
     blog.up()
     blog.check_data()
+
+
+def test_the_blog_returns_from_the_trash(dev: DevCluster, tmp_path: Path) -> None:
+    blog = Blog(dev, tmp_path)
+    blog.up()
+    blog.install()
+    for _ in range(10):
+        blog.post()
+        blog.upload()
+    said = blog.covey("compose", "down", "-v", "--yes")
+    assert dev.rows("volume", "ls") == []
+    blog.covey("trash", "ls")
+    blog.covey(*said.rpartition("to get them back: covey ")[2].split())
+    blog.up()
+    blog.check_data()

@@ -14,6 +14,7 @@ from agent.dns.io.persistence import Persistence
 from agent.images.blobs import BlobStore
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.io.kept_store import KeptStore
+from agent.runtime.oci.io.trash import Trash
 from agent.runtime.oci.volumes import Volumes
 from agent.tasks.io.database import Database
 from agent.tunnels.io import keys as tunnel_keys
@@ -115,7 +116,7 @@ def containers(state: Path) -> Values:
 
 async def kept(state: Path) -> Values:
     """Return the single containers whose files an agent keeps."""
-    store = KeptStore(state / "kept", {}, FakeVolumes({}))
+    store = KeptStore(state / "kept", {}, FakeVolumes({}), Trash(state))
     await store.open()
     return _plain(store.containers)
 

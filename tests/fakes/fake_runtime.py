@@ -33,7 +33,7 @@ from agent.runtime.runtime import (
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.audit import Finding
-from tests.fakes.fake_volumes import FakeVolume, FakeVolumes
+from tests.fakes.fake_volumes import EmptyTrash, FakeVolume, FakeVolumes
 
 
 class Behaviour(Struct, frozen=True):
@@ -187,6 +187,7 @@ class FakeRuntime:
         self.host = host if host is not None else FakeHost()
         self.volumes = FakeVolumes(self.host.volumes)
         self.kept = NoKeptFiles()
+        self.trash = EmptyTrash()
         self._logs = logs
         self._waiting: set[asyncio.Task[Exit]] = set()
 
@@ -355,6 +356,10 @@ class FakeRuntime:
             self.host.end(container_id, 128 + SIGKILL)
             del self.host.containers[container_id]
             self.host.removed.append(container_id)
+
+    async def preview_removal(self, container_ids: Sequence[str]) -> tuple[()]:
+        """These containers have no files."""
+        return ()
 
     async def list(self) -> Sequence[ObservedContainer]:
         """All containers of the host."""

@@ -9,11 +9,13 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from agent.runtime.node_volumes import SetAside, SpacePolicy, VolumeRecord, check_receives, is_named
+from agent.runtime.node_trash import TrashPolicy
+from agent.runtime.node_volumes import SetAside, VolumeRecord, check_receives, is_named
 from agent.runtime.runtime import Container
 from covey.errors import AlreadyExists, Conflict, NotFound
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.volumes import is_shared
+from covey.trash.entries import TrashedFiles
 
 
 class FakeVolume(Struct):
@@ -22,6 +24,23 @@ class FakeVolume(Struct):
     record: VolumeRecord
     archive: bytes = b""
     aside: dict[SetAside, bytes] = {}  # the oldest first
+
+
+class EmptyTrash:
+    """The `NodeTrash` of a host without files. Tests of the trash use real folders."""
+
+    policy = TrashPolicy()
+
+    async def list(self, *, sizes: bool = False) -> Sequence[TrashedFiles]:
+        return ()
+
+    async def collect(self) -> bool:
+        return False
+
+    trim = collect
+
+    async def run(self) -> None:
+        await asyncio.Event().wait()
 
 
 class FakeVolumes:
@@ -33,7 +52,6 @@ class FakeVolumes:
         self.warnings: Sequence[str] = ()  # of each restore
         self.left_out = dict[str, Sequence[str]]()  # of the last backup of each volume
         self.changed = asyncio.Event()
-        self.space_policy = SpacePolicy()
 
     async def report(self) -> VolumeReport:
         """All volumes. Directories that are bound count as local."""
@@ -93,8 +111,8 @@ class FakeVolumes:
         """How often it was used."""
         return self.used[name]
 
-    async def remove(self, name: str, uses: int) -> None:
-        """Remove it."""
+    async def remove(self, name: str, uses: int, cause: str = "remove", *, keep: bool = True) -> None:
+        """Remove it. There is no trash for its archive."""
         await asyncio.sleep(0)
         self._check(name, uses)
         if self.stored.pop(name, None) is None:
@@ -129,7 +147,7 @@ class FakeVolumes:
         now_ns = volume.record.restored_ns + 1
         if keep and volume.archive and not volume.record.options:
             newest = SetAside(volume.record.name, now_ns, now_ns, cause)
-            volume.aside = dict([*list(volume.aside.items())[:1], (newest, volume.archive)])
+            volume.aside = volume.aside | {newest: volume.archive}
         volume.archive = archive
         volume.record = replace(volume.record, used=True, restored_ns=now_ns)
         self.changed.set()
@@ -152,10 +170,6 @@ class FakeVolumes:
         """Forget an earlier archive."""
         volume = self.stored.get(copy.volume)
         return volume is not None and volume.aside.pop(replace(copy, bytes=-1), None) is not None
-
-    async def collect_set_aside(self) -> bool:
-        """Nothing expires, and the disk is never full."""
-        return False
 
     async def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
         """Pass the pieces on."""

@@ -69,6 +69,15 @@ class FaultyRuntime:
         """Those of the inner runtime."""
         return self.inner.kept
 
+    @property
+    def trash(self):
+        """That of the inner runtime."""
+        return self.inner.trash
+
+    async def preview_removal(self, container_ids):
+        """Ask the inner runtime."""
+        return await self.inner.preview_removal(container_ids)
+
     async def update(self, container_id: str, limits, files) -> None:
         """As the inner runtime, unless told to fail."""
         await self._before("update", container_id)

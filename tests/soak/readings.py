@@ -144,6 +144,8 @@ def _of_disk(paths: ClusterPaths, node: str, tasks: Set[str], details: Details) 
                 pass
             case ("state", "volumes", name, *_) if name == VOLUME:
                 pass
+            case ("state", "trash", *_):
+                pass  # bounded by the number of entries, and by the free space
             case ("state", "blobs", *_) if time.time() - found.st_mtime < _BLOB_GRACE_S:
                 pass  # those of a removed image stay that long
             case ("state", "manager", name) if name.startswith("log.db"):

@@ -16,8 +16,9 @@ Also here:
   of a command can be killed when it is over, has taken too long, or its agent was killed. `io/process_tree.py` kills
   children before their parents, so that no zombies are left. `runtime_errors.py` reads the runtime's error messages.
 * `stored_volumes.py` creates, removes, backs up and restores volumes for people. `volume_records.py` has what is known of
-  each one, and `io/volume_files.py` reads and writes their files in a process of its own. `set_aside.py` keeps the files
-  that a restore has replaced. `used_volumes.py` remembers which have had data, so that their loss is noticed.
+  each one, and `io/volume_files.py` reads and writes their files in a process of its own.
+  `used_volumes.py` remembers which have had data, so that their loss is noticed.
+* `io/trash.py` takes removed and replaced data, and deletes it later. `covey/trash` has its layout on disk.
 * `io/bind_sources.py` checks that the disks of bind mounts are there; `io/shutdown_order.py` keeps them until tasks stop.
 * `devices.py` looks up devices and disks on the host, and `cdi.py` reads the files that describe devices
   (`cdi_yaml.py` those in YAML).

@@ -55,6 +55,7 @@ class ContainerNotes(Struct, frozen=True):
     entrypoint: tuple[str, ...] = ()
     layers: tuple[str, ...] = ()
     log_origin: LogOrigin | None = None
+    service: str = ""
 
 
 class Bundle(Struct, frozen=True, gc=False):

@@ -23,6 +23,7 @@ from msgspec import Struct
 from agent.audit_result import AuditResult
 from covey.ids import LENGTH
 from covey.model.audit import Finding
+from covey.trash.folders import TRASH
 
 from . import cgroups
 from .bundle import Bundle
@@ -180,7 +181,7 @@ def _read_traces(paths: ContainerPaths) -> _Traces:
 
 def _directories_in(folder: Path) -> frozenset[str]:
     with suppress(FileNotFoundError):
-        return frozenset(each.name for each in folder.iterdir() if each.is_dir())
+        return frozenset(each.name for each in folder.iterdir() if each.is_dir()) - {TRASH}
     return frozenset()
 
 

@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from agent.audit_result import AuditResult
+from agent.runtime.node_trash import Disposal, TrashPolicy
 from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import (
     Command,
@@ -34,6 +35,7 @@ from covey.io.cleanup import clean_up, logged_cleanup
 from covey.io.syscalls import pidfd_send_signal
 from covey.io.waiting import cancel_and_wait, outlast
 from covey.model.specs import Resources
+from covey.trash.folders import TRASH
 
 from . import cgroups
 from .bundle import Bundle, ContainerRecord, RecordedPhase
@@ -55,6 +57,7 @@ from .io.log_rotation import rotate_logs
 from .io.programs import OciPrograms
 from .io.shutdown_order import ShutdownOrder
 from .io.trace_remover import TraceRemover
+from .io.trash import Trash
 from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
 from .mounts import unmount
@@ -96,6 +99,7 @@ class OciRuntime:
         host: HostInfo | None = None,
         gateway: GatewaySockets | None = None,
         cdi_dirs: Sequence[str] = (),
+        trash_policy: TrashPolicy | None = None,
     ) -> None:
         self._host = host or probe_host()
         self._containers_dir = state_dir / "containers"
@@ -107,7 +111,9 @@ class OciRuntime:
         self._shutdown_order = ShutdownOrder(run_dir)
         self._memory_files = MemoryFiles(run_dir / "files")
         volumes = Volumes(self._volumes_dir)
-        self.volumes = StoredVolumes(volumes, VolumeRecords(volumes, self._volumes_dir), self._volume_mounts)
+        self.trash = Trash(state_dir, trash_policy)
+        records = VolumeRecords(volumes, self._volumes_dir)
+        self.volumes = StoredVolumes(volumes, records, self._volume_mounts, self.trash)
         self._preparation = Preparation(
             self._host,
             volumes,
@@ -125,11 +131,11 @@ class OciRuntime:
         by_systemd = self._preparation.by_systemd
         self._programs = OciPrograms(self._host.layout, self._runtime_root, by_systemd=by_systemd)
         self._executor = Executor(self._host, self._programs, self._run_to_completion, self._place_conmon)
-        left = state_dir / "leftovers"
+        parts = (self._programs, self._memory_files, self._volume_mounts)
         self._traces = TraceRemover(
-            self._host, self._runtime_root, self._programs, self._memory_files, self._volume_mounts, left
+            self._host, self._runtime_root, *parts, state_dir / "leftovers", self.trash
         )
-        self.kept = KeptStore(state_dir / "kept", self._handles, self.volumes)
+        self.kept = KeptStore(state_dir / "kept", self._handles, self.volumes, self.trash)
 
     @property
     def host(self) -> HostInfo:
@@ -145,8 +151,11 @@ class OciRuntime:
         self._conmon_moves = not inside and not self._preparation.by_systemd
         await self._log_host()
         await asyncio.to_thread(clean_up, self._traces.leftovers)
+        await self.trash.open()
         await self.kept.open()
-        directories = sorted(each for each in self._containers_dir.iterdir() if each.is_dir())
+        directories = sorted(
+            each for each in self._containers_dir.iterdir() if each.is_dir() and each.name != TRASH
+        )
         with logged_cleanup("the secrets of removed containers"):
             self._memory_files.remove_all_but(each.name for each in directories)
         for directory in directories:
@@ -172,7 +181,7 @@ class OciRuntime:
     async def close(self) -> None:
         """Finish what is under way, then let go of the containers. They and their conmons keep running."""
         await self._executor.close()
-        await self.volumes.close()
+        await self.trash.close()
         while self._under_way:
             await asyncio.wait(self._under_way)
         tasks = [self._log_keeper, *(handle.exit for handle in self._handles.values())]
@@ -406,6 +415,10 @@ class OciRuntime:
                 handle.exit.cancel()
             handle.close_pidfd()
         self._handles.pop(container_id, None)
+
+    async def preview_removal(self, container_ids: Sequence[str]) -> Sequence[Disposal]:
+        """See `Runtime.preview_removal`."""
+        return await asyncio.to_thread(self._traces.preview, [self._bundle(each) for each in container_ids])
 
     async def list(self) -> Sequence[ObservedContainer]:
         """See `Runtime.list`."""

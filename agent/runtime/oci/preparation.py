@@ -292,6 +292,7 @@ def _notes(container: Container) -> ContainerNotes:
         container.entrypoint,
         container.layers,
         container.log_origin,
+        container.service,
     )
 
 

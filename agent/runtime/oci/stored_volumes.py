@@ -3,8 +3,8 @@
 A volume without options is a directory on the node's disk. A volume with options is mounted, often from a file server.
 
 To replace a volume's files, the new files are first put into a *stage*: a directory on the same file system. Then the
-old and the new files are *exchanged* by renaming (`io/volume_files.py`). The old files may be set aside
-(`set_aside.py`).
+old and the new files are *exchanged* by renaming (`io/volume_files.py`). The old files go to the trash
+(`io/trash.py`).
 """
 
 # shell: runs the programs that read and write volumes
@@ -30,10 +30,10 @@ from uuid import uuid4
 
 from msgspec.structs import replace
 
+from agent.runtime.node_trash import Disposal
 from agent.runtime.node_volumes import (
     IMPORT,
     SetAside,
-    SpacePolicy,
     VolumeLost,
     VolumeRecord,
     check_receives,
@@ -42,22 +42,24 @@ from agent.runtime.node_volumes import (
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
-from covey.io import call_errors
+from covey.io import call_errors, files
 from covey.io.host_mounts import HostMounts, NotMounted
-from covey.io.process import ProcessTimeout, require_program, run
-from covey.io.waiting import cancel_and_wait, outlast
+from covey.io.waiting import outlast
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import bound_directory, mounted_type
+from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
+from covey.trash.folders import VOLUME, is_same_mount, names_in
 
+from .io.layer_changes import remove_whiteouts
+from .io.trash import TURNED_OFF, Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
-from .io.volume_program import VolumeFault, digest, pack, unpack, work_on_files
+from .io.volume_program import VolumeFault, digest, measure, pack, unpack, work_on_files
 from .mounts import is_mounted
-from .set_aside import SetAsideFiles
 from .volume_records import VolumeRecords
-from .volumes import Volumes
+from .volumes import UNWRITTEN, Volumes
 
 _log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -66,18 +68,15 @@ T = TypeVar("T")
 class StoredVolumes:
     """See `NodeVolumes`."""
 
-    def __init__(self, volumes: Volumes, records: VolumeRecords, mounts: VolumeMounts) -> None:
+    def __init__(self, volumes: Volumes, records: VolumeRecords, mounts: VolumeMounts, trash: Trash) -> None:
         self._volumes = volumes
         self._records = records
         self._mounts = mounts
-        self._aside = SetAsideFiles(volumes)
+        self._trash = trash
         self._busy = dict[str, str]()  # what is being done to a volume, by its name: "restored"
-        self._deleting = set[asyncio.Task[None]]()
-        self._making_room = asyncio.Lock()
         self._unresumed: set[str] | None = None  # see `_resume`; None until the volumes could be listed
         self._resuming = asyncio.Lock()
         self.changed = asyncio.Event()
-        self.space_policy = SpacePolicy()
 
     async def open(self, in_use: Collection[str] = ()) -> None:
         """Complete the previous agent's restores now, and its removals later. Its containers have `in_use`."""
@@ -86,8 +85,6 @@ class StoredVolumes:
             await self._resume()
         except NotMounted as error:
             _log.warning("the volumes wait for their disk: %s", error)
-        else:
-            await self._remove_expired()
 
     async def _resume(self, *names: str) -> None:
         """Do the work of `open` for these volumes, or for all that are mounted, unless it is done. Raises `NotMounted`.
@@ -100,7 +97,7 @@ class StoredVolumes:
             if self._unresumed is None:
                 await asyncio.to_thread(self._records.open)
                 for left in await asyncio.to_thread(self._records.leftovers):
-                    self._delete(left)
+                    self._trash.delete_hidden(left)
                 self._unresumed = set(await asyncio.to_thread(self._records.names))
             host = HostMounts()
             for name in sorted(self._unresumed.intersection(names or self._unresumed)):
@@ -127,12 +124,10 @@ class StoredVolumes:
                 # Give the restore up. A later attempt would replace files that tasks have written meanwhile.
                 await self._change(partial(self._records.end_restore, name, completed=False))
                 raise
-        elif volume is not None and (volume.restoring or self._aside.stage(name).exists()):
-            await self._tidy(name, directory, self._aside.stage(name))
-
-    async def close(self) -> None:
-        """Stop the deletions that run in the background. The next agent resumes them."""
-        await cancel_and_wait(*self._deleting)
+        elif volume is not None and (volume.restoring or self._volumes.stage(name).exists()):
+            await self._tidy(name, directory, self._volumes.stage(name))
+        if volume is not None and (aside := directory.with_name("aside")).exists():
+            await asyncio.to_thread(self._trash.folders.adopt_set_aside, aside, _replaced_note(volume))
 
     async def report(self) -> VolumeReport:
         """See `NodeVolumes.report`."""
@@ -179,7 +174,7 @@ class StoredVolumes:
     async def sizes(self, names: Collection[str]) -> Mapping[str, int]:
         """See `NodeVolumes.sizes`."""
         plain = (each.name for each in await self.list() if not each.options and each.name in names)
-        return await _measure({str(self._volumes.named(name)): name for name in plain})
+        return await measure({str(self._volumes.named(name)): name for name in plain})
 
     async def free_bytes(self) -> int:
         """See `NodeVolumes.free_bytes`."""
@@ -212,23 +207,45 @@ class StoredVolumes:
         """See `NodeVolumes.uses`."""
         return self._records.uses(name)
 
-    async def remove(self, name: str, uses: int) -> None:
-        """See `NodeVolumes.remove`. The files are deleted in the background."""
-        with self._as_busy(name, "removed"), self._records.closed(name, uses), _disk_errors(name, "removed"):
-            self._delete(await self._change(partial(self._records.hide, name)))
+    async def remove(
+        self, name: str, uses: int, cause: str = "remove", *, keep: bool = True
+    ) -> Disposal | None:
+        """See `NodeVolumes.remove`. Files that the trash does not take are deleted in the background."""
+        with self._as_busy(name, "removed"):
+            return await _uncancelled(self._remove(name, uses, cause if keep else None))
 
-    def _delete(self, directory: Path) -> None:
-        """Delete a directory in the background."""
+    async def _remove(self, name: str, uses: int, cause: str | None) -> Disposal | None:
+        def rename(volume: VolumeRecord, directory: Path) -> Disposal | None:
+            note = self._removal_note(volume, cause) if cause else None
+            return self._trash.discard(directory, VOLUME, note, wait=False)
 
-        async def work() -> None:
-            try:
-                await work_on_files("delete", directory)
-            except CoveyError as error:  # the next agent tries again
-                _log.warning("%s is left of files that were removed: %s", directory, error)
+        with self._records.closed(name, uses), _disk_errors(name, "removed"):
+            await self._resume(name)
+            if (stage := self._volumes.stage(name)).exists():  # after an error, it may have files to keep
+                await self._rescue(name, self._volumes.named(name), stage)
+            return await self._change(partial(self._records.remove, name, rename))
 
-        task = asyncio.create_task(work())
-        self._deleting.add(task)
-        task.add_done_callback(self._deleting.discard)
+    def _removal_note(self, volume: VolumeRecord, cause: str) -> TrashNote | None:
+        """Describe a volume for the trash. None if it is empty, or only a link to files that stay where they are."""
+        data = self._volumes.named(volume.name)
+        if data.is_symlink() or data.parent.is_symlink() or not names_in(data):
+            return None
+        note = _replaced_note(volume, cause, unwritten=data.with_name(UNWRITTEN).exists())
+        if not volume.anonymous:
+            return replace(note, kind=TrashKind.VOLUME)
+        service = volume.made_for.partition(":")[0]
+        return replace(note, kind=TrashKind.ANONYMOUS, name=volume.made_for or volume.name, service=service)
+
+    async def preview_removal(self, name: str) -> Disposal | None:
+        """See `NodeVolumes.preview_removal`."""
+
+        def preview() -> Disposal | None:
+            volume = self._records.read(name)
+            note = self._removal_note(volume, "remove") if volume else None
+            return Disposal(note, self._trash.refusal(self._records.directory)) if note else None
+
+        with _disk_errors(name, "read"):
+            return await asyncio.to_thread(preview)
 
     def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
         """See `NodeVolumes.back_up`."""
@@ -272,11 +289,9 @@ class StoredVolumes:
     ) -> Sequence[str]:
         """See `NodeVolumes.restore`."""
         with self._as_busy(name, "restored"):
-            known = await asyncio.to_thread(self._records.read, name)
+            await asyncio.to_thread(self._records.read, name)  # fails early for a missing disk
             archive = await _after_first_piece(archive)
-            volume = known or await self.create(VolumeRecord(name))
-            restored = False
-            try:
+            async with self._restore_target(VolumeRecord(name)) as volume:
 
                 async def fill(stage: Path) -> Sequence[str]:
                     said = await self._unpack(volume, archive, stage)
@@ -284,17 +299,24 @@ class StoredVolumes:
                         await amend(stage / "new")
                     return said
 
-                warnings = await self._replace_files(volume, fill, uses, cause if keep else None)
-                restored = True
-                # An import gets no warning about space: it takes any warning to mean that the files differ.
-                if keep and cause != IMPORT:
-                    warnings = [*warnings, *await self._space_warnings(name)]
-                for warning in warnings:
-                    _log.warning("volume %s: %s", name, warning)
-                return warnings
-            finally:
-                if known is None and not restored:  # the volume was created only for this restore
-                    self._delete(await self._change(partial(self._records.hide, name)))
+                warnings = await self._replace_files(
+                    volume, fill, uses, cause if keep else None, unwritten=True
+                )
+            for warning in warnings:
+                _log.warning("volume %s: %s", name, warning)
+            return warnings
+
+    @asynccontextmanager
+    async def _restore_target(self, new: VolumeRecord) -> AsyncIterator[VolumeRecord]:
+        """Yield the volume with the name of `new`. If it has to be created, it is removed again if the block fails."""
+        uses, known = self.uses(new.name), await asyncio.to_thread(self._records.read, new.name)
+        volume = known or await self.create(new)
+        try:
+            yield volume
+        except BaseException:
+            if known is None and uses == self.uses(new.name):
+                await _uncancelled(self._remove(new.name, uses, "failed-restore"))
+            raise
 
     async def receive(
         self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]
@@ -305,37 +327,57 @@ class StoredVolumes:
             fill = partial(self._unpack, volume, archive)
             warnings = await self._replace_files(volume, fill, uses, "move", is_backup=False)
             with _disk_errors(name, "labelled"):
-                await self._change(partial(self._records.end_move, name, labels))
+                await self._change(partial(self._records.relabel, name, labels))
             return warnings
 
     async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
         """See `NodeVolumes.revert`."""
+        if await asyncio.to_thread(self._records.read, name) is None:
+            raise NotFound(f"there is no volume {name} on this node")
+        if all(each.id != id for each in await self.set_aside([name])):
+            raise NotFound(
+                f"these files of volume {name} are no longer set aside; `covey volume ls` shows those that are"
+            )
+        return await self._take_back(name, id, uses, "revert" if keep else None)
 
-        async def take_back(_stage: Path) -> Sequence[str]:
-            with _disk_errors(name, "reverted"):
-                try:
-                    await self._change(partial(self._aside.take_back, name, id))
-                except FileNotFoundError:
-                    raise NotFound(
-                        f"these files of volume {name} are no longer set aside; `covey volume ls` shows those that are"
-                    ) from None
+    async def restore_trashed(self, name: str, number: int, uses: int) -> Sequence[str]:
+        """See `NodeVolumes.restore_trashed`."""
+        return await self._take_back(name, number, uses, "trash-restore")
+
+    async def _take_back(self, name: str, number: int, uses: int | None, cause: str | None) -> Sequence[str]:
+        with self._as_busy(name, "restored"), _disk_errors(name, "restored"):
+            async with self._trash.holding(number) as entry:
+                note = entry.note
+                # Under another name, the labels would make it a part of a project, whose `down -v` would remove it.
+                new = VolumeRecord(name, note.labels if note.name == name else {})
+                async with self._restore_target(new) as volume:
+                    if volume.options:
+                        raise FailedPrecondition(
+                            f"volume {name} has options, so its files could not be kept; restore into another volume"
+                        )
+                    fill = partial(self._stage_entry, volume, entry)
+                    warnings = await self._replace_files(volume, fill, uses, cause, unwritten=note.unwritten)
+                if note.kind is TrashKind.VOLUME and note.name == name:
+                    await self._change(partial(self._records.relabel, name, note.labels))
+                await self._trash.delete(entry, f"copied to volume {name}")  # unless it was renamed
+                return warnings
+
+    async def _stage_entry(self, volume: VolumeRecord, entry: TrashedFiles, stage: Path) -> Sequence[str]:
+        """Put the files of an entry into the stage. From another mount they are copied."""
+        if entry.note.kind is TrashKind.CONTAINER:
+            await asyncio.to_thread(remove_whiteouts, entry.files)
+        if await asyncio.to_thread(is_same_mount, entry.root, stage.parent):
+            await self._change(partial(self._trash.folders.take_back, entry, stage))
             return ()
-
-        with self._as_busy(name, "reverted"):
-            volume = await asyncio.to_thread(self._records.read, name)
-            if volume is None:
-                raise NotFound(f"there is no volume {name} on this node")
-            if volume.options:
-                raise FailedPrecondition(f"volume {name} has options, so no files can be brought back to it")
-            await self._replace_files(volume, take_back, uses, "revert" if keep else None)
-            return await self._space_warnings(name)
+        async with aclosing(pack(entry.files)) as archive:
+            return await self._unpack(volume, archive, stage)
 
     async def _unpack(
         self, volume: VolumeRecord, archive: AsyncIterator[bytes], stage: Path
     ) -> Sequence[str]:
         if volume.options:  # its files are not on the disk of the volumes, so making room would not help
             return await unpack(stage, archive)
-        async with aclosing(self.with_room(archive)) as pieces:
+        async with aclosing(self._trash.with_room(archive, stage.parent)) as pieces:
             return await unpack(stage, pieces)
 
     async def _replace_files(
@@ -346,33 +388,56 @@ class StoredVolumes:
         cause: str | None,
         *,
         is_backup: bool = True,
+        unwritten: bool = False,
     ) -> Sequence[str]:
-        """Replace a volume's files by those that `fill` puts into the stage. Returns the warnings of `fill`.
+        """Replace a volume's files by those that `fill` puts into the stage. Returns warnings.
 
-        The old files are set aside if there is a `cause` and the volume has no options. With `is_backup`, the record of
-        the volume notes a restore; the target of a move gets no such note.
+        The old files go to the trash if there is a `cause` and the volume has no options. With `is_backup`, the record of
+        the volume notes a restore; the target of a move gets no such note. `unwritten`: the new files are a backup's.
         """
         name = volume.name
         await self._resume(name)
         async with self._mounted(volume) as directory:
             # The stage is on the volume's file system, so that the files can be renamed.
-            stage = directory / STAGE if volume.options else self._aside.stage(name)
+            stage = directory / STAGE if volume.options else self._volumes.stage(name)
             if (left := await self._tidy(name, directory, stage)) and not volume.options:
                 raise Unavailable(f"volume {name} stays as it was: {left}; check the disk of the node")
             try:
                 warnings = await fill(stage)
                 with self._records.closed(name, uses):
                     with _disk_errors(name, "restored"):
-                        if cause is not None and not volume.options:
-                            await self._change(partial(self._aside.plan_to_keep, name, cause))
                         if is_backup:
                             await self._change(partial(self._records.begin_restore, name))
+                        warning = await self._change(partial(self._plan_exchange, name, cause))
                     await _uncancelled(work_on_files("exchange", directory, stage))
-                return warnings
+                    if unwritten and uses is not None and not volume.options:
+                        with suppress(OSError):  # without the marker, the files are only kept longer
+                            directory.with_name(UNWRITTEN).touch()
+                # Moves and imports take any warning to mean that the files differ.
+                return [*warnings, warning] if warning and is_backup and cause != IMPORT else warnings
             except VolumeFault as error:
                 raise InvalidArgument(f"volume {name} stays as it was: {error}") from error
             finally:
                 await _uncancelled(self._tidy(name, directory, stage))
+
+    def _plan_exchange(self, name: str, cause: str | None) -> str:
+        """With a `cause`, have a volume's present files go to the trash. Returns a warning if they cannot stay there."""
+        volume, data = self._records.read(name), self._volumes.named(name)
+        unwritten = data.with_name(UNWRITTEN).exists()
+        files.remove(data.with_name(UNWRITTEN))
+        if cause is None or volume is None or volume.options:
+            return ""
+        if (refusal := self._trash.refusal(data)) == TURNED_OFF:
+            warning = f"the files that volume {name} had were deleted: {refusal} on its node"
+        else:
+            self._trash.folders.plan_to_keep(
+                self._volumes.stage(name), _replaced_note(volume, cause, unwritten=unwritten)
+            )
+            warning = (
+                f"{refusal}, so the files of volume {name} that are set aside will be deleted within minutes; to keep "
+                "them, free some space on the node, or restore them into another volume (covey trash restore --into)"
+            )
+        return warning if refusal and names_in(data) else ""
 
     async def _tidy(self, name: str, directory: Path, stage: Path) -> str:
         """Complete an interrupted exchange, note its result in the volume's record, and then remove the stage.
@@ -391,7 +456,7 @@ class StoredVolumes:
             with _disk_errors(name, "noted as restored"):
                 await self._change(partial(self._records.end_restore, name, completed=completed))
         try:
-            if stage == self._aside.stage(name):
+            if stage == self._volumes.stage(name):
                 await self._rescue(name, directory, stage)
             await work_on_files("tidy", directory, stage)
         except (Unavailable, OSError) as error:
@@ -401,116 +466,34 @@ class StoredVolumes:
         return ""
 
     async def _rescue(self, name: str, directory: Path, stage: Path) -> None:
-        """Before the stage is deleted, set aside the files in it that must be kept.
-
-        Of all that is set aside for the volume then, only the oldest and the newest files stay.
-        """
+        """Before the stage is deleted, move the files in it that must be kept to the trash."""
         if (stage / "ready").exists():  # an exchange was interrupted
             with suppress(VolumeFault):  # `rescue` sees from the stage whether the exchange has succeeded
                 await work_on_files("confirm", directory, stage)
-        await self._change(partial(self._aside.rescue, name))
-        for copy in (await self.set_aside([name]))[1:-1]:
-            await self._discard(copy, "there are an older and a newer copy")
+        volume = await asyncio.to_thread(self._records.read, name) or VolumeRecord(name)
+        await self._change(partial(self._trash.folders.rescue, stage, _replaced_note(volume)))
 
     async def set_aside(self, names: Collection[str], *, sizes: bool = False) -> Sequence[SetAside]:
         """See `NodeVolumes.set_aside`."""
-        try:
-            copies = await asyncio.to_thread(self._aside.list, names)
-        except OSError as error:
-            raise Unavailable(
-                f"what is set aside is not known: {error}; check the disk of the node"
-            ) from error
-        measured = await _measure({str(self._aside.files(each)): each for each in copies if sizes})
-        return [replace(each, bytes=measured.get(each, -1)) for each in copies]
+        found = [
+            e for e in await self._trash.list() if e.note.kind is TrashKind.REPLACED and e.note.name in names
+        ]
+        created = {each.name: each.created_ns for each in (await self.list() if found else ())}
+        found = [each for each in found if each.note.created_ns == created.get(each.note.name)]
+        measured = await measure({str(each.files): each.number for each in found if sizes})
+        return [
+            SetAside(e.note.name, e.number, e.note.at_ns, e.note.cause, measured.get(e.number, -1))
+            for e in found
+        ]
 
     async def remove_set_aside(self, copy: SetAside) -> bool:
         """See `NodeVolumes.remove_set_aside`."""
-        return await self._discard(copy, "somebody asked for it")
+        entry = next((each for each in await self._trash.list() if each.number == copy.id), None)
+        return entry is not None and await self._trash.remove(entry)
 
-    async def _discard(self, copy: SetAside, reason: str) -> bool:
-        """Delete files that were set aside, in the background. Returns whether they were still there."""
-
-        async def discard() -> bool:
-            with _disk_errors(copy.volume, "rid of what was set aside"):
-                hidden = await asyncio.to_thread(self._aside.hide, copy)
-            if hidden is not None:
-                self._delete(hidden)
-                _log.info(
-                    "volume %s: removed the files that were set aside as %d: %s", copy.volume, copy.id, reason
-                )
-            return hidden is not None
-
-        return await _uncancelled(discard())
-
-    async def collect_set_aside(self) -> bool:
-        """See `NodeVolumes.collect_set_aside`."""
-        expired, most = await self._remove_expired(), self.space_policy.high_percent
-        reason = f"the disk is more than {most} % full"
-        return await self._make_room(lambda: self._records.used_percent() <= most, reason) or expired
-
-    async def _remove_expired(self) -> bool:
-        removed = False
-        for copy in await self._all_set_aside():
-            try:
-                if await asyncio.to_thread(self._aside.is_expired, copy):
-                    removed |= await self._discard(copy, "they have expired")
-            except (Unavailable, OSError) as error:
-                _log.warning("volume %s: what is set aside cannot expire now: %s", copy.volume, error)
-        return removed
-
-    async def _all_set_aside(self) -> Sequence[SetAside]:
-        try:
-            return await self.set_aside(await asyncio.to_thread(self._records.names))
-        except (Unavailable, OSError) as error:
-            _log.warning("files that were set aside cannot be removed now: %s", error)
-            return ()
-
-    async def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-        """See `NodeVolumes.with_room`.
-
-        Room is made before each write, not after a write has failed, because the stream cannot be read again.
-        """
-        may_help = True
-        async for piece in pieces:
-            has_room = partial(self._records.has_room, len(piece))
-            if may_help and not has_room():
-                await self._make_room(has_room, "a restore needs their room")
-                # If there is still no room, nothing is left to delete. Stop trying, or each further piece would search
-                # all volumes again.
-                may_help = has_room()
-            yield piece
-
-    async def _make_room(self, is_enough: Callable[[], bool], reason: str) -> bool:
-        """Delete what is set aside, the oldest first, until `is_enough`. Returns whether anything was deleted."""
-
-        async def lacks_room() -> bool:
-            while self._deleting and not is_enough():  # what is being deleted may suffice
-                await asyncio.wait(self._deleting, return_when=asyncio.FIRST_COMPLETED)
-            return not is_enough()
-
-        removed = False
-        async with self._making_room:
-            for copy in await self._all_set_aside():
-                try:
-                    if not await lacks_room():
-                        break
-                    if await self._discard(copy, reason):
-                        removed = True
-                        self.space_policy.tell(copy, reason)
-                        await lacks_room()  # waits until the deletion has freed the space
-                except (Unavailable, OSError) as error:
-                    _log.warning("no room is made now: %s", error)
-        return removed
-
-    async def _space_warnings(self, name: str) -> Sequence[str]:
-        """Warn if the disk is so full that the files which are set aside for this volume will soon be deleted."""
-        used, most = await asyncio.to_thread(self._records.used_percent), self.space_policy.high_percent
-        if used <= most or not (copies := await self.set_aside([name])):
-            return ()
-        return [
-            f"the node's disk is {used} % full, so the files of volume {name} that are set aside will be deleted within "
-            f"minutes; to keep them, bring it to {most} %, or copy {self._aside.files(copies[-1])} elsewhere"
-        ]
+    def with_room(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+        """See `NodeVolumes.with_room`."""
+        return self._trash.with_room(pieces, self._records.directory)
 
     @contextmanager
     def _as_busy(self, name: str, what: str) -> Iterator[None]:
@@ -554,22 +537,9 @@ class StoredVolumes:
             await _uncancelled(asyncio.to_thread(self._mounts.release, user.id))
 
 
-async def _measure(directories: Mapping[str, T]) -> Mapping[T, int]:
-    """Measure the directories that are the keys of `directories`. Returns the bytes of each, keyed by its value there.
-
-    The result is empty if measuring takes too long.
-    """
-    if not directories:
-        return {}
-    program = require_program("du", "coreutils")
-    argv = [program, "--summarize", "--one-file-system", "--block-size=1", "--", *directories]
-    try:
-        done = await run(argv, timeout_s=limits.volume_size_timeout_s)
-    except ProcessTimeout as error:
-        _log.warning("the sizes of volumes are not known: %s", error)
-        return {}
-    lines = [line.partition("\t") for line in done.stdout.decode().splitlines()]
-    return {directories[path]: int(size) for size, _, path in lines}
+def _replaced_note(volume: VolumeRecord, cause: str = "", *, unwritten: bool = False) -> TrashNote:
+    name = volume.name
+    return TrashNote(TrashKind.REPLACED, name, cause, name, volume.labels, volume.created_ns, unwritten)
 
 
 async def _after_first_piece(archive: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

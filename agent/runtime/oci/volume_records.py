@@ -20,9 +20,10 @@ import shutil
 import threading
 import time
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import TypeVar
 from uuid import uuid4
 
 import msgspec
@@ -32,6 +33,7 @@ from agent.runtime.node_volumes import VolumeLost, VolumeRecord, is_named
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.io import files
 from covey.io.files import sync_directory, write_atomic
 from covey.io.host_mounts import HostMounts, NotMounted, file_system_of, mounted_types
 from covey.io.syscalls import file_identity
@@ -40,6 +42,7 @@ from covey.model.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.specs import Mount
 from covey.model.stacks import stack_of
 from covey.model.volumes import (
+    ANONYMOUS_LABEL,
     UNMOUNTED,
     bound_directory,
     is_in_memory,
@@ -53,11 +56,10 @@ from .io.bind_sources import require_mounted
 from .io.volume_files import STAGE
 from .mounts import mount_table
 from .used_volumes import UsedVolumes
-from .volumes import UNFILLED, Volumes
+from .volumes import UNFILLED, UNWRITTEN, Volumes
 
 _FILE = "volume.json"
-_MARGIN_BYTES = 256 * 1024 * 1024  # the space that `has_room` keeps free
-_MARGIN_SHARE = 16  # on a small disk, it keeps only 1/16 of the disk free
+T = TypeVar("T")
 _log = logging.getLogger(__name__)
 
 
@@ -66,7 +68,7 @@ class VolumeRecords:
 
     def __init__(self, volumes: Volumes, directory: Path) -> None:
         self._volumes = volumes
-        self._directory = directory
+        self.directory = directory
         self._used = UsedVolumes(directory.with_name("agent") / "volumes")
         self._lost = set[str]()  # as last reported
         self._seen = set[str]()  # those whose directory this process has noted, or an adopted container has
@@ -78,9 +80,9 @@ class VolumeRecords:
 
     def open(self) -> None:
         """Create the directory of the volumes."""
-        HostMounts().require(self._directory)
+        HostMounts().require(self.directory)
         with suppress(FileExistsError):  # also a link to a disk that is gone
-            self._directory.mkdir(parents=True, mode=0o711)
+            self.directory.mkdir(parents=True, mode=0o711)
 
     def adopt(self, names: Collection[str]) -> None:
         """Note the volumes of the containers that kept running while the agent was stopped."""
@@ -88,9 +90,9 @@ class VolumeRecords:
 
     def names(self) -> Sequence[str]:
         """The names of all volumes, also lost ones, sorted. Other directories, such as `lost+found`, are skipped."""
-        HostMounts().require(self._directory)
+        HostMounts().require(self.directory)
         names = self._used.names()
-        with suppress(FileNotFoundError), os.scandir(self._directory) as entries:
+        with suppress(FileNotFoundError), os.scandir(self.directory) as entries:
             names.update(each.name for each in entries if is_volume_name(each.name) and each.is_dir())
         return sorted(names)
 
@@ -363,8 +365,8 @@ class VolumeRecords:
                     volume = self._remember(name, volume, mounted_types())
                 self._write(self._directory_of(name), replace(volume, restoring=False))
 
-    def end_move(self, name: str, labels: Mapping[str, str]) -> None:
-        """Note that a volume has received the files of another node, and give it their labels."""
+    def relabel(self, name: str, labels: Mapping[str, str]) -> None:
+        """Note that a volume has received the files of another node or of the trash, and give it their labels."""
         with self._lock:
             if (volume := self.read(name)) is not None:
                 moved = replace(volume, labels=dict(labels))
@@ -374,17 +376,7 @@ class VolumeRecords:
 
     def free_bytes(self) -> int:
         """The space that is left for volumes without options."""
-        return shutil.disk_usage(self._directory if self._directory.exists() else self._directory.parent).free
-
-    def used_percent(self) -> int:
-        """How full the disk of the volumes is, computed as for the disk of the images."""
-        disk = shutil.disk_usage(self._directory)
-        return 100 - disk.free * 100 // disk.total if disk.total else 0
-
-    def has_room(self, size: int) -> bool:
-        """Whether `size` bytes fit on the disk of the volumes, with a margin for data in flight and for other writers."""
-        disk = shutil.disk_usage(self._directory)
-        return not disk.total or disk.free - size >= min(_MARGIN_BYTES, disk.total // _MARGIN_SHARE)
+        return shutil.disk_usage(self.directory if self.directory.exists() else self.directory.parent).free
 
     def read(self, name: str, host: HostMounts | None = None) -> VolumeRecord | None:
         """The record of a volume; None if there is no such volume. Pass `host` to read many."""
@@ -425,7 +417,10 @@ class VolumeRecords:
             with self._lock:
                 for each in filter(is_named, container.mounts):
                     self._check_mount(each, starts_empty=container.starts_empty)
-                mounts = tuple(self._use_mount(each) if is_named(each) else each for each in container.mounts)
+                mounts = tuple(
+                    self._use_mount(each, container.service) if is_named(each) else each
+                    for each in container.mounts
+                )
         except OSError as error:
             raise Unavailable(f"a volume cannot be created: {error}; check the disk of the node") from error
         return replace(container, mounts=mounts)
@@ -436,7 +431,7 @@ class VolumeRecords:
             if not starts_empty or self._has_files(mount.source):  # half a copy is not empty
                 self._refuse_lost(mount.source, found)
 
-    def _use_mount(self, mount: Mount) -> Mount:
+    def _use_mount(self, mount: Mount, service: str) -> Mount:
         """Record that a container gets a volume, and create the volume if needed. Returns the mount with its options."""
         name, options = mount.source, mount.volume_options
         if name in self._closed:
@@ -445,9 +440,9 @@ class VolumeRecords:
         found = self.read(name)
         if found is None:
             # `Volumes.fill` creates `data` later, so that the files from the image appear there atomically.
-            made = self._make(
-                VolumeRecord(name, mount.labels, options, used=not mount.read_only), with_data=False
-            )
+            made_for = f"{service}:{mount.target}" if service and ANONYMOUS_LABEL in mount.labels else ""
+            new = VolumeRecord(name, mount.labels, options, used=not mount.read_only, made_for=made_for)
+            made = self._make(new, with_data=False)
             if made.used:
                 self._remember(name, made, mounted_types())
             return mount
@@ -455,6 +450,8 @@ class VolumeRecords:
             project := found.labels.get(OWNER_LABEL)
         ):  # an external one has no labels
             raise InvalidArgument(owned_volume_text(name, project))
+        if not mount.read_only and (marker := self._directory_of(name) / UNWRITTEN).exists():
+            files.remove(marker)
         found = self._note_vanished(name, found)
         now = replace(found, options=options or found.options, used=found.used if mount.read_only else True)
         if now != found or not self._directory_of(name).exists():
@@ -483,11 +480,8 @@ class VolumeRecords:
         finally:
             self._closed.discard(name)
 
-    def hide(self, name: str) -> Path:
-        """Remove a volume by renaming its directory. Raises `NotFound`.
-
-        Returns the renamed directory, which the caller has to delete.
-        """
+    def remove(self, name: str, rename: Callable[[VolumeRecord, Path], T]) -> T:
+        """Remove a volume by `rename`, which takes its directory away. Raises `NotFound`."""
         directory = self._directory_of(name)
         volume = self.read(name)
         if volume is None:
@@ -499,27 +493,25 @@ class VolumeRecords:
                 "it had options; move or delete them first"
             )
         below = [point for point, _ in mount_table() if point.startswith(f"{directory.resolve()}/")]
+        below += [str(directory)] if os.path.ismount(directory) else []
         if below:
             raise FailedPrecondition(f"something is mounted at {below[0]}; unmount it first")
-        hidden = self._directory / f".removed-{uuid4().hex}"
         with self._lock:  # or a report could take it for a volume whose directory has vanished
             directory.mkdir(mode=0o711, parents=True, exist_ok=True)  # that of a lost volume may be gone
             self._used.forget(name)
-            directory.rename(hidden)
-        self.changes += 1
-        sync_directory(self._directory)
-        return hidden
+            self.changes += 1
+            return rename(volume, directory)
 
     def leftovers(self) -> Sequence[Path]:
         """The directories of volumes that were being made or deleted when the agent ended."""
-        return [*self._directory.glob(".new-*"), *self._directory.glob(".removed-*")]
+        return [*self.directory.glob(".new-*"), *self.directory.glob(".removed-*")]
 
     def _directory_of(self, name: str) -> Path:
         return self._volumes.named(name).parent
 
     def _make(self, volume: VolumeRecord, *, with_data: bool) -> VolumeRecord:
         made = replace(volume, created_ns=time.time_ns())
-        fresh = self._directory / f".new-{uuid4().hex}"
+        fresh = self.directory / f".new-{uuid4().hex}"
         fresh.mkdir(mode=0o711, parents=True)
         if with_data:
             (fresh / "data").mkdir()
@@ -528,7 +520,7 @@ class VolumeRecords:
             (fresh / UNFILLED).touch()
         self._write(fresh, made)
         os.rename(fresh, self._directory_of(made.name))
-        sync_directory(self._directory)
+        sync_directory(self.directory)
         return made
 
     def _write(self, directory: Path, volume: VolumeRecord) -> None:

@@ -25,6 +25,7 @@ from covey.model.volumes import is_volume_name
 from .open_in_root import directory_in_root
 
 UNFILLED = "unfilled"
+UNWRITTEN = "unwritten"  # exists from a restore until a container gets write access
 _FILLED = "filled.json"
 
 
@@ -40,6 +41,10 @@ class Volumes:
         if not is_volume_name(name):
             raise InvalidArgument(f"volume name {name!r} must be letters, digits, '_', '.' and '-'")
         return self._directory / name / "data"
+
+    def stage(self, name: str) -> Path:
+        """Where the files of a volume without options are exchanged. No container can write there."""
+        return self.named(name).with_name("restore")
 
     def prepare(self, name: str, rootfs: Path, target: str, *, copy: bool) -> Path:
         """Create volume `name` if it is new, and fill it from the image if it is empty. Returns its directory."""

@@ -199,6 +199,7 @@ def usage_fields(name: str, usage: DiskUsage) -> list[Fields]:
         ("Volumes", usage.volumes, usage.volumes_in_use, usage.volume_bytes, usage.volume_reclaimable_bytes),
         ("Logs", usage.containers, usage.containers_running, usage.log_bytes, 0),
         *([("Set aside", usage.set_aside, 0, usage.set_aside_bytes, 0)] if usage.set_aside else []),
+        *([("Trash", usage.trash, 0, usage.trash_bytes, 0)] if usage.trash else []),
     )
     return [
         Fields(
@@ -232,10 +233,14 @@ def usage_table(nodes: Sequence[tuple[str, DiskUsage]]) -> str:
         for name, usage in nodes
     ]
     headers = ("NODE", "IMAGES", "CONTAINERS", "VOLUMES", "LOGS", "RECLAIMABLE", "FREE")
-    if not any(usage.set_aside for _, usage in nodes):
-        return text.table(headers, rows)
-    aside = [_counted(usage.set_aside, usage.set_aside_bytes) for _, usage in nodes]
-    return text.table((*headers, "SET ASIDE"), [(*row, each) for row, each in zip(rows, aside, strict=True)])
+    optional = {
+        "TRASH": [_counted(usage.trash, usage.trash_bytes) for _, usage in nodes],
+        "SET ASIDE": [_counted(usage.set_aside, usage.set_aside_bytes) for _, usage in nodes],
+    }
+    shown = {header: cells for header, cells in optional.items() if set(cells) - {"0"}}
+    return text.table(
+        (*headers, *shown), [(*row, *more) for row, *more in zip(rows, *shown.values(), strict=True)]
+    )
 
 
 def _counted(number: int, size: int) -> str:

@@ -296,7 +296,7 @@ async def _prune(request: LocalRequest) -> web.StreamResponse:
     for details, each in zip(found, node_containers(found), strict=True):
         if each.created_ns <= before and _is_labelled(each, filters) and await _pruned(request, details):
             removed.append(docker_json.container_id(each))
-            freed += each.written_bytes
+            freed += 0 if is_one_off(details) else each.written_bytes  # its files go to the trash
     return json_answer(200, {"ContainersDeleted": removed or None, "SpaceReclaimed": freed})
 
 

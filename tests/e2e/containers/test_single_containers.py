@@ -199,7 +199,7 @@ def test_the_files_outlast_the_database_of_the_agent_and_the_cluster() -> None:
     with several_managers("f", managers=1, workers=0) as dev:
         api, folder = dev.paths.docker_socket("m1"), dev.paths.state("m1")
         dev.until_gateways_answer()
-        (id,) = shown(api, "run", "-d", "--name=db", "-v", "/data", dev.tools, *COUNTS_RUNS)
+        shown(api, "run", "-d", "--name=db", "-v", "/data", dev.tools, *COUNTS_RUNS)
         dev.until("the first run", lambda: shown(api, "logs", "db") == ["2"])
         for each in folder.glob("agent/tasks.db*"):
             each.unlink()
@@ -208,4 +208,9 @@ def test_the_files_outlast_the_database_of_the_agent_and_the_cluster() -> None:
         shown(api, "start", "db")
         dev.until("the second run", lambda: shown(api, "logs", "db") == ["2", "4"])
         dev.covey("leave", "--force")
-        assert [each.read_text() for each in folder.glob(f"kept.left-*/{id}/upper/runs")] == ["x\nx\n"]
+        assert [each.read_text() for each in folder.glob("trash/*/container/upper/runs")] == ["x\nx\n"]
+        dev.covey("init", "--advertise-addr", "127.0.0.1")
+        (entry,) = dev.until("the trash", lambda: dev.rows("trash", "ls"))
+        assert (entry["name"], entry["cause"]) == ("db", "leave")
+        dev.covey("trash", "restore", "db", "--into", "rescued")
+        assert (folder / "volumes/rescued/data/runs").read_text() == "x\nx\n"

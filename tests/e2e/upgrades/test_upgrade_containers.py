@@ -26,7 +26,7 @@ def hook(event, arguments):
     if due and event in ("os.mkdir", "os.rename") and not os.path.exists(due[0]):
         pathlib.Path(__file__).with_name(os.path.basename(due[0]) + ".killed").touch()
         os.kill(os.getpid(), 9)
-    if event == "os.rename" and "kept.left-" in str(arguments[1]):
+    if event == "os.rename" and pathlib.Path(arguments[1]).match("trash/*/files"):
         due.append(arguments[0])
 sys.addaudithook(hook)
 """
@@ -109,7 +109,7 @@ def test_a_worker_goes_back_and_is_upgraded_again_under_an_old_manager(tmp_path:
         assert restart_and_write("second") == ["second"] * 2
         run_agent(released=False, killed=True)
         assert restart_and_write("third") == ["second", "third"] * 2
-        left = dev.paths.state("w1").glob("kept.left-*/*/*/words")
+        left = dev.paths.state("w1").glob("trash/*/files/words")
         assert [each.read_text() for each in left] == ["first\n"] * 2
 
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 import covey.wire  # noqa: F401  before grpc
 from agent.calls.node_events import NodeEvents
 from agent.images.image_collector import ImageCollector
-from agent.runtime.node_volumes import SetAside, VolumeRecord
+from agent.runtime.node_volumes import VolumeRecord
 from agent.tasks.io.database import KEPT_VOLUMES
 from covey import docker_json, limits
 from covey.client.volumes import NodeVolume, volume_from
@@ -19,12 +19,13 @@ from covey.model.assignments import KeptVolumes, NamedVolumes, ReportedVolume, V
 from covey.model.objects import ClusterVersion
 from covey.model.specs import Mount
 from covey.model.states import MountKind
+from covey.trash.entries import TrashedFiles, TrashNote
 from covey.v1.containers_pb2 import ContainerEvent
 from covey.v1.images_pb2 import ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
 from gateway.docker_api.events import node_event
-from tests.fakes.fake_volumes import FakeVolume, FakeVolumes
+from tests.fakes.fake_volumes import EmptyTrash, FakeVolume, FakeVolumes
 from tests.support.agents.agent_node import Node, play, registered
 from tests.support.agents.fake_manager import FakeManager
 from tests.support.waiting import until
@@ -112,13 +113,13 @@ def test_a_prune_keeps_what_the_managers_have_named_also_when_they_are_away(tmp_
 def test_what_is_set_aside_is_collected_after_images_and_dockers_clients_are_told(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def collect_images(_: ImageCollector) -> bool:
+    async def collect_images(_: ImageCollector, pull_failed: bool) -> bool:
         order.append("images")
         return False
 
-    async def collect_set_aside(volumes: FakeVolumes) -> bool:
+    async def collect_trash(trash: EmptyTrash) -> bool:
         order.append("set aside")
-        volumes.space_policy.tell(SetAside("data", 1, 1, "restore"), "the disk is full")
+        trash.on_evicted(TrashedFiles(tmp_path, 1, TrashNote(name="data"), tmp_path), "the disk is full")
         return True
 
     async def first(events: NodeEvents) -> ContainerEvent:
@@ -139,5 +140,5 @@ def test_what_is_set_aside_is_collected_after_images_and_dockers_clients_are_tol
     order = list[str]()
     monkeypatch.setattr(limits, "image_collection_period_s", 0.05)
     monkeypatch.setattr(ImageCollector, "collect", collect_images)
-    monkeypatch.setattr(FakeVolumes, "collect_set_aside", collect_set_aside)
+    monkeypatch.setattr(EmptyTrash, "collect", collect_trash)
     play(tmp_path, story)

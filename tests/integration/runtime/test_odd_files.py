@@ -57,7 +57,7 @@ def test_an_agent_starts_whatever_is_left_of_a_removed_container(
     with immutable(left / "fixed"):
         asyncio.run(main())
     assert os.listdir(left) == ["fixed"]
-    assert f"Operation not permitted: '{left}/fixed'" in caplog.text
+    assert f"'{left}/fixed': Operation not permitted" in caplog.text
 
 
 def test_an_agent_takes_over_a_process_whose_name_is_not_utf8(bed: ContainerBed) -> None:

@@ -13,13 +13,16 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.node_volumes import IMPORT, SpacePolicy, VolumeRecord
+from agent.runtime.node_trash import TrashPolicy
+from agent.runtime.node_volumes import IMPORT, VolumeRecord
+from agent.runtime.oci.io.trash import Trash
 from agent.runtime.oci.io.volume_files import STAGE
 from agent.runtime.oci.io.volume_mounts import VolumeMounts
 from agent.runtime.oci.stored_volumes import StoredVolumes
 from agent.runtime.oci.volume_records import VolumeRecords
 from agent.runtime.oci.volumes import Volumes
 from covey.errors import Conflict, InvalidArgument, NotFound, Unavailable
+from covey.trash.folders import TrashFolders
 from tests.support.faults import interrupted_restore, small_disk
 
 from .test_reported_volumes import bound, reported
@@ -34,14 +37,14 @@ MIB = 1 << 20
 async def agent(top: Path) -> AsyncIterator[StoredVolumes]:
     """The volumes in `top/volumes`, as an agent has them from its start until all is deleted that it has to."""
     (top / "volumes").mkdir(parents=True, exist_ok=True)
-    files = Volumes(top / "volumes")
-    volumes = StoredVolumes(files, VolumeRecords(files, top / "volumes"), VolumeMounts(top / "run"))
-    volumes.space_policy = SpacePolicy(high_percent=100)
+    files, trash = Volumes(top / "volumes"), Trash(top, TrashPolicy(high_percent=100))
+    volumes = StoredVolumes(files, VolumeRecords(files, top / "volumes"), VolumeMounts(top / "run"), trash)
+    await trash.open()
     await volumes.open()
     try:
         yield volumes
     finally:
-        await asyncio.gather(*volumes._deleting)
+        await asyncio.gather(*trash._deleting.values())
 
 
 def archive(word: str, size: int = 1) -> bytes:
@@ -57,14 +60,15 @@ async def restore(volumes: StoredVolumes, *words: str, name: str = "data", size:
 def held(top: Path, name: str = "data") -> list[str]:
     """The words of the archives that are set aside, the oldest first, and then that in the volume. Each is whole."""
     place, words = top / "volumes" / name, list[str]()
-    for directory in (*sorted(place.glob("aside/*/files")), place / "data"):
+    trashed = [each.files for each in TrashFolders(top).list() if each.note.name == name]
+    for directory in (*trashed, place / "data"):
         names = sorted(os.listdir(directory))
         words.append(names[0].partition(".")[0] if names else "")
         assert names in ([], [f"{words[-1]}.1", f"{words[-1]}.2"])
     return words
 
 
-def test_the_oldest_and_the_newest_files_are_kept_and_come_back(tmp_path: Path) -> None:
+def test_all_replaced_files_are_kept_and_come_back(tmp_path: Path) -> None:
     async def main() -> None:
         async with agent(tmp_path) as volumes:
             await restore(volumes, "a")
@@ -74,28 +78,28 @@ def test_the_oldest_and_the_newest_files_are_kept_and_come_back(tmp_path: Path) 
             data.chmod(0o700)
             before, inode = [each async for each in volumes.digest("data")], data.stat().st_ino
             await restore(volumes, "b", "c", "d")
-            assert held(tmp_path) == ["a", "c", "d"]
+            assert held(tmp_path) == ["a", "b", "c", "d"]
             restored_ns = (await reported(volumes)).restored_ns
-            oldest, _ = await volumes.set_aside(["data"], sizes=True)
+            oldest, *_ = await volumes.set_aside(["data"], sizes=True)
             assert oldest.bytes > 0
             with pytest.raises(Conflict):
                 await volumes.revert("data", oldest.id, volumes.uses("data") + 1)
-            assert held(tmp_path) == ["a", "c", "d"]
+            assert held(tmp_path) == ["a", "b", "c", "d"]
             await volumes.revert("data", oldest.id, volumes.uses("data"))
-            assert held(tmp_path) == ["c", "d", "a"]
+            assert held(tmp_path) == ["b", "c", "d", "a"]
             assert [each async for each in volumes.digest("data")] == before
             assert data.stat().st_ino == inode, "containers may have mounted it"
             assert (await reported(volumes)).restored_ns > restored_ns
             copies = await volumes.set_aside(["data"])
-            assert [each.cause for each in copies] == ["restore", "revert"]
+            assert [each.cause for each in copies] == ["restore", "restore", "revert"]
             with pytest.raises(NotFound, match="no longer set aside"):
                 await volumes.revert("data", oldest.id, None)
             with pytest.raises(InvalidArgument):
                 await volumes.restore("data", pieces(b"cut"), None)
             await volumes.restore("data", pieces(archive("e")), None, keep=False)
-            assert held(tmp_path) == ["c", "d", "e"]
-            await volumes.revert("data", copies[1].id, None, keep=False)
-            assert held(tmp_path) == ["c", "d"]
+            assert held(tmp_path) == ["b", "c", "d", "e"]
+            await volumes.revert("data", copies[-1].id, None, keep=False)
+            assert held(tmp_path) == ["b", "c", "d"]
             await volumes.remove("data", volumes.uses("data"))
         assert os.listdir(tmp_path / "volumes") == []
 
@@ -129,7 +133,7 @@ def test_a_volume_with_options_keeps_nothing_whatever_its_stage_says(tmp_path: P
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("fault", ["kill", pytest.param("error", marks=pytest.mark.campaign)])
-@pytest.mark.parametrize(("work", "after"), [("restore", ["a", "c", "d"]), ("revert", ["b", "c", "a"])])
+@pytest.mark.parametrize(("work", "after"), [("restore", ["a", "b", "c", "d"]), ("revert", ["b", "c", "a"])])
 def test_no_files_are_lost_at_any_rename(tmp_path: Path, work: str, after: list[str], fault: str) -> None:
     async def prepare() -> int:
         async with agent(tmp_path / "start") as volumes:
@@ -164,9 +168,7 @@ def test_a_stage_stays_until_its_files_are_set_aside(tmp_path: Path) -> None:
         with small_disk.mounted(tmp_path / "volumes", "8m"):
             async with agent(tmp_path) as volumes:
                 await restore(volumes, "a")
-                with small_disk.mounted(
-                    tmp_path / "volumes/data/aside", "1m"
-                ):  # nothing can be renamed to it
+                with small_disk.mounted(tmp_path / "volumes/.trash", "1m"):  # nothing can be renamed to it
                     await restore(volumes, "b")
                     with pytest.raises(Unavailable, match=r"stays as it was: .* is left of a restore"):
                         await restore(volumes, "c")
@@ -193,10 +195,11 @@ def test_files_expire_after_seven_days_of_any_clock(
             await restore(volumes, "a", "b")
             for day in kept_on:
                 monkeypatch.setattr(time, "time_ns", lambda day=day: now_ns + int(day * DAY_NS))
-                assert not await volumes.collect_set_aside()
+                assert not await volumes._trash.collect()
         assert held(tmp_path) == ["a", "b"]
         monkeypatch.setattr(time, "time_ns", lambda: now_ns + int(gone_on * DAY_NS))
-        async with agent(tmp_path):
+        async with agent(tmp_path) as volumes:
+            assert await volumes._trash.trim()
             assert held(tmp_path) == ["b"]
 
     asyncio.run(main())
@@ -207,9 +210,12 @@ def test_files_with_a_damaged_note_come_back(tmp_path: Path) -> None:
         async with agent(tmp_path) as volumes:
             await restore(volumes, "a", "b")
             (copy,) = await volumes.set_aside(["data"])
-            (tmp_path / f"volumes/data/aside/{copy.id}/note.json").write_text("{")
-            assert not await volumes.collect_set_aside()
-            await volumes.revert("data", (await volumes.set_aside(["data"]))[0].id, None)
+            (tmp_path / f"trash/{copy.id}/note.json").write_text("{")
+        async with agent(tmp_path) as volumes:
+            volumes._trash.policy = TrashPolicy(retention_ns=0)
+            assert not await volumes._trash.collect()
+            volumes._trash.policy = TrashPolicy()
+            await volumes.restore_trashed("data", copy.id, 0)
             assert held(tmp_path) == ["b", "a"]
 
     asyncio.run(main())
@@ -226,13 +232,13 @@ def test_the_oldest_files_make_room_for_a_restore(small: Path) -> None:
     async def main() -> None:
         async with agent(small) as volumes:
             told = list[tuple[str, str]]()
-            volumes.space_policy = SpacePolicy(100, lambda copy, why: told.append((copy.volume, why)))
+            volumes._trash.on_evicted = lambda entry, why: told.append((entry.note.name, why))
             await restore(volumes, "a", "b", name="other", size=4 * MIB)
             await restore(volumes, "a", "b", size=3 * MIB)
             assert not told
             await restore(volumes, "c", size=7 * MIB)
             assert (held(small, "other"), held(small)) == (["b"], ["a", "b", "c"])
-            assert told == [("other", "a restore needs their room")]
+            assert told == [("other", "a restore needs the space")]
             with pytest.raises(InvalidArgument, match="No space left"):
                 await restore(volumes, "d", size=20 * MIB)
             assert held(small) == ["c"]
@@ -244,13 +250,14 @@ def test_the_oldest_files_go_while_the_disk_is_above_the_threshold(small: Path) 
     async def main() -> None:
         async with agent(small) as volumes:
             told = list[str]()
-            volumes.space_policy = SpacePolicy(50, lambda _, why: told.append(why))
+            volumes._trash.policy = TrashPolicy(high_percent=50)
+            volumes._trash.on_evicted = lambda _, why: told.append(why)
             await restore(volumes, "a", "b", size=4 * MIB)
-            assert not await volumes.collect_set_aside()
+            assert not await volumes._trash.collect()
             (warning,) = await volumes.restore("data", pieces(archive("c", 4 * MIB)), None)
             assert "61 % full, so the files of volume data that are set aside will be deleted" in warning
             assert not await volumes.restore("data", pieces(archive("d", 4 * MIB)), None, cause=IMPORT)
-            assert await volumes.collect_set_aside()
-            assert (held(small), told) == (["c", "d"], ["the disk is more than 50 % full"])
+            assert await volumes._trash.collect()
+            assert (held(small), told) == (["c", "d"], ["the disk is more than 50 % full"] * 2)
 
     asyncio.run(main())

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from agent.runtime.node_volumes import VolumeRecord
-from agent.runtime.oci import mounts, stored_volumes
+from agent.runtime.oci import mounts
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.io import volume_files, volume_program
 from agent.runtime.oci.stored_volumes import StoredVolumes
@@ -254,7 +254,7 @@ def test_what_is_known_of_volumes_outlives_the_agent(bed: ContainerBed) -> None:
         assert cache == made
         assert (old.name, old.labels, old.options, old.created_ns > 0) == ("old", {}, {}, True)
         assert os.listdir(state / "old/data") == ["file"]
-        await asyncio.gather(*bed.runtime.volumes._deleting)
+        await asyncio.gather(*bed.runtime.trash._deleting.values())
         assert sorted(os.listdir(state)) == ["cache", "old"]
         with pytest.raises(AlreadyExists, match="type=tmpfs and device=tmpfs"):
             await bed.runtime.volumes.create(VolumeRecord("cache", options={**TMPFS, "o": ""}))
@@ -455,7 +455,7 @@ def test_volumes_that_take_too_long_to_measure_have_no_size(
         await bed.runtime.volumes.create(VolumeRecord("data"))
         (bed.directory / "du").write_text("#!/bin/sh\nexec sleep 60\n")
         (bed.directory / "du").chmod(0o755)
-        monkeypatch.setattr(stored_volumes, "require_program", lambda *_: str(bed.directory / "du"))
+        monkeypatch.setattr(volume_program, "require_program", lambda *_: str(bed.directory / "du"))
         monkeypatch.setattr(limits, "volume_size_timeout_s", 0.01)
         assert await bed.runtime.volumes.sizes(["data"]) == {}
         await bed.runtime.close()

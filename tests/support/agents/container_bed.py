@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.host_info import HostInfo, probe_host
 from agent.runtime.oci.oci_runtime import OciRuntime
@@ -61,6 +62,7 @@ class ContainerBed:
             self.cgroup,
             self.host,
             cdi_dirs=[str(self.cdi_dir)],
+            trash_policy=TrashPolicy(high_percent=100),
         )
 
     def container(self, name: str, *args: str, mounts: tuple[Mount, ...] = (), **settings: Any) -> Container:

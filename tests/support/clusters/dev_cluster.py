@@ -263,6 +263,8 @@ class DevCluster:
         self.until("secrets and configs to be removed", lambda: self.call(_remove_files))
         self.until("the nodes to be set back", lambda: self.call(_reset_nodes))
         self.until("volumes to be removed", self._remove_volumes)
+        if any(any(self.paths.state(node).glob("trash/[0-9]*")) for node in self.config.nodes):
+            self.covey("trash", "rm", "--all", "--force")
 
     def settings(self) -> Settings:
         return self.until("the settings", lambda: self.call(_settings))

@@ -1,6 +1,7 @@
-"""A program that restores or reverts the volume `data`, and meets a fault at one of its renames.
+"""A program that restores, reverts or removes the volume `data`, and meets a fault at one of its renames.
 
-`python -m tests.support.faults.interrupted_restore DIRECTORY restore|revert kill|error STEP`. The renames of the agent's
+`python -m tests.support.faults.interrupted_restore DIRECTORY restore|revert|remove|ENTRY kill|error STEP`.
+The renames of the agent's
 code and of `volume_files` are counted together, in `DIRECTORY/steps`. `kill` sends SIGKILL to both processes.
 """
 
@@ -38,7 +39,9 @@ def be_agent(directory: Path, work: str, fault: str, step: int) -> None:
     import asyncio
     from contextlib import suppress
 
+    from agent.runtime.node_trash import TrashPolicy
     from agent.runtime.oci.io import volume_files
+    from agent.runtime.oci.io.trash import Trash
     from agent.runtime.oci.io.volume_mounts import VolumeMounts
     from agent.runtime.oci.stored_volumes import StoredVolumes
     from agent.runtime.oci.volume_records import VolumeRecords
@@ -49,16 +52,21 @@ def be_agent(directory: Path, work: str, fault: str, step: int) -> None:
         yield (directory / "archive").read_bytes()
 
     async def main() -> None:
+        trash = Trash(directory, TrashPolicy(high_percent=100))
         files = Volumes(directory / "volumes")
         volumes = StoredVolumes(
-            files, VolumeRecords(files, directory / "volumes"), VolumeMounts(directory / "run")
+            files, VolumeRecords(files, directory / "volumes"), VolumeMounts(directory / "run"), trash
         )
         with suppress(CoveyError):
             if work == "restore":
-                await volumes.restore("data", archive(), None)
+                await volumes.restore("data", archive(), 0)
+            elif work == "remove":
+                await volumes.remove("data", 0)
+            elif work.isdigit():
+                await volumes.restore_trashed("data", int(work), 0)
             else:
                 await volumes.revert("data", (await volumes.set_aside(["data"]))[0].id, None)
-        await volumes.close()
+        await trash.close()
 
     (directory / _PLAN).write_text(f"{fault}\n{step}\n{os.getpid()}\n{volume_files.__file__}")
     volume_files.__file__ = __file__

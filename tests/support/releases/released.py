@@ -39,7 +39,7 @@ def _known_settings(commit: str, paths: ClusterPaths, node: str) -> dict[str, ob
     """Leave out the settings that a release does not know."""
     new = ["allow", "cdi-spec-dir"] if LEVELS[commit] < 3 else []
     if commit == V0_1:
-        new += ["docker-socket", "replace-docker-socket", "metrics-address"]
+        new += ["docker-socket", "replace-docker-socket", "metrics-address", "image-gc-high-threshold"]
     return {name: value for name, value in _settings(paths, node).items() if name not in new}
 
 

@@ -84,6 +84,8 @@ def test_a_given_file_must_exist(tmp_path: Path) -> None:
         ("registry_mirror", ("docker.io/library=mirror.example.com",)),
         ("registry_ca", ("r.example.com=ca.pem",)),
         ("registry_ca", ("r.example.com=/no/such/ca.pem",)),
+        ("trash_retention", "soon"),
+        ("trash_retention", "-1h"),
         ("image_gc_high_threshold", 101),
         ("image_gc_low_threshold", 85),
         ("image_gc_min_age", "soon"),

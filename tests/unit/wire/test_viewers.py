@@ -59,7 +59,15 @@ def test_the_calls_to_nodes_of_viewers() -> None:
     allowed = {r.WhichOneof("kind") for r in requests if allows(authorize, NodeCallsService.call_node, r)}
     assert allowed == {
         *("list_containers", "watch_containers", "read_container_log", "read_usage"),
-        *("list_volumes", "list_images", "read_disk_usage", "read_route_traffic", "end_of_input"),
+        *(
+            "list_volumes",
+            "list_trash",
+            "preview_trash",
+            "list_images",
+            "read_disk_usage",
+            "read_route_traffic",
+            "end_of_input",
+        ),
         "read_route_log",
     }
 

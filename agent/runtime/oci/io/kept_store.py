@@ -8,7 +8,6 @@ has ended, and at the latest before it is removed or the next one is created.
 import asyncio
 import errno
 import logging
-import tempfile
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
@@ -19,23 +18,26 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from agent.runtime.node_trash import Disposal
 from agent.runtime.node_volumes import NodeVolumes, VolumeRecord
 from agent.runtime.oci.bundle import Bundle, ContainerNotes
 from agent.runtime.oci.container_handle import ContainerHandle
 from agent.runtime.runtime import Container, ContainerFacts, ContainerRun, FileChange, KeptContainer, Owner
 from covey import limits
 from covey.errors import NotFound, Unavailable
-from covey.io.cleanup import clean_up
 from covey.io.files import sync_directory, write_atomic
 from covey.io.process import run
 from covey.io.trees import remove_tree
 from covey.model.one_offs import anonymous_volume_name
 from covey.model.volumes import ANONYMOUS_LABEL
+from covey.trash.entries import TrashKind, TrashNote
+from covey.trash.folders import CONTAINER, FILES, TRASH, names_in
 
 from .container_facts import StoredSpecification, facts_of, read_facts, read_notes, read_specification
 from .container_files import files_of_kept, files_of_running
 from .kept_logs import keep_log, kept_logs
-from .layer_changes import layer_changes
+from .layer_changes import has_written_files, layer_changes
+from .trash import Trash
 
 _log = logging.getLogger(__name__)
 _FILE = "kept.json"
@@ -54,10 +56,14 @@ class _KeptRecord(Struct, frozen=True):
 class KeptStore:
     """The kept files of one node. `handles` are the runtime's containers, which it tells of each step."""
 
-    def __init__(self, directory: Path, handles: Mapping[str, ContainerHandle], volumes: NodeVolumes) -> None:
+    def __init__(
+        self, directory: Path, handles: Mapping[str, ContainerHandle], volumes: NodeVolumes, trash: Trash
+    ) -> None:
         self._directory = directory
         self._handles = handles
         self._volumes = volumes
+        self._trash = trash
+        self.epoch = 0
         self._records = dict[str, _KeptRecord]()
         self.containers = dict[str, KeptContainer]()
         # By owner: who writes its files, who moves files and logs here, and who writes its record.
@@ -70,7 +76,8 @@ class KeptStore:
         self._directory.mkdir(exist_ok=True, mode=0o700)
         for each in sorted(self._directory.iterdir()):
             if each.name.startswith("."):
-                await asyncio.to_thread(clean_up, each)
+                if each.name != TRASH:
+                    await self._trash.delete_hidden(each)
                 continue
             try:
                 self._put(msgspec.json.decode((each / _FILE).read_bytes(), type=_KeptRecord))
@@ -115,7 +122,8 @@ class KeptStore:
             if (other := self._live(owner.id)) is not None and other.record.id != container.id:
                 raise Unavailable(f"container {other.record.id} still has its files")
             if owner.id not in self._records:
-                await self._save(_KeptRecord(KeptContainer(owner, time.time_ns())))
+                new = KeptContainer(owner, time.time_ns(), name=container.service, epoch=self.epoch)
+                await self._save(_KeptRecord(new))
             yield Bundle(self._directory / owner.id)
 
     async def note_prepared(self, container: Container, bundle: Bundle, volumes: tuple[str, ...]) -> None:
@@ -133,6 +141,12 @@ class KeptStore:
         )
         kept = replace(self.containers[owner.id], owner=owner, volumes=volumes, anonymous=tuple(anonymous))
         await self._save(_KeptRecord(kept, specification, notes))
+
+    async def note_assigned(self, owner_id: str, name: str, epoch: int) -> None:
+        """See `KeptFiles.note_assigned`."""
+        record = self._get(owner_id)
+        if (kept := replace(record.container, name=name, epoch=epoch)) != record.container:
+            await self._save(replace(record, container=kept))
 
     async def note_started(self, handle: ContainerHandle) -> None:
         """Save that a container is about to be started."""
@@ -170,7 +184,7 @@ class KeptStore:
             handle.owner_id = owner.id
         facts = await asyncio.to_thread(read_facts, [each.bundle for each in handles], sizes=False)
         if facts and container_ids[-1] in facts:
-            await self._set_aside_older(owner.id, facts[container_ids[-1]].created_ns)
+            await self._trash_older(owner.id, facts[container_ids[-1]].created_ns)
         if facts and not (self._directory / owner.id / "upper").exists():
             donor = self._handles[max(facts, key=container_ids.index)]
             runs = [ContainerRun(id, each.started_ns) for id, each in facts.items() if each.started_ns]
@@ -188,7 +202,7 @@ class KeptStore:
                 await handle.wait_unmounted()
                 await self.note_ended(handle)
 
-    async def _set_aside_older(self, owner_id: str, created_ns: int) -> None:
+    async def _trash_older(self, owner_id: str, created_ns: int) -> None:
         """Make room for the files of a container that was created while the node was back at an earlier release."""
         upper = Bundle(self._directory / owner_id).upper
         if not upper.exists():
@@ -196,24 +210,18 @@ class KeptStore:
         kept = self.containers[owner_id]
         if kept.last_run is not None and created_ns <= kept.last_run.started_ns:
             return
-        left = self._place_aside(owner_id)
-        left.mkdir()
         _log.warning(
-            "an earlier release has started container %s anew; its files from before are in %s",
-            owner_id,
-            left,
+            "an earlier release has recreated container %s; its older files go to the trash", owner_id
         )
+        note = TrashNote(TrashKind.CONTAINER, kept.name or owner_id, "downgrade", pinned=True)
         for name in kept.anonymous:
-            data = await self._anonymous_volume(name)
-            await _move(data, left / name)
-            if data.exists():  # it was copied
-                await asyncio.to_thread(remove_tree, data)
-            data.mkdir()
+            if names_in(data := await self._anonymous_volume(name)):
+                of_volume = replace(note, kind=TrashKind.ANONYMOUS, name=name)
+                await asyncio.to_thread(self._trash.offer, data, FILES, of_volume)
+            data.mkdir(exist_ok=True)
             await self._volumes.note_replaced(name)
-        await _move(upper, Bundle(left).upper)  # last, so that an agent that is killed here begins again
-
-    def _place_aside(self, owner_id: str) -> Path:
-        return Path(tempfile.mkdtemp(prefix="kept.left-", dir=self._directory.parent), owner_id)
+        # Last, so that an agent that is killed before this begins again.
+        await asyncio.to_thread(self._trash.offer, upper, FILES, note)
 
     async def _anonymous_volume(self, name: str) -> Path:
         return self._volumes.mountpoint(await self._volumes.create(VolumeRecord(name, {ANONYMOUS_LABEL: ""})))
@@ -300,23 +308,43 @@ class KeptStore:
         record = self._get(owner_id)
         return await asyncio.to_thread(layer_changes, self._upper(record), record.notes.layers)
 
-    async def discard(self, owner_id: str, gone: Callable[[str], None], *, set_aside: bool = False) -> None:
-        """See `KeptFiles.discard`."""
-        hidden = self._directory / f".{owner_id}-{time.time_ns()}"
-        if self._handles_of(owner_id):
-            return
-        if set_aside:
-            hidden = self._place_aside(owner_id)
-            _log.warning(
-                "the managers do not know container %s; its files are set aside in %s", owner_id, hidden
+    async def preview_removal(self, owner_id: str, *, volumes: bool) -> Sequence[Disposal]:
+        """See `KeptFiles.preview_removal`."""
+        record, found = self._get(owner_id), list[Disposal | None]()
+        if (note := await asyncio.to_thread(self._trash_note, record)) is not None:
+            found.append(Disposal(note, await asyncio.to_thread(self._trash.refusal, self._directory)))
+        if volumes and not record.container.owner.is_temporary:
+            found += [await self._volumes.preview_removal(name) for name in record.container.anonymous]
+        return [each for each in found if each is not None]
+
+    def _trash_note(self, record: _KeptRecord) -> TrashNote | None:
+        """Describe an owner's files for the trash; None if they are deleted at once. It blocks."""
+        kept = record.container
+        name, targets = kept.name or kept.owner.id, [each.destination for each in record.specification.mounts]
+        if kept.owner.is_temporary:
+            return None
+        if kept.epoch != self.epoch:
+            return TrashNote(
+                TrashKind.CONTAINER, name, "cluster-restore" if kept.epoch else "unknown", pinned=True
             )
-        if (self._directory / owner_id).exists():  # not if the disk was full at its creation
-            (self._directory / owner_id).rename(hidden)
-        for by_owner in (self._records, self.containers, self._writing, self._moving, self._saving):
-            by_owner.pop(owner_id, None)
-        gone(owner_id)
-        if hidden.exists() and not set_aside:
-            await asyncio.to_thread(remove_tree, hidden)
+        has_files = has_written_files(self._upper(record), targets)
+        return TrashNote(TrashKind.CONTAINER, name, "remove", name) if has_files else None
+
+    async def discard(self, owner_id: str, gone: Callable[[str], None]) -> None:
+        """See `KeptFiles.discard`. If it fails, the next agent finds the files and tries again."""
+        async with self._saving[owner_id]:  # an owner that returns meanwhile waits, and gets a new directory
+            if self._handles_of(owner_id):
+                return
+            record, folder = self._get(owner_id), self._directory / owner_id
+            for by_owner in (self._records, self.containers, self._writing, self._moving):
+                by_owner.pop(owner_id, None)
+            gone(owner_id)
+            if folder.exists():  # not if the disk was full at its creation
+                await asyncio.to_thread(
+                    lambda: self._trash.discard(folder, CONTAINER, self._trash_note(record))
+                )
+        if owner_id not in self._records:
+            del self._saving[owner_id]
 
 
 def _write(directory: Path, record: _KeptRecord) -> None:

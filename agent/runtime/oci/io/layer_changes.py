@@ -7,7 +7,7 @@ extended attribute (kernel `Documentation/filesystems/overlayfs.rst`). No symbol
 import errno
 import os
 import stat
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -28,6 +28,28 @@ def layer_changes(upper: Path, layers: Sequence[str]) -> list[FileChange]:
         os.path.dirname(c.path) for c in found
     }
     return [each for each in found if each.path not in only_for_mounts or each.kind is ChangeKind.DELETED]
+
+
+def has_written_files(upper: Path, mount_points: Collection[str]) -> bool:
+    """Tell whether a layer has anything except directories, whiteouts, and the empty files that mounts have covered."""
+    covered = {
+        os.path.basename(each) for each in (*_MOUNT_POINTS, *mount_points)
+    }  # their paths may have links
+    for folder in walk_tree(upper):
+        for name in folder.files:
+            with suppress(FileNotFoundError):  # the container has just deleted it
+                status = os.lstat(name, dir_fd=folder.fd)
+                if status.st_size or not (name in covered or _is_whiteout(status)):
+                    return True
+    return False
+
+
+def remove_whiteouts(upper: Path) -> None:
+    """Remove the marks of deleted files from a layer that is to become a plain directory."""
+    for folder in walk_tree(upper):
+        for name in folder.files:
+            if _is_whiteout(os.lstat(name, dir_fd=folder.fd)):
+                os.unlink(name, dir_fd=folder.fd)
 
 
 def _walk(upper: Path, layers: Sequence[str]) -> Iterator[FileChange]:

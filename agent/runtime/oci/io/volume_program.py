@@ -1,9 +1,10 @@
 """Runs `volume_files`, and passes on what it reads or writes, without a thread."""
 
 import asyncio
+import logging
 import subprocess
 import sys
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Collection
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
@@ -11,11 +12,12 @@ from typing import TypeVar
 from covey import limits
 from covey.errors import Unavailable
 from covey.io.piped_process import PipedProcess
-from covey.io.process import ProcessTimeout, run
+from covey.io.process import ProcessTimeout, require_program, run
 
 from . import volume_files
 
 T = TypeVar("T")
+_log = logging.getLogger(__name__)
 
 
 class VolumeFault(Unavailable):
@@ -67,6 +69,24 @@ async def unpack(stage: Path, archive: AsyncIterator[bytes]) -> list[str]:
         return await program.finish()
     finally:
         await program.end()
+
+
+async def measure(directories: Mapping[str, T]) -> Mapping[T, int]:
+    """Measure the directories that are the keys of `directories`. Returns the bytes of each, keyed by its value there.
+
+    The result is empty if measuring takes too long.
+    """
+    if not directories:
+        return {}
+    program = require_program("du", "coreutils")
+    argv = [program, "--summarize", "--one-file-system", "--block-size=1", "--", *directories]
+    try:
+        done = await run(argv, timeout_s=limits.volume_size_timeout_s)
+    except ProcessTimeout as error:
+        _log.warning("the sizes of volumes are not known: %s", error)
+        return {}
+    lines = [line.partition("\t") for line in done.stdout.decode().splitlines()]
+    return {directories[path]: int(size) for size, _, path in lines}
 
 
 def _argv(work: str, *paths: Path | str) -> list[str]:

@@ -9,6 +9,7 @@ from covey.cli.app import SomeFailedError, print_notes, print_warnings, run
 from covey.cli.chosen_nodes import choose_nodes
 from covey.cli.options import example
 from covey.cli.terminal import is_terminal
+from covey.cli.undo import undo_note
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_offs import OneOffs
@@ -17,6 +18,7 @@ from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.names import listed, node_name
 from covey.model.stacks import StackMaker, maker_of, stack_of
+from covey.v1.trash_pb2 import TrashEntry
 from covey.wording import text
 
 from ..service import group as service
@@ -70,7 +72,8 @@ def down(ctx: click.Context, volumes: bool, yes: bool, take_over: bool, keys: Se
     if not run(remove) and not doomed:
         print_notes([f"there is nothing to remove: no stack is called {project.name!r}"])
     if doomed:
-        run(lambda: _remove_volumes(project.host, doomed))
+        with undo_note() as trashed:
+            run(lambda: _remove_volumes(project.host, doomed, trashed))
 
 
 def _stop_dependents(host: Host, services: Sequence[ServiceDetail]) -> None:
@@ -146,13 +149,13 @@ def _confirm(volumes: Sequence[NodeVolume], *, asks: bool) -> None:
     )
 
 
-async def _remove_volumes(host: Host, volumes: Sequence[NodeVolume]) -> None:
+async def _remove_volumes(host: Host, volumes: Sequence[NodeVolume], trashed: list[TrashEntry]) -> None:
     failed = False
     async with choose_nodes(host, ()) as chosen:
         for name in dict.fromkeys(each.name for each in volumes):
             copies = [each for each in volumes if each.name == name]
             failed |= not await remove_copies(
-                chosen, name, copies, force=True, asks=False, said="Removing volume "
+                chosen, name, copies, trashed, force=True, asks=False, said="Removing volume "
             )
     if failed:
         raise SomeFailedError

@@ -21,6 +21,7 @@ from covey.cli.options import (
 from covey.cli.run_task import TaskRun, check_terminal, with_exit_code
 from covey.cli.show.one_offs import one_offs_text
 from covey.cli.show.templates import ListTemplate
+from covey.cli.undo import preview_removal, undo_note
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.one_offs import IsService, OneOffs, OneOffTask
@@ -165,13 +166,15 @@ async def _start_attached(host: Host, name: str, interactive: bool) -> int:
 @click.option("-v", "--volumes", is_flag=True, help="Remove its anonymous volumes, too.")
 @click.pass_obj
 def rm(host: Host, names: tuple[str, ...], force: bool, volumes: bool) -> None:
-    """Remove one-off tasks, with their containers and logs."""
-    for_each_one_off(
-        host,
-        names,
-        "rm",
-        lambda cluster, found: OneOffs(cluster).remove(found.id, force=force, volumes=volumes),
-    )
+    """Remove one-off tasks, with their containers and logs. The files that they have changed go to the trash."""
+
+    async def remove(cluster: ClusterClient, found: OneOffTask) -> None:
+        preview = await preview_removal(cluster, found.id, volumes=volumes)
+        await OneOffs(cluster).remove(found.id, force=force, volumes=volumes)
+        trashed.extend(preview)
+
+    with undo_note() as trashed:
+        for_each_one_off(host, names, "rm", remove)
 
 
 @click.group(cls=DockerCompatGroup)
@@ -197,11 +200,11 @@ def prune(host: Host, force: bool) -> None:
         async with connect(host) as cluster:
             runs = OneOffs(cluster)
             for each in await runs.list():
-                if (
-                    allows(each.state, "prune")
-                    and not each.detail.service.leased
-                    and await runs.prune(each.id)
-                ):
-                    click.echo(each.name)
+                if allows(each.state, "prune") and not each.detail.service.leased:
+                    preview = await preview_removal(cluster, each.id)
+                    if await runs.prune(each.id):
+                        click.echo(each.name)
+                        trashed.extend(preview)
 
-    run(work)
+    with undo_note() as trashed:
+        run(work)

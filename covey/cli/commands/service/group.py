@@ -24,6 +24,7 @@ from covey.cli.options import (
 from covey.cli.print_service_list import print_service_list
 from covey.cli.show.jsonable import json_array
 from covey.cli.show.templates import ListTemplate
+from covey.cli.undo import preview_removal, undo_note
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.gotemplate import Template
@@ -139,11 +140,17 @@ def rm(host: Host, services: tuple[str, ...]) -> None:
         async with connect(host) as cluster:
 
             async def remove(name: str) -> str:
-                await cluster.remove_service(
-                    (await cluster.get_service(name)).service.id, warn=print_warnings
-                )
+                found = await cluster.get_service(name)
+                preview = await preview_removal(cluster, found.service.id)
+                await cluster.remove_service(found.service.id, warn=print_warnings)
+                trashed.extend(preview)
+                if found.revision.spec.one_off is not None:
+                    print_warnings(
+                        [f"{found.service.name} is a single container, and was removed with its files"]
+                    )
                 return name
 
             await for_each(services, remove)
 
-    run(work)
+    with undo_note() as trashed:
+        run(work)

@@ -7,6 +7,7 @@ from functools import partial
 
 from covey import limits
 from covey.cli.app import for_each, print_notes, print_warnings
+from covey.cli.undo import preview_removal, undo_note
 from covey.cli.wait_for import stop_target
 from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
@@ -25,13 +26,16 @@ async def remove_stack(cluster: ClusterClient, name: str, *, wait: bool) -> bool
 
     Services go first, because they use the rest. What other services use stays, with an error.
     """
+
+    async def remove_service(service_id: str) -> None:
+        await cluster.remove_service(service_id, warn=print_warnings)
+        trashed.extend(previews[service_id])
+
     removals = dict[str, Callable[[], Awaitable[None]]]()
     services = [item for item in await cluster.services() if stack_of(item.revision.spec.labels) == name]
     # Those with limits go last, so that none of the others gets their requests for a moment.
     for item in sorted(services, key=lambda item: (any(access_of(item.revision.spec)), item.service.name)):
-        removals[f"service {item.service.name}"] = partial(
-            cluster.remove_service, item.service.id, warn=print_warnings
-        )
+        removals[f"service {item.service.name}"] = partial(remove_service, item.service.id)
     for kind in FileKind:
         for file in await cluster.files(kind):
             if stack_of(file.spec.labels) == name:
@@ -44,7 +48,12 @@ async def remove_stack(cluster: ClusterClient, name: str, *, wait: bool) -> bool
         await removals[what]()
         return f"Removing {what}"
 
-    await for_each(removals, remove)
+    ids = [item.service.id for item in services]
+    previews = dict(
+        zip(ids, await asyncio.gather(*(preview_removal(cluster, id) for id in ids)), strict=True)
+    )
+    with undo_note() as trashed:
+        await for_each(removals, remove)
     if wait:
         await _wait_removed(cluster, name, services)
         await wait_for_networks(cluster, {network.spec.name for network in networks})

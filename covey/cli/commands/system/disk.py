@@ -12,6 +12,7 @@ from covey.cli.options import Filters, example, filters, output_format
 from covey.cli.show import images as show
 from covey.cli.show.jsonable import json_array
 from covey.cli.show.templates import ListTemplate
+from covey.cli.undo import trashed_volumes, undo_note
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.model.quantity import data_size, duration_ns
@@ -31,8 +32,8 @@ from ..network import remove_unused_networks
 def df(host: Host, form: str | ListTemplate, nodes: Sequence[str]) -> None:
     """Show what images, containers, volumes and logs take on the disks of all nodes.
 
-    Images and volumes that no task needs are reclaimable: `covey system prune` removes them. SET ASIDE are the files
-    that restores have replaced: `covey volume prune --all` removes those.
+    Images and volumes that no task needs are reclaimable: `covey system prune` removes them. `covey trash rm` frees
+    the space of TRASH. SET ASIDE is the part of it that restores have replaced.
     """
     answers = those_that_answered(
         run(lambda: ask(host, nodes, NodeCallRequest(read_disk_usage=ReadDiskUsage())))
@@ -95,10 +96,11 @@ def prune(host: Host, every: bool, volumes: bool, force: bool, filters: Filters)
         request = NodeCallRequest(remove_volumes=RemoveVolumes(labels=[value for _, value in labels]))
         of_volumes = run(lambda: ask(host, [each.node.id for each in answers if each.error is None], request))
         size += print_removed("Deleted Volumes", of_volumes)
-        for answer in of_volumes:
-            print_notes(
-                note for each in answer.responses for note in kept_notes(answer.name, each.removed.kept)
-            )
+        with undo_note() as trashed:
+            for answer in of_volumes:
+                for each in answer.responses:
+                    print_notes(kept_notes(answer.name, each.removed.kept))
+                    trashed += trashed_volumes(answer.node, each.removed)
         answers += of_volumes
     echo(f"Total reclaimed space: {data_size(size)}")
     if failed or any(answer.error is not None for answer in answers):

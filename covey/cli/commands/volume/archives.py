@@ -111,22 +111,22 @@ def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool
         with _read(file) as fd:
             async with choose_nodes(host, [node] if node else []) as chosen:
                 copies, found = await _find(chosen, name)
-                target = _restore_target(chosen, name, found)
+                target = restore_target(chosen, name, found)
                 if found is not None and not no_keep:
                     print_warnings(not_kept_warnings(found, target))
                 wanted = RestoreVolume(name=name, force=force, no_keep=no_keep)
                 request = NodeCallRequest(node_id=target.id, restore_volume=wanted)
                 async with call_node(chosen.channel, request) as call:
                     restored = (await call.upload(read_pieces(fd, limits.node_call_data_bytes))).volumes
-                await _tell_outcome(chosen, copies, target, restored, force=force)
+                await tell_outcome(chosen, copies, target, restored, force=force)
 
     run(work)
 
 
 @click.command(epilog=example("covey volume revert data", "covey volume revert --node w1 --oldest data"))
 @click.argument("name", metavar="VOLUME")
-@click.option("--oldest", is_flag=True, help="Of two copies, take the one that was set aside first.")
-@click.option("--newest", is_flag=True, help="Of two copies, take the one that was set aside last.")
+@click.option("--oldest", is_flag=True, help="Of several copies, take the one that was set aside first.")
+@click.option("--newest", is_flag=True, help="Of several copies, take the one that was set aside last.")
 @despite_tasks
 @without_keeping
 @on_node
@@ -144,7 +144,7 @@ def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_ke
             copies, found = await _find(chosen, name)
             if found is None:
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
-            target = _restore_target(chosen, name, found)
+            target = restore_target(chosen, name, found)
             copy = choose_set_aside(copies, found, target, oldest=oldest, newest=newest)
             wanted = RevertVolume(name=name, set_aside_id=int(copy.id), force=force, no_keep=no_keep)
             async with call_node(
@@ -153,7 +153,7 @@ def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_ke
                 response = await anext(call.responses, None)
             if response is None:
                 raise Unavailable("the node ended the call without an answer; see `covey volume ls`")
-            await _tell_outcome(chosen, copies, target, response.volumes, force=force)
+            await tell_outcome(chosen, copies, target, response.volumes, force=force)
 
     run(work)
 
@@ -176,7 +176,8 @@ def choose_set_aside(
     if len(aside) > 1 and not (oldest or newest):
         first, last = (set_aside_text(each, time.time_ns()) for each in (aside[0], aside[-1]))
         raise FailedPrecondition(
-            f"volume {name} has two copies; choose --oldest, set aside {first}, or --newest, set aside {last}"
+            f"volume {name} has {len(aside)} copies; choose --oldest, set aside {first}, or --newest, set aside {last}"
+            + ("; for the others, see `covey trash ls`" if len(aside) > 2 else "")
         )
     return aside[0] if oldest else aside[-1]
 
@@ -209,7 +210,8 @@ async def _find(chosen: ChosenNodes, name: str) -> tuple[VolumeCopies, NodeVolum
     return copies, found
 
 
-def _restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> Node:
+def restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> Node:
+    """Choose the node for a restore of the volume `found`. Refuses a volume that is being moved."""
     if found is None:
         if len(chosen.nodes) > 1:
             raise NotFound(f"no node has a volume {name}; say with --node where to create it")
@@ -221,9 +223,10 @@ def _restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) ->
     return next(node for node in chosen.nodes if node.id == found.node_id)
 
 
-async def _tell_outcome(
+async def tell_outcome(
     chosen: ChosenNodes, before: VolumeCopies, node: Node, answer: VolumeList, *, force: bool
 ) -> None:
+    """Print the name of a restored volume, how to undo the restore, and what it means for tasks."""
     now = volume_from(answer.volumes[0], node)
     echo(now.name)
     earlier = next((each for each in before.named(now.name) if each.node_id == node.id), None)

@@ -28,6 +28,7 @@ from covey.cli.options import (
 from covey.cli.show.jsonable import json_array
 from covey.cli.show.pretty import pretty
 from covey.cli.show.templates import ListTemplate
+from covey.cli.undo import trashed_volumes, undo_note
 from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
@@ -41,6 +42,7 @@ from covey.model.quantity import data_size
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.parse.pairs import key_value
 from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.trash_pb2 import TrashEntry
 from covey.v1.volumes_pb2 import CreateVolume, RemoveVolumes
 from covey.wording import text
 from covey.wording import volumes as show
@@ -255,8 +257,8 @@ def inspect(
 def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> None:
     """Remove one or more volumes with their files, on all nodes that have them. Volumes in use are refused.
 
-    Directories and file servers that volumes were mounted from keep their files. If a service has both its data and an
-    old copy under this name, as after a move, --node must say which one is meant.
+    The files go to the trash: see `covey trash`. Directories and file servers that volumes were mounted from keep theirs.
+    If a service has both its data and an old copy under this name, as after a move, --node must say which one is meant.
     """
 
     async def work() -> None:
@@ -267,7 +269,7 @@ def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> N
             for name in dict.fromkeys(names):
                 try:
                     failed |= not await remove_copies(
-                        chosen, name, copies.named(name), force=force, asks=not nodes
+                        chosen, name, copies.named(name), trashed, force=force, asks=not nodes
                     )
                 except (NotFound, FailedPrecondition) as error:
                     print_error(error)
@@ -276,13 +278,24 @@ def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> N
         if failed:
             raise SomeFailedError
 
-    run(work)
+    with undo_note() as trashed:
+        run(work)
 
 
 async def remove_copies(
-    chosen: ChosenNodes, name: str, copies: Sequence[NodeVolume], *, force: bool, asks: bool, said: str = ""
+    chosen: ChosenNodes,
+    name: str,
+    copies: Sequence[NodeVolume],
+    trashed: list[TrashEntry],
+    *,
+    force: bool,
+    asks: bool,
+    said: str = "",
 ) -> bool:
-    """Remove the copies of a volume whose nodes answer, and print its name after `said`. False: a node has refused."""
+    """Remove the copies of a volume whose nodes answer, and print its name after `said`. False: a node has refused.
+
+    Adds to `trashed` what became of their files.
+    """
     if not copies and not force:
         raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
     node_ids, several = {each.node_id for each in copies if not each.unreachable}, asks and len(copies) > 1
@@ -297,6 +310,7 @@ async def remove_copies(
     done = await chosen.ask_some(node_ids, NodeCallRequest(remove_volumes=removal))
     for node, error in done.problems:
         print_error(f"{node_name(node)}: {error}")
+    trashed += [each for node, answer in done.answers for each in trashed_volumes(node, answer.removed)]
     if done.answers:
         echo(said + name)
     gone = [each for each in copies if any(node.id == each.node_id for node, _ in done.answers)]
@@ -368,8 +382,10 @@ def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequenc
             echo(text.table(("NODE", "REMOVED WHAT WAS SET ASIDE OF"), sorted(rows)))
         for node, answer in done.answers:
             print_notes(show.kept_notes(node_name(node), answer.removed.kept))
+            trashed.extend(trashed_volumes(node, answer.removed))
         total = sum(answer.removed.bytes for _, answer in done.answers)
         echo(f"Total reclaimed space: {data_size(total, 4)}")
         _fail_if(done)
 
-    run(work)
+    with undo_note() as trashed:
+        run(work)

@@ -1,0 +1,60 @@
+"""What an entry of the trash is."""
+
+from enum import StrEnum
+from hashlib import sha256
+from pathlib import Path
+
+from msgspec import Struct
+
+
+class TrashKind(StrEnum):
+    """What an entry was. When space is short, the kinds are deleted in this order."""
+
+    CONTAINER = "container"
+    ANONYMOUS = "anonymous-volume"
+    REPLACED = "replaced-files"
+    VOLUME = "volume"
+
+
+class TrashNote(Struct, frozen=True):
+    """What is known of removed files. Release 0.5.0 stored only `cause` and the two last fields, for replaced files.
+
+    `service` is the service or container that had them, or else their volume. `labels` and `created_ns` are the volume's.
+    `unwritten`: a restore made them, and no task has had write access since. `pinned`: only the user deletes them.
+    `ahead_since_ns` is when `at_ns` was first found to be in the future.
+    """
+
+    kind: TrashKind = TrashKind.REPLACED
+    name: str = ""
+    cause: str = ""
+    service: str = ""
+    labels: dict[str, str] = {}
+    created_ns: int = 0
+    unwritten: bool = False
+    pinned: bool = False
+    at_ns: int = 0
+    ahead_since_ns: int = 0
+
+    def kept_since_ns(self, now_ns: int) -> int:
+        """When the retention began. `at_ns` is never corrected, as it may be the present clock that is wrong."""
+        return self.at_ns if self.at_ns <= now_ns else min(self.ahead_since_ns or now_ns, now_ns)
+
+
+class TrashedFiles(Struct, frozen=True):
+    """An entry: the directory `place` in the trash `root`. Later ones have a higher `number`. `bytes` -1: not known."""
+
+    root: Path
+    number: int
+    note: TrashNote
+    files: Path
+    bytes: int = -1
+
+    @property
+    def place(self) -> Path:
+        """The directory with the note and the files."""
+        return self.root / str(self.number)
+
+    @property
+    def id(self) -> str:
+        """The id that users see. Numbers are times, so they all begin with the same digits."""
+        return sha256(str(self.number).encode()).hexdigest()[:12]

@@ -1,0 +1,78 @@
+"""Formats the entries of the trash, and says how to undo a removal."""
+
+import shlex
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from covey.gotemplate import Fields
+from covey.model.quantity import age, data_size
+from covey.trash.entries import TrashKind
+from covey.v1.trash_pb2 import TrashEntry
+
+from . import text
+
+HEADERS = {
+    each: each.upper() for each in ("ID", "Node", "Kind", "Name", "Size", "Removed", "Cause", "Expires")
+}
+_IDS_MAX = 8  # in the command that undoes a removal
+
+
+class TrashItem(Struct, frozen=True):
+    """An entry of a node's trash. `size_bytes` -1: not known. `expires_at_ns` 0: never."""
+
+    id: str
+    node: str
+    node_id: str
+    kind: str
+    name: str
+    size_bytes: int = -1
+    removed_at_ns: int = 0
+    cause: str = ""
+    expires_at_ns: int = 0
+    unwritten: bool = False
+    path: str = ""
+
+
+def row(item: TrashItem, now_ns: int, *, whole: bool = True) -> tuple[str, ...]:
+    """Return a line of the list."""
+    is_random = item.kind == TrashKind.ANONYMOUS and len(item.name) == 64 and item.name.isalnum()
+    name = text.short(item.name, whole or not is_random)
+    return (
+        item.id,
+        item.node,
+        item.kind,
+        name if name.isprintable() else ascii(name),
+        data_size(item.size_bytes, 4) if item.size_bytes >= 0 else "N/A",
+        text.ago(item.removed_at_ns, now_ns),
+        item.cause + (" (unused since it was restored)" if item.unwritten else ""),
+        f"in {age((item.expires_at_ns - now_ns) / 1e9)}" if item.expires_at_ns else "never",
+    )
+
+
+def fields(item: TrashItem, now_ns: int) -> Fields:
+    """Return the fields of `trash ls` for templates."""
+    return Fields(**dict(zip(HEADERS, row(item, now_ns), strict=True)), Path=item.path)
+
+
+def undo_notes(entries: Sequence[TrashEntry]) -> list[str]:
+    """Say in one line how to get removed files back, and in one for each reason which files are gone for good."""
+
+    def named(some: Sequence[TrashEntry]) -> str:
+        return text.first_few(list(dict.fromkeys(each.name for each in some)))
+
+    notes = [
+        f"the files of {named([e for e in entries if e.deleted_because == why])} are permanently deleted: {why}"
+        for why in sorted({each.deleted_because for each in entries} - {""})
+    ]
+    if not (kept := [each for each in entries if not each.deleted_because]):
+        return notes
+    # A project's named volumes matter most, and can be restored at once.
+    first = [each for each in kept if each.kind == TrashKind.VOLUME] or kept
+    into = "" if first[0].kind == TrashKind.VOLUME else " --into VOLUME"
+    if len(first) <= (1 if into else _IDS_MAX):
+        undo = f"covey trash restore {shlex.join(each.id or each.name for each in first)}{into}"
+    else:
+        undo = f"covey trash ls, then covey trash restore ID{into}"
+    others = " (as do anonymous volumes: see `covey trash ls`)" if len(first) < len(kept) else ""
+    return [*notes, f"the files of {named(first)} go to the trash{others}; to get them back: {undo}"]

@@ -1,0 +1,57 @@
+"""Only the trash deletes volumes and the files of containers. Any other deletion of a tree on a node is listed here."""
+
+import ast
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+THE_TRASH = "agent/runtime/oci/io/trash.py"
+DELETES = {"remove_tree", "clean_up", "remove_or_move", "delete_hidden", "hide"}
+ALLOWED = {
+    "blobs.py: self._partial": "downloads",
+    "skopeo_images.py: self._downloads": "downloads",
+    "skopeo_images.py: downloads": "downloads",
+    "skopeo_images.py: folder": "downloads",
+    "haproxy_process.py: self._directory": "the proxy's configuration",
+    "kept_logs.py: fresh": "an unfinished copy of a log",
+    "kept_logs.py: log.parent": "log rotation",
+    "kept_store.py: copy": "an unfinished copy",
+    "kept_store.py: each": "resumes a deletion that the trash began",
+    "membership.py: folder": "the state of manager and agent",
+    "mounts.py: work": "the working directory of overlayfs",
+    "oci_runtime.py: bundle.directory": "a container that could not be prepared",
+    "oci_runtime.py: self._traces.leftovers": "resumes the deletion of containers",
+    "stored_volumes.py: left": "resumes a deletion that the trash began",
+    "stored_volumes.py: directory": "the stage of a restore, after the trash has taken its share",
+    "trace_remover.py: bundle.directory": "a task's layer, after the trash has taken its volumes",
+    "trace_remover.py: self.runtime_root / bundle.id": "the OCI runtime's state",
+    "volume_files.py: paths[0]": "does `delete` for its caller",
+    "volume_files.py: stage": "does `tidy` for its caller",
+    "volumes.py: fresh": "an unfinished copy of an image's files",
+}
+
+
+def deleted_by(source: str) -> Iterator[str]:
+    """Yield the first argument of each deletion, also if that is passed to `to_thread` or `partial`."""
+    for call in (each for each in ast.walk(ast.parse(source)) if isinstance(each, ast.Call)):
+        words = [ast.unparse(each) for each in (call.func, *call.args)]
+        for at, word in enumerate(words[:-1]):
+            is_work = word in ("'delete'", "'tidy'") and words[at - 1] == "work_on_files"
+            if is_work or word.rpartition(".")[2] in DELETES:
+                yield words[at + 1]
+
+
+def test_no_other_module_deletes_data() -> None:
+    files = {each for package in ("agent", "node") for each in (ROOT / package).rglob("*.py")}
+    files.remove(ROOT / THE_TRASH)
+    found = [f"{each.name}: {what}" for each in files for what in deleted_by(each.read_text())]
+    assert sorted(found) == sorted(ALLOWED), "use Trash.discard, or say in ALLOWED why this is no user's data"
+
+
+@pytest.mark.parametrize(
+    "source", ["trees.remove_tree(data)", "to_thread(clean_up, data)", "work_on_files('delete', data)"]
+)
+def test_a_planted_deletion_is_found(source: str) -> None:
+    assert list(deleted_by(source)) == ["data"]

@@ -1,0 +1,35 @@
+"""Which entries of the trash are deleted, and in which order."""
+
+from pathlib import Path
+
+from agent.runtime.node_trash import next_eviction
+from covey import limits
+from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
+
+ROOT = Path("/trash")
+
+
+def evicted(*notes: TrashNote, short: tuple[Path, ...] = (), retention_ns: int = 100) -> list[int]:
+    entries, order = (
+        [TrashedFiles(ROOT, number, each, ROOT) for number, each in enumerate(notes)],
+        list[int](),
+    )
+    while found := next_eviction(entries, retention_ns, 10, short):
+        entries.remove(found[0])
+        order.append(found[0].number)
+    return order
+
+
+def test_unwritten_files_go_first_and_named_volumes_last() -> None:
+    kinds = (TrashKind.VOLUME, TrashKind.REPLACED, TrashKind.ANONYMOUS, TrashKind.CONTAINER)
+    notes = (*map(TrashNote, kinds), TrashNote(unwritten=True), TrashNote(pinned=True))
+    assert evicted(*notes, short=(ROOT,)) == [4, 3, 2, 1, 0]
+    assert evicted(*notes, short=(Path("/another/disk"),)) == []
+    assert evicted(*notes, retention_ns=0) == [0, 1, 2, 3, 4]
+
+
+def test_a_crash_loop_displaces_only_its_own_entries() -> None:
+    most = limits.trash_entries_per_kind_max
+    others = TrashNote(TrashKind.ANONYMOUS, service="db"), TrashNote(TrashKind.CONTAINER, service="loop")
+    assert evicted(*others, *[TrashNote(TrashKind.ANONYMOUS, service="loop")] * (most + 1)) == [2, 3]
+    assert evicted(*[TrashNote(TrashKind.VOLUME)] * (most + 1)) == []
