@@ -541,6 +541,8 @@ class Agent:
                     self._cancellable[task_id].cancel()
             case Probe(task_id):
                 self._spawn(runner.probe(effect), f"probe {task_id}")
+            case task_events.InspectVolumes(task_id):
+                self._spawn(runner.inspect_volumes(effect), f"inspect {task_id}")
             case task_events.WatchContainer(task_id):
                 self._spawn(runner.watch(task_id), f"watch {task_id}")
             case task_events.UpdateResolver(resolver):

@@ -47,7 +47,7 @@ from covey.model.objects import (
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
 from covey.model.routes import is_wildcard
-from covey.model.specs import ClusterSpec, EndpointSpec, ServiceSpec, StoredFileSpec
+from covey.model.specs import ClusterSpec, EndpointSpec, Placement, ServiceSpec, StoredFileSpec
 from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
@@ -133,6 +133,7 @@ SET_ASIDE = Feature(5, "files that are set aside")
 TRASH = Feature(6, "the trash", Scope.NODE)
 EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files have vanished")
 LOST_VOLUMES = _feature(VolumeLocation, "lost", "the wait for volumes whose files have vanished")
+VOLUME_SHARING = _feature(Placement, "volume_sharing", "--volume-sharing")
 CLUSTER_IMAGES = Feature(
     KINDS_SINCE[ClusterImage], "images that the cluster keeps", Scope.MANAGERS | Scope.NODE
 )

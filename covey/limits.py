@@ -457,6 +457,9 @@ volume_size_timeout_s = 60.0  # to measure volumes; those that take longer have 
 volumes_reported_max = (
     10_000  # of one node that the managers know; of more, anonymous and unused ones are left out
 )
+database_scan_delay_ms = 2_000  # after a task's start, until its volumes are first searched for a database
+database_scan_period_ms = 60_000  # the longest interval between these searches
+database_scan_depth = 3  # how many directories below a mount point they look
 volume_scan_period_s = 30.0  # how soon the managers learn of files that were copied into a volume by hand
 volume_move_lease_ms = 20_000  # a move is called off if its command is silent for so long
 volume_node_answer_s = 15.0  # for one node to answer; the others do not wait for it

@@ -36,6 +36,7 @@ class VolumeUse(Struct, frozen=True, omit_defaults=True):
     service_name: str = ""
     slot: int = 0
     task_name: str = ""
+    targets: dict[str, str] = {}  # the names of the writable ones, by their paths in the container
 
 
 class OneOffRun(Struct, frozen=True, omit_defaults=True):
@@ -66,6 +67,7 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     self_managed: bool = False  # see `Sandbox`
     limits_hit: LimitsHit | None = None  # of its status, and kept apart like `reason`
     kept_unhealthy: bool = False  # likewise
+    database: str | None = None  # likewise
 
 
 class FailureKind(Enum):
@@ -175,6 +177,14 @@ class ThrottlingChanged(Struct, frozen=True):
 Starvation = ProcessesKilled | ThrottlingChanged
 
 
+class VolumesInspected(Struct, frozen=True):
+    """The result of InspectVolumes: the name of the database, if there is one, or an error."""
+
+    task_id: str
+    database: str = ""
+    error: str = ""
+
+
 class StopPlanned(Struct, frozen=True):
     """Somebody has chosen how a container is to be stopped, once the managers ask for that."""
 
@@ -218,6 +228,7 @@ Event = (
     | PauseChanged
     | Starvation
     | StopPlanned
+    | VolumesInspected
     | NetworkReady
     | TasksWithdrawn
     | ProbeFinished
@@ -354,6 +365,13 @@ class WatchContainer(Struct, frozen=True):
     task_id: str
 
 
+class InspectVolumes(Struct, frozen=True):
+    """Search these directories of a running container for the files of a database; answered by VolumesInspected."""
+
+    task_id: str
+    targets: tuple[str, ...]
+
+
 class ReportStatus(Struct, frozen=True):
     """Send the task's status to the managers."""
 
@@ -421,6 +439,7 @@ Effect = (
     Action
     | CancelAction
     | WatchContainer
+    | InspectVolumes
     | Probe
     | ReportStatus
     | ForgetStatus

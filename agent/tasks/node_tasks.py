@@ -54,6 +54,7 @@ from .events import (
     TasksWithdrawn,
     ThrottlingChanged,
     UpdateResolver,
+    VolumesInspected,
     WallClock,
     WatchContainer,
 )
@@ -64,7 +65,6 @@ from .lifecycle import (
     EnterExitState,
     EnterState,
     Goal,
-    Situation,
     Wait,
     goal_of,
     next_step,
@@ -72,8 +72,8 @@ from .lifecycle import (
 from .one_offs import files_are_in_use, may_be_changed_by, new_run
 from .restore import grace_period_ms, recover_records
 from .sidecars import NodeSidecars
-from .task_record import NO_MONITOR, TaskRecord, printable
-from .volume_exclusion import reason_to_wait
+from .task_record import NO_MONITOR, TaskRecord
+from .volume_exclusion import VolumeWaits
 
 TASK_PROGRESS_REPORT_MS = 1_000  # after which an agent reports a step of a task that has led to no new state
 
@@ -103,7 +103,7 @@ class NodeTasks:
     now_ms: int = 0
     now_ns: int = 0
     _wakeups: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
-    _awaiting_volumes: set[str] = field(default_factory=set[str])
+    _volumes: VolumeWaits = field(default_factory=VolumeWaits)
     _awaiting_files: set[str] = field(default_factory=set[str])
     _sidecars: NodeSidecars = field(default_factory=NodeSidecars)
     _effects: list[Effect] = field(default_factory=list[Effect])
@@ -112,8 +112,7 @@ class NodeTasks:
     def wake_ms(self) -> int | None:
         """When the next Tick is needed; None if only an event can change anything."""
         times = [at_ms for at_ms, _ in self._wakeups[:1]]
-        if self.checks.wake_ms is not None:
-            times.append(self.checks.wake_ms)
+        times += [ms for ms in (self.checks.wake_ms, self._volumes.inspections.wake_ms) if ms is not None]
         return min(times, default=None)
 
     @property
@@ -165,6 +164,8 @@ class NodeTasks:
                 self._withdrawn(task_ids)
             case ProbeFinished():
                 self._probe_finished(event)
+            case VolumesInspected():
+                self._volumes_inspected(event)
             case ResolvConfRead(text):
                 self._follow_resolv_conf(text)
         return self._finish_step()
@@ -180,6 +181,7 @@ class NodeTasks:
                     self._advance(record)
         self._start_queued()
         self._start_where_volumes_are_free()
+        self._effects += self._volumes.inspections.due(self.records, self.now_ms)
         self._effects += self.checks.due_probes(self.now_ms)
         effects, self._effects = self._effects, []
         return effects
@@ -353,8 +355,7 @@ class NodeTasks:
                         self._report_problem(
                             record, "owner", "waits until the owner of its network is up and healthy"
                         )
-                    if _lacks_only_volumes(situation):
-                        self._awaiting_volumes.add(record.task.id)
+                    self._volumes.note(record, situation, self.now_ms)
                     return
                 case ActionKind.FORGET:
                     del self.records[record.task.id]
@@ -370,20 +371,19 @@ class NodeTasks:
 
         This comes last in a step, as a message may tell one task to start before it tells another to stop.
         """
-        waiting, self._awaiting_volumes = self._awaiting_volumes, set()
-        for task_id in sorted(waiting & self.records.keys()):
-            record = self.records[task_id]
-            if not _lacks_only_volumes(record.situation(self.now_ms, self.ready_networks)):
-                continue
-            revision = self.assignments.revisions.get(record.task.revision_id)
-            reason = reason_to_wait(record, revision.spec if revision else None, self.records.values())
-            if not reason:
+        waits = self._volumes.check(self.records, self.assignments, self.ready_networks, self.now_ms)
+        for record, wait in waits:
+            if wait is None:
                 self._advance(record, volumes_free=True)
-                continue
-            self._awaiting_volumes.add(task_id)
-            if record.status.err != (text := printable(reason)):
-                record.status = replace(record.status, err=text, reason="", at_ns=self.now_ns)
+            elif record.note_wait(wait.text, wait.reason, self.now_ns):
                 self._report(record)
+
+    def _volumes_inspected(self, event: VolumesInspected) -> None:
+        record = self.records.get(event.task_id)
+        if self._volumes.inspections.finish(event, record, self.now_ms) and record:
+            self._save_and_report(record)
+        elif record and record.status.database != record.task.status.database:
+            self._report(record)  # managers drop it until all of them are upgraded
 
     def _enter_state(self, record: TaskRecord, state: TaskState) -> None:
         assert state > record.status.state, f"{record.task.id}: {record.status.state!r} to {state!r}"
@@ -393,6 +393,7 @@ class NodeTasks:
             record.reach(Stage.RELEASED, self.now_ns)
         elif state is S.RUNNING and record.health is HealthState.HEALTHY:
             record.reach(Stage.HEALTHY, self.now_ns)
+            self._volumes.inspections.request(record.task.id, self.now_ms)
         elif state.terminal:
             record.reach(Stage.STOPPED, self.now_ns)
             record.files = None
@@ -500,6 +501,7 @@ class NodeTasks:
         """Wait for the container's end, and check its health. `taken_over`: it was started by the previous agent."""
         task_id, check = record.task.id, record.check
         self._effects.append(WatchContainer(task_id))
+        self._volumes.inspections.watch(record, self.now_ms)
         if check is None or record.goal >= Goal.STOP or record.health is HealthState.UNHEALTHY:
             return
         if taken_over:
@@ -565,12 +567,8 @@ class NodeTasks:
         record.retry_at_ms = self.now_ms + limits.task_retry_delay_ms
         self._wake_at(record, record.retry_at_ms)
         waits = failure.kind is FailureKind.BLOCKED
-        text, reason = (
-            printable(failure.text + "; trying again" * (not waits)),
-            failure.reason if waits else "",
-        )
-        if not record.status.state.terminal and record.status.err != text:
-            record.status = replace(record.status, err=text, reason=reason, at_ns=self.now_ns)
+        text, reason = (failure.text, failure.reason) if waits else (f"{failure.text}; trying again", "")
+        if not record.status.state.terminal and record.note_wait(text, reason, self.now_ns):
             self._report(record)
 
     # --- timers and queues -----------------------------------------------------------------------------
@@ -594,10 +592,6 @@ class NodeTasks:
             if record is not None:
                 record.queued_action = None
                 self._advance(record)
-
-
-def _lacks_only_volumes(now: Situation) -> bool:
-    return not now.volumes_free and next_step(now) != next_step(replace(now, volumes_free=True))
 
 
 _: type[StateMachine[Event, Effect]] = NodeTasks

@@ -65,6 +65,7 @@ def _status(saved: SavedTaskState) -> TaskStatus:
         reason=saved.reason,
         image_volumes=saved.image_volumes,
         limits_hit=saved.limits_hit,
+        database=saved.database,
         kept_unhealthy=saved.kept_unhealthy,
     )
 
@@ -88,7 +89,7 @@ def _assigned(
         revision.spec.task.container
     )  # earlier releases did not save it
     record.self_managed = saved.self_managed or (manages and saved.status.state >= TaskState.STARTING)
-    if container is not None and record.volumes is None:  # an earlier release did not save them
+    if container is not None and not (record.volumes and record.volumes.targets):  # not saved by older agents
         with suppress(CoveyError):  # then the container says which it has
             record.volumes = volume_use(task, assignments.expanded_revision(task))
     if container is not None:

@@ -303,6 +303,12 @@ class TaskRecord:
         self.status = replace(self.status, message=message, reason=TaskReason.CHECK_PENDING)
         return True
 
+    def note_wait(self, text: str, reason: str, now_ns: int) -> bool:
+        """Put into the status what the task waits for. Returns whether that is new."""
+        if is_new := self.status.err != (err := printable(text)):
+            self.status = replace(self.status, err=err, reason=reason, at_ns=now_ns)
+        return is_new
+
     def note_unhealthy(self, why: str) -> None:
         """Mark the task as unhealthy."""
         self.health, self.unhealthy_reason = HealthState.UNHEALTHY, printable(f"unhealthy: {why}")
@@ -341,6 +347,7 @@ class TaskRecord:
                 image_volumes=None,
                 paused=False,
                 limits_hit=None,
+                database=None,
                 kept_unhealthy=False,
             ),
             self.netns,
@@ -356,6 +363,7 @@ class TaskRecord:
             self.self_managed,
             self.status.limits_hit,
             self.status.kept_unhealthy,
+            self.status.database,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
@@ -387,6 +395,7 @@ class TaskRecord:
             image_volumes=self.status.image_volumes,
             paused=self.status.paused and not state.terminal,
             limits_hit=hit,
+            database=self.status.database,
         )
 
     def _ending(self, state: TaskState) -> tuple[str, str]:

@@ -47,6 +47,7 @@ from covey.parse.labelled_options import (
     SCHEDULE,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
+    VOLUME_SHARING,
 )
 
 from .backup_options import BACKUP_OPTIONS
@@ -127,6 +128,12 @@ SINGLE_OPTIONS = (
         ParsedType("duration", DATA_WAIT.checked),
         "How long a task waits for the node that has its volume, before it starts elsewhere without the data: a "
         "duration, forever, or default. [default: the cluster's setting]",
+    ),
+    SingleOption(
+        "--volume-sharing",
+        ParsedType("mode", VOLUME_SHARING.checked),
+        "How replicas use a local volume: shared (one copy, so all run on its node), separate (a copy on each node), or "
+        "auto (shared if another service mounts it too). [default: auto]",
     ),
     SingleOption(
         "--endpoint-mode",

@@ -26,6 +26,7 @@ from covey.parse.labelled_options import (
     SCHEDULE,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
+    VOLUME_SHARING,
 )
 
 from .fixed_addresses import ADDRESS_KEYS
@@ -391,6 +392,7 @@ _ELSEWHERE: Mapping[str, Reader] = {
     "mem_reservation": size,
     "pids_limit": number,
     "gpus": _gpus,
+    VOLUME_SHARING.key: checked(VOLUME_SHARING.parse),
     DATA_WAIT.key: checked(DATA_WAIT.parse),
     DRAIN_TIME.key: checked(DRAIN_TIME.parse),
     LINGER.key: checked(LINGER.parse),
@@ -434,6 +436,7 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         backup_database=found.get(BACKUP_DATABASE.key, ""),
         canary=found.get(CANARY.key, ""),
         route=found.get(ROUTE.key, ""),
+        volume_sharing=found.get(VOLUME_SHARING.key, ""),
         place=found.get(PLACE.key, ""),
         allow_from=found.get(ALLOW_FROM.key, ""),
         route_login=found.get(ROUTE_LOGIN.key, ""),

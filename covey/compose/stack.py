@@ -27,6 +27,7 @@ from covey.parse.labelled_options import (
     SCHEDULE,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
+    VOLUME_SHARING,
     LabelledOption,
 )
 
@@ -380,6 +381,7 @@ class ComposeService(ComposePart, frozen=True):
     backup_command: str = field(default="", name=BACKUP_COMMAND.key)
     backup_database: str = field(default="", name=BACKUP_DATABASE.key)
     drain_time: str = field(default="", name=DRAIN_TIME.key)
+    volume_sharing: str = field(default="", name=VOLUME_SHARING.key)
     unhealthy_action: str = field(default="", name=UNHEALTHY_ACTION.key)
 
     @property
@@ -404,6 +406,7 @@ class ComposeService(ComposePart, frozen=True):
             SCHEDULE: self.schedule,
             CANARY: self.canary,
             PLACE: self.place,
+            VOLUME_SHARING: self.volume_sharing,
             ROUTE: self.route,
             TIME_LIMIT: self.time_limit,
             UNHEALTHY_ACTION: self.unhealthy_action,

@@ -593,6 +593,8 @@ class TaskStatus(Part, frozen=True):
     limits_hit: Annotated[LimitsHit | None, Option(since=6)] = None
     kept_unhealthy: Annotated[bool, Option(since=6)] = False
     """It is unhealthy, but is not being stopped for that: `--unhealthy-action keep`."""
+    database: Annotated[str | None, Option(since=6)] = None
+    """The server whose files are in its writable volumes; empty if there is none, None until its node has looked."""
 
 
 class Timeline(Part, frozen=True):

@@ -118,6 +118,17 @@ def depends_on_node(mount: Mount) -> bool:
     return _uses(mount, ".Node.")
 
 
+def is_common(mount: Mount) -> bool:
+    """Tell whether the volume of a mount has the same name in all tasks of a service."""
+    return not _uses(mount, ".Task.", ".Node.")
+
+
+def writable_volumes(spec: ServiceSpec) -> list[Mount]:
+    """Return the writable mounts of the volumes that a task passes on to its successor, also those on file servers."""
+    named = (each for each in spec.task.container.mounts if each.kind is MountKind.VOLUME and each.source)
+    return [each for each in named if not (each.read_only or _uses(each, ".Task.ID", ".Task.Name"))]
+
+
 def _uses(mount: Mount, *prefixes: str) -> bool:
     """Tell whether the source of a mount has a template for a field or label that begins like one of these."""
     if "{{" not in mount.source:

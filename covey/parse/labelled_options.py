@@ -18,6 +18,7 @@ from covey.model.quantity import duration_ns
 from covey.model.secret_variables import SECRET_ENV_LABEL
 from covey.model.specs import HttpRoute, PlacementRules, Schedule, ServiceSpec
 from covey.model.states import UnhealthyAction
+from covey.model.volume_sharing import volume_sharing
 
 from .access import allow_list, login_name
 from .autoscale import autoscale
@@ -113,6 +114,11 @@ def _put_rules(spec: ServiceSpec, rules: PlacementRules | None) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, placement=replace(spec.task.placement, rules=rules)))
 
 
+def _put_volume_sharing(spec: ServiceSpec, mode: str | None) -> ServiceSpec:
+    placement = replace(spec.task.placement, volume_sharing=mode or "")
+    return replace(spec, task=replace(spec.task, placement=placement))
+
+
 def _put_routes(spec: ServiceSpec, wanted: tuple[HttpRoute, ...] | None) -> ServiceSpec:
     return replace(spec, endpoint=replace(spec.endpoint, routes=wanted or ()))
 
@@ -138,6 +144,7 @@ AUTOSCALE: Final = LabelledOption("autoscale", autoscale, lambda spec, value: re
 SCHEDULE: Final = LabelledOption("schedule", schedule, _put_schedule)
 CANARY: Final = LabelledOption("update-canary", canary, lambda spec, value: replace(spec, canary=value))
 PLACE: Final = LabelledOption("place", placement_rules, _put_rules)
+VOLUME_SHARING: Final = LabelledOption("volume-sharing", volume_sharing, _put_volume_sharing)
 ROUTE: Final = LabelledOption("route", routes, _put_routes)
 TIME_LIMIT: Final = LabelledOption(
     "time-limit", _time_limit_ns, lambda spec, ns: replace(spec, time_limit_ns=ns or 0)
@@ -161,6 +168,7 @@ LABELLED_OPTIONS: Final = (
     SCHEDULE,
     CANARY,
     PLACE,
+    VOLUME_SHARING,
     ROUTE,
     TIME_LIMIT,
     UNHEALTHY_ACTION,

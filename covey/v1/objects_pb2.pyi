@@ -591,7 +591,7 @@ class Scaling(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., before: _Optional[int] = ..., after: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason", "image_volumes", "paused", "limits_hit", "kept_unhealthy")
+    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason", "image_volumes", "paused", "limits_hit", "database", "kept_unhealthy")
     STATE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ERR_FIELD_NUMBER: _ClassVar[int]
@@ -603,6 +603,7 @@ class TaskStatus(_message.Message):
     IMAGE_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     PAUSED_FIELD_NUMBER: _ClassVar[int]
     LIMITS_HIT_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
     KEPT_UNHEALTHY_FIELD_NUMBER: _ClassVar[int]
     state: _types_pb2.TaskState
     message: str
@@ -615,8 +616,9 @@ class TaskStatus(_message.Message):
     image_volumes: bool
     paused: bool
     limits_hit: LimitsHit
+    database: str
     kept_unhealthy: bool
-    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ..., kept_unhealthy: _Optional[bool] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ..., database: _Optional[str] = ..., kept_unhealthy: _Optional[bool] = ...) -> None: ...
 
 class LimitsHit(_message.Message):
     __slots__ = ("oom_kills", "oom_at_ns", "throttled", "drain_ms", "grace_ms")

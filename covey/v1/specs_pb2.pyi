@@ -342,20 +342,22 @@ class SpreadPreference(_message.Message):
     def __init__(self, spread: _Optional[str] = ...) -> None: ...
 
 class Placement(_message.Message):
-    __slots__ = ("constraints", "preferences", "max_replicas_per_node", "platforms", "data_wait_ns", "rules")
+    __slots__ = ("constraints", "preferences", "max_replicas_per_node", "platforms", "data_wait_ns", "rules", "volume_sharing")
     CONSTRAINTS_FIELD_NUMBER: _ClassVar[int]
     PREFERENCES_FIELD_NUMBER: _ClassVar[int]
     MAX_REPLICAS_PER_NODE_FIELD_NUMBER: _ClassVar[int]
     PLATFORMS_FIELD_NUMBER: _ClassVar[int]
     DATA_WAIT_NS_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_SHARING_FIELD_NUMBER: _ClassVar[int]
     constraints: _containers.RepeatedScalarFieldContainer[str]
     preferences: _containers.RepeatedCompositeFieldContainer[SpreadPreference]
     max_replicas_per_node: int
     platforms: _containers.RepeatedCompositeFieldContainer[Platform]
     data_wait_ns: int
     rules: PlacementRules
-    def __init__(self, constraints: _Optional[_Iterable[str]] = ..., preferences: _Optional[_Iterable[_Union[SpreadPreference, _Mapping]]] = ..., max_replicas_per_node: _Optional[int] = ..., platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ..., data_wait_ns: _Optional[int] = ..., rules: _Optional[_Union[PlacementRules, _Mapping]] = ...) -> None: ...
+    volume_sharing: str
+    def __init__(self, constraints: _Optional[_Iterable[str]] = ..., preferences: _Optional[_Iterable[_Union[SpreadPreference, _Mapping]]] = ..., max_replicas_per_node: _Optional[int] = ..., platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ..., data_wait_ns: _Optional[int] = ..., rules: _Optional[_Union[PlacementRules, _Mapping]] = ..., volume_sharing: _Optional[str] = ...) -> None: ...
 
 class PlacementRules(_message.Message):
     __slots__ = ("pack", "near", "away")

@@ -136,6 +136,8 @@ def _with_current_settings(revision: Revision, view: View) -> Revision:
         revision = replace(revision, spec=spec)
     if current is not None and current.spec.autoscale != revision.spec.autoscale:
         revision = replace(revision, spec=replace(revision.spec, autoscale=current.spec.autoscale))
+    if current is not None and (database := current.spec.backup_database) != revision.spec.backup_database:
+        revision = replace(revision, spec=replace(revision.spec, backup_database=database))
     endpoint = revision.spec.endpoint
     drain_ns = (current or revision).spec.endpoint.drain_ns
     if all(port.published_port for port in endpoint.ports) and endpoint.drain_ns == drain_ns:

@@ -90,6 +90,8 @@ def write_statuses(
 def _with_short_texts(status: TaskStatus) -> TaskStatus:
     """Cut the texts of a status, so that it always fits into one log entry."""
     most = limits.task_error_chars_max
+    if status.database:
+        status = replace(status, database=status.database[:_REASON_CHARS_MAX])
     if len(status.err) <= most and len(status.message) <= most and len(status.reason) <= _REASON_CHARS_MAX:
         return status
     return replace(

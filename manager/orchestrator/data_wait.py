@@ -42,6 +42,7 @@ from manager.store.lookup import get_cluster
 from manager.store.view import BY_NAME
 from manager.volumes.awaited_backups import awaited_by, describe_wait
 from manager.volumes.inventory import lost_volumes
+from manager.volumes.sharing import VolumeSharing
 
 from .service_context import ServiceContext
 from .slots import Slot
@@ -220,7 +221,7 @@ def _lost_wait_ns(ctx: ServiceContext, task: Task) -> int:
     names = sorted({claim.service for copy in lost_volumes(draft, task) for claim in copy.claims})
     services = (ctx.service, *(each for name in names for each in draft.find(Service, BY_NAME, name)))
     cluster, node = get_cluster(draft).spec, ctx.plan.node(task.node_id)
-    return max(data_wait_ns(cluster, ctx.plan.revision(each.revision_id).spec, node) for each in services)
+    return max(data_wait_ns(cluster, VolumeSharing(draft, each).spec_for_waits, node) for each in services)
 
 
 def _awaited_backup(ctx: ServiceContext, task: Task) -> AwaitedBackup | None:

@@ -25,7 +25,7 @@ from covey import limits
 from covey.derived.members import lacks_other_member
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Task
-from covey.model.states import Availability, NodeState, TaskState, UpdateOrder
+from covey.model.states import Availability, NodeState, TaskState
 from manager.scheduler.sidecars import sidecars_of
 
 from . import backoff, hand_over
@@ -166,7 +166,7 @@ def _create_replacement(ctx: ServiceContext, slot: Slot, leaving: Task) -> None:
             return
     rollout_comes_later = ctx.is_stale(leaving)
     revision = plan.revision(leaving.revision_id) if rollout_comes_later else ctx.revision
-    starts_first = revision.spec.update.order is UpdateOrder.START_FIRST
+    starts_first = hand_over.starts_first(ctx, slot.live, revision.spec.update.order)
     task = ctx.create(slot, revision, TaskState.RUNNING if starts_first else TaskState.READY)
     ctx.tracker.start_at_ms[task.id] = plan.now_ms
     replacements[slot.key] = DrainReplacement(task.id, attempts)

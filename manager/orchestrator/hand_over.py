@@ -9,17 +9,28 @@ the whole service is down for that time. The callers differ only in when they pr
 | `rollout` | if the service's tasks linger and other slots are being updated. Otherwise the user's stop-first applies |
 | `drain` | if another slot has a live task, which may serve soon. On a drained node, the drain's deadline ends the wait |
 | `task_moves` | always, because nothing forces the task to leave its node |
+
+A slot whose volume holds a database always stops first.
 """
 
 from collections.abc import Sequence
 
+from covey.backups.known_databases import database_in
 from covey.derived.serving import is_known_healthy
 from covey.model.objects import Task
+from covey.model.reasons import TaskReason
 from covey.model.states import TaskState, UpdateOrder
 from manager.scheduler.feasibility import fits_in_place_of
 
 from . import data_wait
 from .service_context import ServiceContext
+
+
+def starts_first(ctx: ServiceContext, tasks: Sequence[Task], order: UpdateOrder) -> bool:
+    """Tell whether the new task of a slot may run beside the old one. `tasks` are the slot's live tasks."""
+    if order is not UpdateOrder.START_FIRST or database_in(ctx.revision.spec, tasks):
+        return False
+    return all(task.status.reason != TaskReason.AWAITS_DATABASE for task in tasks)
 
 
 def may_stop(
@@ -33,6 +44,8 @@ def may_stop(
         return True
     if last_waits and is_last(ctx, old):
         return False
+    if not starts_first(ctx, (*old, new), order):
+        order = UpdateOrder.STOP_FIRST
     # The scheduler has found no node for the new task.
     if new.status.state is TaskState.PENDING and new.status.err:
         return _must_stop_to_make_room(ctx, old, new, order)

@@ -16,7 +16,7 @@ from covey.derived.serving import awaits_dump, is_open_to_clients
 from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
 from covey.model.quantity import deadline_text
-from covey.model.reasons import pending_check
+from covey.model.reasons import TaskReason, pending_check
 from covey.model.specs import UpdateConfig
 from covey.model.states import HealthState, RestartCondition, TaskState
 
@@ -114,11 +114,12 @@ def _is_awaited(
         return bool(live.old) or lingering.has_lingering(slot)  # until the old one stops
     if not config.start_deadline_ns:
         return True
+    is_held = task.desired_state < TaskState.RUNNING or task.status.reason == TaskReason.AWAITS_DATABASE
     has_to_wait = ctx.service.awaited or _waits_for_slow_stop(ctx, slot, task)
     old_waits = lingering.keeps_last(ctx, rollout) and hand_over.is_last(ctx, live.old)
     lingers = lingering.has_lingering(slot) or old_waits
     if (
-        (task.desired_state < TaskState.RUNNING and has_to_wait)
+        (is_held and has_to_wait)
         or lingers
         or awaits_dump(ctx.plan.draft, task)
         or data_wait.waits_with_timeout(ctx, task)

@@ -25,7 +25,7 @@ from covey.derived.serving import is_healthy
 from covey.derived.slot_key import SlotKey
 from covey.model.objects import Task
 from covey.model.specs import UpdateConfig
-from covey.model.states import TaskState, UpdateOrder
+from covey.model.states import TaskState
 
 from . import drain, hand_over, lingering, monitor, rollout_outcome, task_moves
 from .rollout_outcome import config_of
@@ -190,7 +190,7 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
     more than that many are without a task that serves, counting those that the rollout before it has left so.
     """
     config = config_of(ctx)
-    start_first, last_waits = config.order is UpdateOrder.START_FIRST, lingering.keeps_last(ctx, rollout)
+    last_waits = lingering.keeps_last(ctx, rollout)
     limit = config.parallelism  # without one, thousands of slots are being updated, and none need be counted
     updating = (ctx.slots[key] for key in rollout.updating if limit and key in ctx.slots)
     down = sum(not any(map(ctx.serves, slot.live)) for slot in updating)
@@ -200,7 +200,7 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
             continue
         new, old = tasks[key]
         if key in rollout.updating and new and old:
-            if start_first and new[0].desired_state < TaskState.RUNNING:
+            if new[0].desired_state < TaskState.RUNNING and hand_over.starts_first(ctx, old, config.order):
                 ctx.set_desired(slot, new[:1], TaskState.RUNNING)
             goes_down = limit > 0 and any(map(ctx.serves, slot.live)) and not ctx.serves(new[0])
             is_too_many = goes_down and limit <= down
@@ -261,7 +261,7 @@ def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[S
 
 def _start_slot(ctx: ServiceContext, rollout: RolloutTracker, slot: Slot, config: UpdateConfig) -> None:
     """Make the new task of a slot, and stop old ones that do not run."""
-    start_now = config.order is UpdateOrder.START_FIRST and slot.runs
+    start_now = slot.runs and hand_over.starts_first(ctx, slot.live, config.order)
     not_running = [task for task in slot.live if task.status.state is not TaskState.RUNNING]
     task = ctx.create(slot, ctx.revision, TaskState.RUNNING if start_now else TaskState.READY)
     ctx.tracker.start_at_ms[task.id] = ctx.plan.now_ms

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from covey.model.missing_data import awaited_data, awaits_lost_data
 from covey.model.objects import Task
 from covey.model.one_offs import starts_once
+from covey.model.reasons import TaskReason
 from covey.model.states import Availability, SilenceState, TaskState
 
 from . import jobs
@@ -85,6 +86,8 @@ def stop_replaced(ctx: ServiceContext) -> None:
         if not slot.replaceable or ctx.plan.exhausted:
             continue
         placed = any(task.node_id and not ctx.plan.is_down(task.node_id) for task in slot.live)
+        # The old task must not resume on the copy that other replicas have left.
+        placed = placed or any(task.status.reason == TaskReason.AWAITS_FIRST_REPLICA for task in slot.live)
         if placed or ctx.service.stopped or jobs.is_done(ctx, slot):
             ctx.set_desired(slot, slot.replaceable, TaskState.SHUTDOWN)
         elif ctx.is_job:

@@ -92,6 +92,8 @@ def _claim_last_run(ctx: ServiceContext, slot: Slot) -> None:
     volumes = None if last is None else ctx.volumes.get(last.revision_id)
     if last is None or volumes is None or volumes.claimed(last):
         return
+    if any(copy.claims for name in volumes.sharing.gathered for copy in volumes.sharing.copies(name)):
+        return  # it follows the other replicas
     # Earlier releases made no claims for jobs, and the volumes may have been moved since the job's last run. So if
     # exactly one node has the data now, a job claims the copies there.
     nodes = volumes.find(last).nodes if ctx.is_job else ()

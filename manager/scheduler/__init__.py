@@ -14,6 +14,7 @@ so that every node ends up with as equal a number of the service's tasks as poss
 | `plan_writer` | what is written |
 | `data_placement` | tasks with local volumes: each goes where its data is, or waits |
 | `volume_partners` | services of a stack that share new volumes begin on one node |
+| `replica_waits` | replicas that wait for another one, which has the same files |
 | `sidecars` | what an owner's sidecars ask of its node, and which task a sidecar joins |
 | `filters` | which nodes are feasible for a task: one small class for each reason |
 | `preferences` | which of those nodes are filled first: one small class for each reason |

@@ -15,6 +15,8 @@ After a restore of the cluster, a task first waits while some node may have newe
 Tasks that have no data yet prefer the nodes with a copy that no slot of their service claims, one task for each node.
 The other tasks are spread as usual. A service with one replica starts on a node on which the services that share its
 volumes can run, too (`volume_partners`).
+
+Replicas that share a volume (`manager.volumes.sharing`) stay together, and the first one serves before the others start.
 """
 
 from collections import defaultdict
@@ -40,6 +42,7 @@ from .node_set import NodeInfo, NodeSet
 from .pending_reason import explain
 from .placement import Placer, describe_choice, reject
 from .plan_writer import PlanWriter, has_awaited_move
+from .replica_waits import starting_replica
 from .task_group import DataNodes, TaskGroup
 from .volume_partners import VolumePartners
 
@@ -67,6 +70,7 @@ class DataPlacer:
         self._volumes = group.volumes
         self._partners = partners
         self._placed: list[Task] = []
+        self._starting = dict[str, Task]()  # the first replica, by node, while others wait for it
         self._no_node_text = ""  # why no node can take a task of this group; computed when first needed
 
     def place(self, tasks: Sequence[Task]) -> list[Task]:
@@ -120,6 +124,10 @@ class DataPlacer:
         wait_ns = self._volumes.wait_ns(copy.node_id, data)
         if wait_ns and not (task.missing_data and task.missing_data.state is DataState.RELEASED):
             missing, (obstacle, remedy) = self._volumes.missing(copy), self._obstacle(data, copy)
+            if copy.name in self._volumes.sharing.gathered and self._is_new_writer(task, copy.node_id):
+                remedy = ", or ".join(
+                    filter(None, (remedy, "allow separate copies (--volume-sharing separate)"))
+                )
             is_up = self._volumes.node_of(copy).status.state is NodeState.READY
             text = waiting_text(
                 self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up
@@ -203,6 +211,7 @@ class DataPlacer:
         """Yield the sets of fallback nodes for a task that cannot go to its data, the best first."""
         yield frozenset(copy.node_id for copy in self._volumes.claimed(task))
         yield frozenset(copy.node_id for copies in data.copies for copy in copies)
+        yield from self._volumes.sharing.preferred_nodes()
         yield from self._volumes.spare_nodes(task)
         everywhere = frozenset(self._nodes.nodes)
         yield everywhere - self._volumes.nodes_with_files(task)
@@ -239,7 +248,7 @@ class DataPlacer:
         return next((filter.explain(infos) for filter, infos in reject(self._group, (info,)).items()), None)
 
     def _try(self, task: Task, data: SlotData, node_ids: frozenset[str], why: str) -> bool:
-        """Assign a task to one of these nodes, if one can take it. Returns whether it was assigned."""
+        """Assign a task to one of these nodes, if one can take it. Returns whether one was found."""
         node_ids -= self._unfinished_nodes(task)
         if len(node_ids) == 1:  # as for almost all tasks: there is nothing to choose
             (node_id,) = node_ids
@@ -247,15 +256,38 @@ class DataPlacer:
         else:
             chosen = list(self._choose([task], DataNodes(node_ids))[0]) if node_ids else []
         for info in chosen:
-            self._assign(task, data, info, why)
+            if not self._waits_for_first_replica(task, info.node.id):
+                self._assign(task, data, info, why)
         return bool(chosen)
+
+    def _is_new_writer(self, task: Task, node_id: str) -> bool:
+        """Tell whether a task writes to a gathered volume, and its slot has not used the copy on this node yet."""
+        if not (gathered := self._volumes.sharing.gathered) or self._volumes.spec.mode.kind.job:
+            return False
+        claimed = {each.name for each in self._volumes.claimed(task) if each.node_id == node_id}
+        return any(self._volumes.names(task).get(name) and name not in claimed for name in gathered)
+
+    def _waits_for_first_replica(self, task: Task, node_id: str) -> bool:
+        if not self._is_new_writer(task, node_id):
+            return False
+        first = self._starting.get(node_id) or starting_replica(self._group, node_id)
+        if first is None or first.slot == task.slot:
+            return False
+        self._starting[node_id] = first
+        name, volume = self._group.task_name(first.id), self._volumes.sharing.gathered[0]
+        text = f"waits until {name} is ready, because they share volume {volume} (see --volume-sharing)"
+        self._writer.explain(task, text, TaskReason.AWAITS_FIRST_REPLICA)
+        return True
 
     def _join_partners(self, task: Task) -> bool:
         """Assign a task without data to a node that suits its partners (`volume_partners`). Returns whether it did.
 
         Each set of suitable nodes narrows the choice. A set that would leave no node is skipped.
         """
-        suitable = list(self._partners.suitable_nodes(self._volumes.spec))
+        suitable = [
+            *self._partners.suitable_nodes(self._volumes.spec),
+            *self._volumes.sharing.preferred_nodes(),
+        ]
         if not suitable:
             return False
         nodes = frozenset(id for id in self._nodes.nodes if self._rejection(id) is None)

@@ -1,13 +1,15 @@
 """The scheduler: which groups of tasks wait for a node, when they are tried, and what is written."""
 
 from collections import defaultdict, deque
-from collections.abc import Collection, Container, Iterable
+from collections.abc import Collection, Container, Iterable, Iterator
 from itertools import islice
 
 from covey import limits
+from covey.backups.known_databases import OWN_VOLUMES
 from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
 from covey.model.reasons import TaskReason
 from covey.model.states import TaskState
+from covey.model.volumes import local_mounts
 from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
@@ -20,6 +22,7 @@ from .node_set import NodeSet
 from .pending_reason import explain, explain_bound
 from .placement import Placer, describe_choice, find_better_node, reject
 from .plan_writer import PlanWriter
+from .replica_waits import only_server
 from .sidecars import sidecar_services
 from .task_group import GroupKey, TaskGroup, read_group
 from .volume_partners import VolumePartners
@@ -104,7 +107,7 @@ class Scheduler:
         self._dirty_bound: set[str] = set()
         self._partners = VolumePartners(view)  # each pass has its own
         self._with_volumes: set[GroupKey] = set()  # the pending groups that are known to have volumes
-        self._paired: set[GroupKey] = set()  # those that are known to have an owner or sidecars
+        self._paired: set[GroupKey] = set()  # those that depend on other tasks, such as an owner or sidecars
         self._tried: dict[GroupKey, int] = {}  # the version of `_nodes` at which a group was last tried
         self._tried_bound = -1
         self._explained_ms: dict[GroupKey, int] = {}  # when the reason was last written
@@ -234,6 +237,7 @@ class Scheduler:
                 not self._has_claims(draft, key),
                 _has_affinity(draft, key),
                 _is_job(draft, key),
+                _only_reads(draft, key),
             ),
         ):
             # Sidecars follow their owner at once, before others take the room that was found for them.
@@ -301,9 +305,13 @@ class Scheduler:
             return
         group.failing_nodes = self._failures.failing_nodes(*key, now_ms)
         group.last_failure_ms = self._failures.last_failure_ms(key[1])
-        pending = (task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id)))
+        pending: Iterator[Task] = (
+            task for id in self._pending[key] if id not in blocked and (task := draft.get(Task, id))
+        )
         pending = (task for task in pending if not writer.waits_for_backup(task, group))
-        if group.sidecars or group.confinement:
+        if (server := only_server(group)) is not None:
+            pending = _in_slot_of(server, pending, group, writer)
+        if group.sidecars or group.confinement or server or (group.volumes and group.volumes.sharing.wanted):
             self._paired.add(key)
         if text := _wait_for_owner(group):
             self._tried[key] = self._nodes.version
@@ -360,14 +368,36 @@ class Scheduler:
             self._explained_ms[key] = now_ms
         if not reasons:
             return
-        nodes = self._nodes.sorted()
+        nodes, server = self._nodes.sorted(), only_server(group)
         text = explain(reject(group, nodes), len(nodes))
         stale = [id for id, reason in reasons.items() if reason != text]
         if len(stale) > writer.left:
             self._dirty.add(key)
         for id in stale[: max(writer.left, 0)]:
-            if (task := draft.get(Task, id)) is not None and not writer.waits_for_backup(task, group):
+            task = draft.get(Task, id)
+            if task is None or (
+                server is not None and (task.slot, task.canary) != (server.slot, server.canary)
+            ):
+                continue
+            if not writer.waits_for_backup(task, group):
                 writer.explain(task, text)
+
+
+def _in_slot_of(server: Task, tasks: Iterable[Task], group: TaskGroup, writer: PlanWriter) -> Iterator[Task]:
+    """Yield the tasks that are or replace a database's only server. The others are told why they wait."""
+    for task in tasks:
+        if (task.slot, task.canary) == (server.slot, server.canary):
+            yield task
+        elif writer.left > 0:
+            text = f"task {group.task_name(server.id)} already runs the database on the file server; hint: {OWN_VOLUMES}"
+            writer.explain(task, text, TaskReason.AWAITS_DATABASE)
+
+
+def _only_reads(view: View, key: GroupKey) -> bool:
+    """Tell whether a group has local volumes, and writes to none. It follows the services that write to them."""
+    revision = view.get(Revision, key[1])
+    mounts = () if revision is None else local_mounts(revision.spec)
+    return bool(mounts) and all(each.read_only for each in mounts)
 
 
 def _has_owner(view: View, key: GroupKey) -> bool:

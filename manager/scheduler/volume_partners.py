@@ -1,6 +1,6 @@
 """Chooses the node for new volumes that several services of a stack mount.
 
-Services with one replica are *partners* if they mount the same volume, or are connected by a chain of such services. All
+Services on a single node are *partners* if they mount the same volume, or are connected by a chain of such services. All
 partners should start on the same node. If `app` and `certs` each created a volume on a different node, then `proxy`,
 which mounts both volumes, could run nowhere.
 """
@@ -16,7 +16,8 @@ from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import claimed_folders, local_mounts
-from manager.store.view import BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_VOLUME, View
+from manager.volumes.sharing import VolumeSharing
 
 
 class VolumePartners:
@@ -50,7 +51,7 @@ class VolumePartners:
         The search is breadth-first, so the service's own volumes come first. Volumes on file servers or in memory are
         skipped.
         """
-        stack, names = stack_of(spec.labels), _shareable_volumes(spec)
+        stack, names = stack_of(spec.labels), _shareable_volumes(self._view, spec)
         partners, copies, seen = {spec.name: spec}, list[Sequence[VolumeLocation]](), set(names)
         for name in names:  # the loop appends to `names`
             found = self._view.find(VolumeLocation, BY_VOLUME, name)
@@ -60,7 +61,7 @@ class VolumePartners:
             for other in self._specs_by_volume.get((stack, name), ()):
                 if other.name not in partners:
                     partners[other.name] = other
-                    more = [each for each in _shareable_volumes(other) if each not in seen]
+                    more = [each for each in _shareable_volumes(self._view, other) if each not in seen]
                     seen.update(more)
                     names += more
         return list(partners.values()), copies
@@ -71,15 +72,15 @@ class VolumePartners:
         users = defaultdict[tuple[str, str], list[ServiceSpec]](list)
         for service in sorted(self._view.all(Service), key=lambda each: each.name):
             if not service.pending_delete and (revision := self._view.get(Revision, service.revision_id)):
-                for name in _shareable_volumes(revision.spec):
+                for name in _shareable_volumes(self._view, revision.spec):
                     users[stack_of(revision.spec.labels), name].append(revision.spec)
         return users
 
 
-def _shareable_volumes(spec: ServiceSpec) -> list[str]:
+def _shareable_volumes(view: View, spec: ServiceSpec) -> list[str]:
     """List the volumes and folders that a service can have in common with partners: those without a template.
 
-    The list is empty unless the service belongs to a stack and has exactly one replica.
+    The list is empty unless the service belongs to a stack and has exactly one replica, or its replicas are gathered.
     """
     if (
         not spec.task.container.mounts
@@ -89,6 +90,10 @@ def _shareable_volumes(spec: ServiceSpec) -> list[str]:
     ):
         return []
     if (extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas) != 1:
-        return []
+        return [
+            name
+            for each in view.find(Service, BY_NAME, spec.name)
+            for name in VolumeSharing(view, each).gathered
+        ]
     mounts = (*local_mounts(spec), *claimed_folders(spec))
     return list(dict.fromkeys(each.source for each in mounts if "{{" not in each.source))

@@ -98,6 +98,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_LOGIN: lambda revision: (
             ((name := revision.spec.endpoint.route_login) and (True, name.casefold())) or ()
         ),
+        BY_VOLUME: lambda revision: {mount.source for mount in revision.spec.task.container.mounts},
         BY_IMAGE: lambda revision: cluster_image_of(revision.spec),
         BY_OWNER: lambda revision: (
             (name,) if (name := revision.spec.task.network_of) and not revision.spec.one_off else ()

@@ -7,6 +7,7 @@ the copy on that node: the service's name and the slot's number.
 A task *follows* a copy, and the copy *binds* the task, if the task has to run on the node of that copy.
 
 * `service_volumes`: which copies of its volumes a task has to follow.
+* `sharing`: which volumes all replicas of a service use on one node.
 * `claims`: how claims are made, moved and dropped.
 * `cluster_restore`: finds the data on nodes that a restored backup of the cluster does not know of.
 * `awaited_backups`: the data that the services with backups wait for in a restored cluster.
@@ -24,6 +25,7 @@ Which copy a task must use, for each of its volumes:
 |---|---|
 | its slot has a claim | that node, unless a new constraint of the service excludes it |
 | it is of a job, which has one claim to a copy for all of its slots | a copy that the job claims |
+| the volume is *gathered* (`sharing`) | a claimed copy, by preference where the other services run |
 | it writes, and another slot of its service claims a volume of this name | any node: each has a copy of its own |
 | any other, also readers and one-off tasks, which have no claims | a claimed copy, else one that has data |
 

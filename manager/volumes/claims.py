@@ -114,7 +114,9 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
     """Claim the volumes that a task writes to on a node, and release its slot's claims to copies on other nodes."""
     for location in volumes.claimed(task):
         if location.node_id != node.id and (own := volumes.claim_of(location, task)) is not None:
-            draft.put(vacated(draft, location, (own, *_jobs_that_follow(draft, location, own))))
+            replicas = _replicas_that_follow(volumes, location, own, node)
+            rest = replace(location, claims=tuple(each for each in location.claims if each not in replicas))
+            draft.put(vacated(draft, location, (own, *replicas, *_jobs_that_follow(draft, rest, own))))
             volumes.forget()
     for name, writes in volumes.names(task, node).items():
         id = location_id(node.id, name)
@@ -131,6 +133,23 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
         if location != known:
             draft.put(location)
             volumes.forget()
+
+
+def _replicas_that_follow(
+    volumes: ServiceVolumes, location: VolumeLocation, leaving: VolumeClaim, node: Node
+) -> list[VolumeClaim]:
+    """List the claims of gathered replicas that leave a copy together with `leaving`, so that none returns to it alone.
+
+    These are of the slots that were scaled away, or whose tasks are free to go to `node` too.
+    """
+    if location.name not in volumes.sharing.gathered:
+        return []
+    staying = {leaving.slot}
+    for task in volumes.sharing.tasks:
+        is_released = task.missing_data is not None and task.missing_data.state is DataState.RELEASED
+        if task.desired_state.wants_up and not (is_released or location.restored_on == node.id):
+            staying.add(task.slot)
+    return [each for each in location.claims if each.service == leaving.service and each.slot not in staying]
 
 
 def _jobs_that_follow(view: View, location: VolumeLocation, leaving: VolumeClaim) -> list[VolumeClaim]:

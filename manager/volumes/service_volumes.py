@@ -27,6 +27,8 @@ from covey.model.volumes import claimed_folders, depends_on_node, is_folder, loc
 from manager.store.lookup import find_cluster
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
+from .sharing import VolumeSharing
+
 _ANY_NODE = Node()
 _ANY_TASK = Task()
 
@@ -86,8 +88,15 @@ class ServiceVolumes:
         self._view = view
         self._cluster = cluster
         self._mounts = _binding_mounts(view, service, revision)
-        self._unclaimed: dict[tuple[str, bool], Sequence[VolumeLocation]] = {}  # by (name, writes)
+        self._unclaimed: dict[tuple[str, bool], Sequence[VolumeLocation]] = {}
+        self._gathered: dict[str, Sequence[VolumeLocation]] = {}
         self._spare: dict[frozenset[str], tuple[frozenset[str], frozenset[str]]] = {}
+
+    @cached_property
+    def sharing(self) -> VolumeSharing:
+        """How the service shares its volumes. Its current spec counts, also for old tasks."""
+        current = self._view.get(Revision, self.service.revision_id)
+        return VolumeSharing(self._view, self.service, self.spec if current is None else current.spec)
 
     @property
     def borrows(self) -> bool:
@@ -149,12 +158,25 @@ class ServiceVolumes:
             # node where another service has the folder.
             if not found and not depends_on_node(mount) and (self.borrows or not is_folder(mount.source)):
                 name = volume_name(mount, self.spec, task, _ANY_NODE)
-                found = self._followed_without_claim(name, writes=not mount.read_only)
+                if name in self.sharing.gathered:
+                    own = {each.node_id for each in self.claimed(task)}  # its other data comes first
+                    found = [each for each in self._gathered_copies(name) if not own or each.node_id in own]
+                found = found or self._followed_without_claim(name, writes=not mount.read_only)
             if allowed := [copy for copy in found if not (copy.superseded or self._is_excluded(copy, task))]:
                 copies.append(allowed)
             else:
                 excluded += found
         return SlotData(copies, excluded)
+
+    def _gathered_copies(self, name: str) -> Sequence[VolumeLocation]:
+        """Find the copy of a gathered volume that a new replica joins. There are several if they are equally good."""
+        if name not in self._gathered:
+            found = copies_to_follow(self.sharing.copies(name))
+            found = [each for each in found if not self._is_excluded(each, _ANY_TASK)]
+            for nodes in self.sharing.preferred_nodes() if len(found) > 1 else ():
+                found = [each for each in found if each.node_id in nodes] or found
+            self._gathered[name] = found
+        return self._gathered[name]
 
     def _followed_without_claim(self, name: str, *, writes: bool) -> Sequence[VolumeLocation]:
         """Find the copies of a volume that a slot without a claim follows.
@@ -182,7 +204,7 @@ class ServiceVolumes:
     def copies_in_doubt(self, data: SlotData) -> list[VolumeLocation]:
         """Find the first of a task's volumes that is in doubt after a restore of the cluster, and list its copies."""
         for followed in data.copies:
-            if self.spec.mode.replicas > 1 and not any(each.claims for each in followed):
+            if self.sharing.spec_for_waits.mode.replicas > 1 and not any(each.claims for each in followed):
                 continue  # no choice is needed: each replica takes one of the unclaimed copies
             if found := copies_in_doubt(
                 followed, self._view.find(VolumeLocation, BY_VOLUME, followed[0].name)
@@ -244,6 +266,7 @@ class ServiceVolumes:
     def forget(self) -> None:
         """Clear the caches. Call this after a change of claims."""
         self._unclaimed.clear()
+        self._gathered.clear()
         self._spare.clear()
 
     def _not_superseded(self, name: str) -> list[VolumeLocation]:
@@ -263,6 +286,8 @@ class ServiceVolumes:
         if not (constraints := self.spec.task.placement.constraints):
             return False
         claim = self.binding_claim(location, task)
+        if claim is None and location.name in self.sharing.gathered:
+            claim = next((each for each in location.claims if each.service == self.service.name), None)
         new = tuple(each for each in constraints if claim is None or each not in claim.constraints)
         return not all(each.holds(self.node_of(location)) for each in parse_all(new))
 
@@ -279,8 +304,7 @@ class ServiceVolumes:
 
         A task whose volume is in doubt waits for ever, unless the service sets a data wait of its own.
         """
-        current = self._view.get(Revision, self.service.revision_id)
-        spec = self.spec if current is None else current.spec
+        spec = self.sharing.spec_for_waits
         if spec.task.placement.data_wait_ns is None and self.copies_in_doubt(data):
             return FOREVER_NS
         return data_wait_ns(self._cluster.spec, spec, self._view.get(Node, node_id))

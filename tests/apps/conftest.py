@@ -15,12 +15,11 @@ pytest.register_assert_rewrite("tests.apps.sample", "tests.apps.shop")
 
 @pytest.fixture
 def dev() -> Iterator[DevCluster]:
-    """One manager and two workers, of which w1 is for the uploads."""
+    """One manager and two workers."""
     made = DevCluster(ClusterPaths(f"a{os.getpid()}"), DevClusterConfig(managers=1, workers=2))
     try:
         cluster.up(made.paths, made.config, lambda _step: None)
         made.until_agents_answer()
-        made.covey("node", "update", "--label-add", "uploads=true", "w1")
         yield made
     finally:
         remove_cluster(made.paths)

@@ -93,9 +93,7 @@ class Shop(Sample):
         self.variables["RELEASE"] = str(self.version)
         output = self.covey("stack", "deploy", "-c", "stack.yml", "shop", exit_code=exit_code)
         if exit_code == 0:
-            warnings = warnings_in(output)
-            assert [each for each in warnings if "start-first" not in each] == []
-            assert len(warnings) <= 1
+            assert warnings_in(output) == []
         return output
 
     def release(self, mistake: Mistake | None = None) -> str:

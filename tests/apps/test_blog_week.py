@@ -55,7 +55,7 @@ def test_a_week_of_the_blog(dev: DevCluster, tmp_path: Path) -> None:
     blog.install()
 
     with traffic({blog.post: 2, blog.upload: 1}):
-        blog.covey("compose", "scale", "wordpress=3")
+        assert "depend on that one node" in blog.covey("compose", "scale", "wordpress=3")
         before = len(blog.uploads)
         dev.until("uploads to all replicas", lambda: len(blog.uploads) >= before + 9)
         blog.covey("service", "update", "--force", "blog_wordpress")

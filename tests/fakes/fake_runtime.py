@@ -294,6 +294,8 @@ class FakeRuntime:
     def open_files(self, container_id: str) -> Iterator[int]:
         """Open the directory that `FakeHost.files` has for it."""
         self._get(container_id)
+        if container_id not in self.host.files:
+            raise Unavailable(f"the test has given container {container_id} no files")
         root = os.open(self.host.files[container_id], os.O_PATH | os.O_DIRECTORY)
         try:
             yield root

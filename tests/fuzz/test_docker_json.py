@@ -137,6 +137,7 @@ def merged(base: Any, more: Any) -> Any:
 
 LABELS = {
     "data-wait": "10m",
+    "volume-sharing": "separate",
     "drain-time": "45s",
     "linger": "1.5s",
     "update-canary": "1",

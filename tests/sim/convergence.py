@@ -4,9 +4,11 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from covey.derived.serving import is_healthy
 from covey.model.constraint import parse_all
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.reasons import TaskReason
 from covey.model.specs import FOREVER_NS
 from covey.model.states import (
     Availability,
@@ -139,6 +141,10 @@ def _pending(revision: Revision, tasks: list[Task]) -> dict[SlotKey, Task]:
 def _needlessly_pending(world: "World", tables: Tables, waiting: dict[SlotKey, Task]) -> Iterator[str]:
     """Check that no task is pending while a node has room for it."""
     for task in waiting.values():
+        if task.status.reason == TaskReason.AWAITS_FIRST_REPLICA and not any(
+            is_healthy(each) for each in tables.find(Task, BY_SERVICE, task.service_id)
+        ):
+            continue
         spec = world.history.revisions[task.revision_id].spec.task
         most, cpus = spec.placement.max_replicas_per_node, spec.resources.reservations.nano_cpus
         missing = awaited_data(task)

@@ -183,6 +183,14 @@ class Host:
 
         self._after(_ACTION_MS, answer)
 
+    def inspect(self, task_id: str, report: Callable[[task_events.Event], None]) -> None:
+        """Search the volumes of a container for a database."""
+        if task_id in self.world.containers.running:
+            result = task_events.VolumesInspected(task_id, self.world.volumes.database_of(task_id))
+        else:
+            result = task_events.VolumesInspected(task_id, error="it has just ended")
+        self.world.clock.after(_ACTION_MS[1], lambda: report(result))
+
     def on_agent_crash(self) -> None:
         """Complete or drop each action in progress, at random."""
         in_progress, self.in_progress = self.in_progress, {}

@@ -57,6 +57,7 @@ _REQUESTS: dict[str, tuple[tuple[int, Request], ...]] = {
     ),
     "data": (
         (5, volume_requests.create),
+        (1, volume_requests.create_site),
         (2, volume_requests.remove_and_create),
         (1, volume_requests.start_empty),
         (2, requests.change_image),

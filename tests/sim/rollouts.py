@@ -6,7 +6,7 @@ until a replacement exits, loses its node or misses the start deadline: from the
 
 * Stop-first: a rollout has at most `parallelism` slots down at once (0: no limit). So of R replicas at least R -
   parallelism run, minus those that failed or were lost.
-* Start-first: no task is taken down, unless its replacement needs its room on the node of their volume.
+* Start-first: no task is taken down, unless it is a database, or its replacement needs its room at their volume.
 * Without a rollout, no task is taken down.
 * Drained node: until the drain's deadline, a replicated service's task is not taken down before its replacement is
   ready (start-first: healthy). If a rollout takes it down earlier, that counts towards the rollout's limit. A
@@ -34,6 +34,7 @@ from covey.model.canaries import preview_name
 from covey.model.conditions import excluding, is_unreachable
 from covey.model.constraint import parse_all
 from covey.model.objects import Endpoint, Node, Revision, Service, Task
+from covey.model.reasons import TaskReason
 from covey.model.specs import UpdateConfig
 from covey.model.states import (
     Availability,
@@ -216,8 +217,15 @@ class RolloutChecker:
                 f"last is {taken_down[-1].slot} ({taken_down[-1].id})"
             )
 
+    def _is_database(self, task: Task, read: PlannedState) -> bool:
+        slot = (task, *self._others_in_slot(task, read))
+        is_reported = any(t.status.database or t.status.reason == TaskReason.AWAITS_DATABASE for t in slot)
+        return is_reported or bool(self._revision(task).spec.backup_database)
+
     def _makes_room(self, task: Task, read: PlannedState) -> bool:
-        """Whether a task has a volume, and its replacement has found no room beside it."""
+        """Whether a task has a volume, and its replacement cannot run beside it: no room, or a database."""
+        if self._is_database(task, read):
+            return True
         was_pending = self.world.history.unplaced.intersection(t.id for t in self._others_in_slot(task, read))
         return bool(self._revision(task).spec.task.container.mounts and was_pending)
 
@@ -257,7 +265,8 @@ class RolloutChecker:
         awaited = (other.missing_data for other in others if other.id in self.world.history.unplaced)
         if waited_ms >= deadline_ms or any(data and data.node_id == node.id for data in awaited):
             return False
-        enough = TaskState.RUNNING if config.order is UpdateOrder.START_FIRST else TaskState.READY
+        starts_first = config.order is UpdateOrder.START_FIRST and not self._is_database(task, read)
+        enough = TaskState.RUNNING if starts_first else TaskState.READY
         is_ready = any(other.status.state >= enough for other in others)
         if service.update_status.state.in_progress:
             return not is_ready

@@ -10,6 +10,7 @@ from agent.tasks.draining import DrainProgress
 from agent.tasks.lifecycle import DrainPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
+from agent.tasks.volume_inspections import VolumeInspections
 from covey.derived.serving import is_healthy
 from covey.model.jobs import extent
 from covey.model.lingering import Linger, linger_of
@@ -26,6 +27,7 @@ from manager.scheduler.filters import MaxReplicasFilter
 from manager.scheduler.node_set import NodeSet, Reservation
 from manager.store.draft import Draft
 from manager.volumes.service_volumes import ServiceVolumes, SlotData
+from manager.volumes.sharing import VolumeSharing
 from tests.sim.planted import Plant, assert_detected
 
 
@@ -233,7 +235,27 @@ def never_wait_for_data(patch: pytest.MonkeyPatch) -> None:
 def start_beside_removed_tasks(patch: pytest.MonkeyPatch) -> None:
     """Neither managers nor agents wait for a removed task that still has the volume."""
     patch.setattr(ServiceContext, "note_predecessors", lambda self, tasks: None)
-    patch.setattr("agent.tasks.node_tasks.reason_to_wait", lambda record, spec, records: "")
+    patch.setattr("agent.tasks.volume_exclusion.reason_to_wait", lambda *_: None)
+
+
+def overlook_databases(patch: pytest.MonkeyPatch) -> None:
+    """Agents ignore the databases that they find."""
+    finish = VolumeInspections.finish
+    patch.setattr(
+        VolumeInspections,
+        "finish",
+        lambda self, event, *rest: finish(self, type(event)(event.task_id), *rest),
+    )
+
+
+def spread_shared_volumes(patch: pytest.MonkeyPatch) -> None:
+    """Each replica gets its own copy of a volume that another service mounts too."""
+    patch.setattr(VolumeSharing, "partners", lambda self, name: [])
+
+
+def start_all_replicas_at_once(patch: pytest.MonkeyPatch) -> None:
+    """No replica waits for the first one."""
+    patch.setattr("manager.scheduler.data_placement.starting_replica", lambda group, node_id: None)
 
 
 PLANTS: list[tuple[Plant, str, str]] = [
@@ -262,6 +284,9 @@ PLANTS: list[tuple[Plant, str, str]] = [
     (ignore_dependencies, "rollout", "its service waits for"),
     (remove_secrets_in_use, "secrets", "version"),
     (forget_versions_in_use, "secrets", "and its revision pins"),
+    (overlook_databases, "data", "both have volume"),
+    (spread_shared_volumes, "data", "rows of uploads"),
+    (start_all_replicas_at_once, "data", "before the first replica"),
     (let_members_start_empty, "data", "nobody allowed it"),
     (drain_members_at_once, "data", "members"),
     (forget_last_addresses, "data", "the last address"),

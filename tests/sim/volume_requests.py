@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Service, Task
-from covey.model.specs import FOREVER_NS, Mount, ServiceSpec
+from covey.model.specs import FOREVER_NS, Mount, Placement, ServiceSpec
 from covey.model.states import MountKind, ServiceModeKind
 from manager.control import services
 from manager.orchestrator.data_wait import released
@@ -14,6 +14,7 @@ from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_SERVICE
 from tests.sim import requests
 from tests.sim.acknowledged import Expectation
+from tests.sim.volumes import SHARED
 
 if TYPE_CHECKING:
     from tests.sim.client import Client
@@ -48,6 +49,25 @@ def _create(client: "Client", name: str) -> None:
 
     def change(draft: Draft, _expected: list[Expectation]) -> None:
         if not draft.find(Service, BY_NAME, name):
+            services.create_service(draft, spec, client.rng)
+
+    requests.submit(client, change)
+
+
+def create_site(client: "Client") -> None:
+    """Create an application and a proxy that share a volume, unless they exist."""
+    specs = list[ServiceSpec]()
+    for name in ("proxy", "app"):
+        spec = requests.service_spec(client.rng, name, ServiceModeKind.REPLICATED)
+        mount = Mount(MountKind.VOLUME, SHARED, "/data", read_only=name == "proxy")
+        container, placement = (
+            replace(spec.task.container, mounts=(mount,)),
+            Placement(data_wait_ns=FOREVER_NS),
+        )
+        specs.append(replace(spec, task=replace(spec.task, container=container, placement=placement)))
+
+    def change(draft: Draft, _expected: list[Expectation]) -> None:
+        for spec in () if draft.find(Service, BY_NAME, "app") else specs:
             services.create_service(draft, spec, client.rng)
 
     requests.submit(client, change)

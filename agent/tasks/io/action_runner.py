@@ -33,6 +33,7 @@ from agent.tasks.events import (
     DrainTimedOut,
     FailureKind,
     FetchFiles,
+    InspectVolumes,
     LimitPorts,
     MonitorEnded,
     PullDelayed,
@@ -41,6 +42,7 @@ from agent.tasks.events import (
     SignalContainer,
     StartContainer,
     UpdateContainer,
+    VolumesInspected,
 )
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.table_queue import ApplyUpdate, UpdateApplied
@@ -63,6 +65,7 @@ from covey.model.specs import RegistryAuth
 from covey.model.states import PullPolicy
 
 from .action_stats import ActionStats
+from .database_scan import find_database
 from .start_holds import StartHolds
 
 log = logging.getLogger(__name__)
@@ -110,7 +113,16 @@ class ActionRunner:
     fetch_files: FetchFromManagers
     fetch_login: FetchLogin
     post: Callable[
-        [ActionFinished | PullDelayed | ContainerExited | MonitorEnded | ProbeFinished | UpdateApplied], None
+        [
+            ActionFinished
+            | PullDelayed
+            | ContainerExited
+            | MonitorEnded
+            | ProbeFinished
+            | UpdateApplied
+            | VolumesInspected
+        ],
+        None,
     ]
     pull_from_cluster: Callable[[str], Awaitable[LocalImage]]
     forwarder: LogForwarder
@@ -321,6 +333,23 @@ class ActionRunner:
             trouble = f"internal error: {error!r}"
         self.stats.count_check(result)
         self.post(ProbeFinished(probe.task_id, result, trouble))
+
+    async def inspect_volumes(self, inspect: InspectVolumes) -> None:
+        """Search a container's volumes for a database; posts one VolumesInspected.
+
+        It has no timeout, so a file server that hangs takes only one thread. An update that waits for it has a deadline.
+        """
+        task_id = inspect.task_id
+        try:
+            with self.runtime.open_files(task_id) as root:
+                result = VolumesInspected(task_id, await find_database(root, inspect.targets))
+        except (CoveyError, OSError) as error:
+            result = VolumesInspected(task_id, error=str(error) or repr(error))
+            if self._failures.is_new(
+                line := f"task {task_id}: cannot check its volumes for a database: {error}"
+            ):
+                log.info("%s", line)
+        self.post(result)
 
     async def watch(self, task_id: str) -> None:
         """Wait for the container's end, however long that takes; posts ContainerExited, perhaps after MonitorEnded."""

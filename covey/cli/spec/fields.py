@@ -31,6 +31,7 @@ _OWN_RULES = (
     "cap_add",
     "cap_drop",
     "data_wait",
+    "volume_sharing",
     "drain_time",
     "linger",
     "time_limit",

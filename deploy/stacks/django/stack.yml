@@ -17,15 +17,12 @@ x-rolling: &rolling
   update_config: {order: start-first, failure_action: rollback, monitor: 15s}
   rollback_config: {order: start-first}
 
-# A volume is on one node, so all tasks that use the uploads must run there.
-x-with-uploads: &with-uploads
-  constraints: [node.labels.uploads == true]
-
 services:
   nginx:
     image: nginx:1.28
     configs: [{source: nginx, target: /etc/nginx/conf.d/default.conf}]
     volumes: ["uploads:/srv/uploads:ro"]
+    x-volume-sharing: shared
     depends_on: [web]
     healthcheck: {test: "curl -fsS http://127.0.0.1/nginx-health", interval: 10s, start_period: 30s, start_interval: 1s}
     x-route: ${SHOP_HOST:-shop.localhost}=80
@@ -33,13 +30,13 @@ services:
     deploy:
       <<: *rolling
       replicas: 2
-      placement: *with-uploads
 
   web:
     <<: *app
     # --keep-alive is longer than keepalive_timeout in nginx.conf, so it is always nginx that closes a connection.
     command: gunicorn shop.wsgi --bind 0.0.0.0:8000 --threads 16 --keep-alive 75
     volumes: ["uploads:/srv/uploads"]
+    x-volume-sharing: shared  # all replicas use the same files, so they run on the volume's node
     depends_on: *after-migration
     healthcheck:
       test: [CMD, python, -c, "import urllib.request as r; r.urlopen('http://127.0.0.1:8000/health')"]
@@ -52,7 +49,6 @@ services:
     deploy:
       <<: *rolling
       replicas: 2
-      placement: *with-uploads
       resources: {limits: {memory: 256M}}
 
   worker:

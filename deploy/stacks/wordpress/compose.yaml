@@ -1,6 +1,5 @@
 # A blog: nginx, WordPress under php-fpm, and MariaDB. In this folder:
 #
-#   covey node update --label-add uploads=true NODE    # on exactly one node
 #   mkdir -m 700 secrets
 #   openssl rand -hex 24 > secrets/db_password
 #   openssl rand -hex 24 > secrets/db_root_password
@@ -8,10 +7,6 @@
 #
 # Then open the site at once: its first visitor chooses the administrator's password.
 name: blog
-
-# A volume is on one node, so all tasks that use the site's files must run there.
-x-with-uploads: &with-uploads
-  constraints: [node.labels.uploads == true]
 
 services:
   nginx:
@@ -21,8 +16,6 @@ services:
     volumes: ["html:/var/www/html:ro"]
     depends_on: {wordpress: {condition: service_healthy}}
     x-route: ${BLOG_HOST:-blog.localhost}=80
-    deploy:
-      placement: *with-uploads
 
   wordpress:
     image: wordpress:6-fpm
@@ -39,8 +32,6 @@ services:
       test: [CMD, php, -r, "exit(fsockopen('127.0.0.1', 9000) ? 0 : 1);"]
       start_period: 2m
       start_interval: 2s
-    deploy:
-      placement: *with-uploads
 
   db:
     image: mariadb:11

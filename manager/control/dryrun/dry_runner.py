@@ -9,7 +9,8 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.model.objects import Revision, Service
+from covey.backups.known_databases import database_in
+from covey.model.objects import Revision, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.v1.control_pb2 import PlanStep
 from manager.control.services.notes import lingering_advice, lingering_text, service_notes
@@ -17,6 +18,7 @@ from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import IsCancelled, StoreCopyWorker
 from manager.store.tables import Tables
 from manager.store.transaction import Change
+from manager.store.view import BY_SERVICE
 
 from .plan_report import PlanReport, describe_rollout, warnings_of
 from .simulation import Simulation
@@ -92,11 +94,12 @@ def _result(
     steps, harms = report.steps(service), report.harms(service)
     # In a dry run, the run of a job begins and completes. Notes would tell that as a fact.
     without_runs = replace(service, schedule=service.schedule and replace(service.schedule, runs=()))
+    database = database_in(revision.spec, tables.find(Task, BY_SERVICE, service_id))
     return DryRunResult(
         before.spec if before is not None else None,
         revision.spec,
         steps,
-        describe_rollout(revision.spec, steps, back=bool(revision.restores)),
+        describe_rollout(revision.spec, steps, back=bool(revision.restores), is_database=bool(database)),
         [
             *harms,
             *warnings_of(service, ended=ended),

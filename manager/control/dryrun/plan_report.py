@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from covey.derived.serving import is_open_to_clients, serves
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import current_revision
@@ -13,6 +15,7 @@ from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
 from covey.model.quantity import counted
 from covey.model.specs import ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, TaskState, UpdateOrder
+from covey.model.volume_sharing import SEPARATE
 from covey.model.volumes import local_mounts, volume_name
 from covey.v1.control_pb2 import (
     PLAN_ACTION_CREATE,
@@ -111,7 +114,8 @@ class PlanReport:
             node, revision = self._view.get(Node, task.node_id), self._view.get(Revision, task.revision_id)
             if node is None or revision is None or task.id in self._had_node or task.missing_data is not None:
                 continue
-            for mount in local_mounts(revision.spec):
+            is_intended = revision.spec.task.placement.volume_sharing == SEPARATE
+            for mount in () if is_intended else local_mounts(revision.spec):
                 name = volume_name(mount, revision.spec, task, node)
                 copies = self._view.find(VolumeLocation, BY_VOLUME, name)
                 holders = {each.node_id for each in copies if each.used}
@@ -180,7 +184,9 @@ def _spec(view: View, service: Service) -> ServiceSpec:
     return current_revision(view, service).spec
 
 
-def describe_rollout(after: ServiceSpec, steps: list[PlanStep], *, back: bool = False) -> str:
+def describe_rollout(
+    after: ServiceSpec, steps: list[PlanStep], *, back: bool = False, is_database: bool = False
+) -> str:
     """Say how many tasks are replaced, and by which rules; empty if none is, or if it is a job.
 
     With `back` it is a rollback, which has rules of its own.
@@ -189,7 +195,10 @@ def describe_rollout(after: ServiceSpec, steps: list[PlanStep], *, back: bool = 
     if not replaced or after.mode.kind.job:
         return ""
     tasks = counted(replaced, "task")
-    return f"{tasks} replaced, {describe_rollout_rules(after.rollback if back else after.update)}"
+    config = after.rollback if back else after.update
+    if is_database:
+        config = replace(config, order=UpdateOrder.STOP_FIRST)
+    return f"{tasks} replaced, {describe_rollout_rules(config)}"
 
 
 def describe_rollout_rules(config: UpdateConfig) -> str:

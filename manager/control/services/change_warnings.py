@@ -10,18 +10,25 @@ from manager.store.view import View
 
 from .access_notes import access_warnings, misplaced_label_warnings
 from .backup_notes import backup_label_warnings, backup_warnings
-from .notes import dependency_warnings, volume_warnings
+from .notes import dependency_warnings
 from .route_notes import route_warnings
 from .sidecars import joining_warnings, sidecar_warnings
+from .volume_notes import volume_warnings
 
 
 def update_warnings(
-    view: View, spec: ServiceSpec, before: ServiceSpec | None, image_volumes: Iterable[str]
+    view: View,
+    spec: ServiceSpec,
+    before: ServiceSpec | None,
+    image_volumes: Iterable[str],
+    *,
+    force: bool = False,
 ) -> list[str]:
     """Return the warnings for creating or updating one service. `image_volumes` are those that its image declares."""
     own = before if spec.one_off is None else None  # a one-off task is only like that service
     return [
         *_spec_warnings(view, spec, before, image_volumes),
+        *volume_warnings(view, spec, before, force=force),
         *joining_warnings(spec, own),
         *route_warnings(view, [own] if own else [], [spec]),
         *access_warnings(view, spec, own),
@@ -35,6 +42,7 @@ def rollback_warnings(
     warnings = list[str]()
     for spec, had in zip(restored, before, strict=True):
         warnings += access_warnings(view, spec, had, is_rollback=True) + _spec_warnings(view, spec, had, ())
+        warnings += volume_warnings(view, spec, had, is_rollback=True)
     return list(dict.fromkeys([*warnings, *route_warnings(view, before, restored, is_rollback=True)]))
 
 
@@ -54,4 +62,4 @@ def _spec_warnings(
         f"label {label} has no effect; did you mean {meant}?"
         for label, meant in misspelled_labels(new_labels)
     ]
-    return warnings + misplaced_label_warnings(spec, own) + volume_warnings(spec, before)
+    return warnings + misplaced_label_warnings(spec, own)

@@ -24,6 +24,8 @@ from manager.store.view import BY_SERVICE, BY_STATE, View
 from manager.timeline import with_start_of_traffic
 from manager.volumes.data_notes import awaited_notes, left_notes
 
+from .volume_notes import sharing_notes
+
 
 def service_detail(view: View, service: Service) -> ServiceDetail:
     """Return what people see of a service."""
@@ -39,7 +41,7 @@ def add_data_notes(
     """Say which tasks wait for their data, and which data the service went on without."""
     if any(local_mounts(each.spec) or claimed_folders(each.spec) for each in revisions):
         detail.awaited_data.extend(awaited_notes(service, tasks))
-        detail.left_data.extend(left_notes(view, service, tasks))
+        detail.left_data.extend([*left_notes(view, service, tasks), *sharing_notes(view, service)])
 
 
 def revisions_detail(view: View, service: Service) -> ServiceDetail:

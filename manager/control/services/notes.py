@@ -22,7 +22,7 @@ from covey.model.routes import route_settings, route_url, unserved_texts
 from covey.model.schedules import explained_run_text, last_run, running_run, schedule_text
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
-from covey.model.volumes import local_mounts, writes_files
+from covey.model.volumes import writes_files
 from covey.older_nodes import withheld_texts
 from covey.validation.containers import log_doubts
 from manager.orchestrator.dependency_graph import find_cycle, find_named
@@ -224,21 +224,3 @@ def port_warnings(view: View, spec: ServiceSpec) -> list[str]:
         for text in firewall_problems(node) if node.status.state is NodeState.READY else ():
             nodes[text].append(node_name(node))
     return [f"on {', '.join(names)}: {text}" for text, names in nodes.items()]
-
-
-def volume_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
-    """Warn if a service has both start-first and a volume that it writes to, and did not `before`."""
-    name = _shared_in_updates(spec)
-    if not name or (before is not None and _shared_in_updates(before)):
-        return []
-    return [
-        f"service {spec.name}: with the order start-first, its old and its new task write to volume {name} at the same "
-        "time, which destroys a database; use stop-first unless the program allows that"
-    ]
-
-
-def _shared_in_updates(spec: ServiceSpec) -> str:
-    replaces = spec.mode.kind in (ServiceModeKind.REPLICATED, ServiceModeKind.GLOBAL)
-    if not replaces or UpdateOrder.START_FIRST not in (spec.update.order, spec.rollback.order):
-        return ""
-    return next((mount.source for mount in local_mounts(spec) if not mount.read_only), "")

@@ -27,6 +27,7 @@ from covey.parse.labelled_options import (
     ROUTE_LOGIN,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
+    VOLUME_SHARING,
 )
 from manager.store.view import BY_NAME, View
 
@@ -37,6 +38,7 @@ _NEW_LABELLED = {
     4: (ALLOW_FROM, ROUTE_LOGIN, BACKUP, BACKUP_COMMAND, TIME_LIMIT),
     5: (BACKUP_DATABASE,),
     6: (
+        VOLUME_SHARING,
         UNHEALTHY_ACTION,
         DRAIN_TIME,
     ),

@@ -117,6 +117,7 @@ class ServiceServer:
             request.service_id,
             keep_platforms=bool(request.docker_wording),
             client_level=request.feature_level,
+            force=request.force,
         )
         if (present := self._store.get(Service, request.service_id)) is not None:
             check_member(self._store, spec.labels, current_revision(self._store, present).spec.labels)
@@ -257,7 +258,11 @@ class ServiceServer:
         if request.roll_back or request.promote:
             return roll_back if request.roll_back else promote, []
         spec, warnings = await self._specs.checked(
-            request.spec, request.resolve_image, service_id, client_level=request.feature_level
+            request.spec,
+            request.resolve_image,
+            service_id,
+            client_level=request.feature_level,
+            force=request.force,
         )
 
         def create(draft: Draft, rng: Random) -> str:

@@ -78,6 +78,7 @@ class SpecChecker:
         *,
         keep_platforms: bool = False,
         client_level: int = FEATURE_LEVEL,
+        force: bool = False,
     ) -> tuple[ServiceSpec, list[str]]:
         """Read and check a spec, and add its image's digest. Returns it with warnings.
 
@@ -95,7 +96,7 @@ class SpecChecker:
             spec = replace(spec, task=replace(spec.task, placement=sent.task.placement))
         is_new = has_new_backups(spec, before if spec.one_off is None else None)
         declared = await self._declared_volumes(spec) if is_new else ()
-        return spec, warnings + update_warnings(self._store, spec, before, declared)
+        return spec, warnings + update_warnings(self._store, spec, before, declared, force=force)
 
     async def image_problem(self, message: specs_pb2.ServiceSpec, service_id: str) -> str:
         """Say why the image of a spec cannot be had. Unlike `with_digest`, this also asks for one that is pinned."""

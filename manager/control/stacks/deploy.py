@@ -41,9 +41,10 @@ from manager.control.services.changes import (
     requested_spec,
     update_service,
 )
-from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings, volume_warnings
+from manager.control.services.notes import autoscale_note, dependency_warnings, port_warnings
 from manager.control.services.route_notes import route_warnings
 from manager.control.services.sidecars import joining_warnings, sidecar_warnings
+from manager.control.services.volume_notes import volume_warnings
 from manager.orchestrator.dependency_graph import find_named
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
@@ -182,7 +183,7 @@ class _StackWriter:
             self._warnings += joining_warnings(spec, before.get(spec.name))
             self._warnings += access_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
-            self._warnings += self._backup_warnings(spec, before.get(spec.name))
+            self._warnings += self._data_warnings(spec, before.get(spec.name))
             self._note_suspension(spec)
         is_recorded = record_deploy(
             self._draft,
@@ -335,7 +336,7 @@ class _StackWriter:
                     )
                 self._check_owner(other_spec.labels)
             spec = self._with_named_volumes(spec, None)
-            self._warn_of_volumes(spec, None, has_new_tasks=True)
+            self._warn_of_volumes(spec, has_new_tasks=True)
             service = create_service(self._draft, spec, self._rng, self._author, together=self._stack.members)
             return DeployedPart(STACK_ACTION_CREATE, "service", service.id, spec.name)
         before = current_revision(self._draft, service)
@@ -355,9 +356,7 @@ class _StackWriter:
         present = self._draft.get(Service, service.id)
         assert present is not None, "an update removes no service"
         after = current_revision(self._draft, present)
-        self._warn_of_volumes(
-            spec, before.spec, has_new_tasks=after.restart_generation != before.restart_generation
-        )
+        self._warn_of_volumes(spec, has_new_tasks=after.restart_generation != before.restart_generation)
         if after.id == before.id:
             if service.update_status.state.paused and not service.hold:
                 noun = "rollback" if service.update_status.state.rollback else "update"
@@ -392,14 +391,16 @@ class _StackWriter:
         declared = self._stack.image_volumes.get(spec.name, ())
         return with_named_volumes(spec, None if before is None else before.spec, declared, keeps_tasks)
 
-    def _backup_warnings(self, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    def _data_warnings(self, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
         """They go by the stored spec, in which the anonymous volumes of a project have names."""
         service = next(iter(self._draft.find(Service, BY_NAME, spec.name)), None)
         stored = spec if service is None else current_revision(self._draft, service).spec
-        return backup_warnings(self._draft, stored, before, self._stack.image_volumes.get(spec.name) or ())
+        declared = self._stack.image_volumes.get(spec.name) or ()
+        return volume_warnings(self._draft, stored, before) + backup_warnings(
+            self._draft, stored, before, declared
+        )
 
-    def _warn_of_volumes(self, spec: ServiceSpec, before: ServiceSpec | None, *, has_new_tasks: bool) -> None:
-        self._warnings += volume_warnings(spec, None if has_new_tasks else before)
+    def _warn_of_volumes(self, spec: ServiceSpec, *, has_new_tasks: bool) -> None:
         if has_new_tasks:
             declared = self._stack.image_volumes.get(spec.name)
             is_project = self._stack.maker is StackMaker.COMPOSE

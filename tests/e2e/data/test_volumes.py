@@ -92,3 +92,15 @@ def test_docker_clients_manage_the_volumes_of_their_node(dev: DevCluster) -> Non
     volume.remove()
     assert client.volumes.prune(filters={"all": True})["VolumesDeleted"] == ["cache"]
     assert client.volumes.list() == []
+
+
+def test_replicas_share_one_copy_and_a_database_has_one_server(dev: DevCluster) -> None:
+    server = "mkdir /d/lock || exit 9; touch /d/PG_VERSION; trap 'rmdir /d/lock; exit' TERM; sleep 999 & wait"
+    first = ("--update-order=start-first", "--update-monitor=1s")
+    dev.create("db", *first, "--mount=source=rows,target=/d", dev.tools, "sh", "-c", server)
+    shared = ("--volume-sharing=shared", "--replicas=2", "--mount=source=files,target=/d")
+    dev.create("app", *shared, dev.tools, "idle")
+    assert list(dev.spread("app").values()) == [2]
+    dev.covey("service", "update", "--force", "db")
+    assert sorted(task.state.name for task in dev.tasks("db")) == ["RUNNING", "SHUTDOWN"]
+    assert "old tasks stop first" in dev.covey("service", "update", "--force", "--plan", "db")

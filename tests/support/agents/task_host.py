@@ -25,6 +25,7 @@ from agent.tasks.events import (
     Event,
     FailureKind,
     FetchFiles,
+    InspectVolumes,
     NetworkReady,
     PullImage,
     RemoveContainer,
@@ -126,6 +127,7 @@ class TaskHost:
     watched: set[str] = field(default_factory=set)
     pending: dict[str, Action] = field(default_factory=dict)
     probes: dict[str, Probe] = field(default_factory=dict)
+    inspecting: set[str] = field(default_factory=set)
     cancelled: set[str] = field(default_factory=set)
     starts: list[str] = field(default_factory=list)
     reports: list[TaskReport] = field(default_factory=list)
@@ -151,6 +153,8 @@ class TaskHost:
             case Probe(task_id):
                 assert self.containers.get(task_id) is not None, "a health check needs a container"
                 self.probes[task_id] = effect
+            case InspectVolumes(task_id):
+                self.inspecting.add(task_id)
             case WatchContainer(task_id):
                 self.watched.add(task_id)
             case ReportStatus(report):

@@ -79,6 +79,7 @@ class PlannerCluster:
         self.holds: Callable[[Task, TaskState], bool] = lambda task, state: False
         self.finishes: Callable[[Task], bool] = lambda task: True  # which running tasks of jobs complete now
         self.image_volumes: Callable[[Task], bool | None] = lambda task: False  # what agents say of images
+        self.databases: dict[str, str] = {}  # what agents find in the volumes of a service, by its id
         self.silent: set[str] = set()  # nodes whose agents do not report
         self.disks: dict[str, dict[str, ReportedVolume]] = {}  # the volumes of each node, by name
         self.interfere: Callable[[], None] | None = None  # called before a plan is committed
@@ -273,6 +274,8 @@ class PlannerCluster:
                     ran = state.terminal and task.status.state >= TaskState.STARTING
                     status = TaskStatus(state, state.name.lower(), "", self.now_ns(), 0 if ran else None)
                     status = replace(status, image_volumes=self.image_volumes(task))
+                    if state is TaskState.RUNNING or ran:
+                        status = replace(status, database=self.databases.get(task.service_id, ""))
                     draft.put(replace(task, status=with_reason(task, status)))
                     if state is TaskState.READY:
                         self._mount_volumes(draft, task, node)

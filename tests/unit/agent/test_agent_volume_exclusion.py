@@ -4,9 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from agent.runtime.runtime import ContainerState, ObservedContainer
-from agent.tasks.events import AssignmentsReceived, SavedTaskState, StateRestored
+from agent.tasks.events import AssignmentsReceived, SavedTaskState, StateRestored, VolumesInspected
+from covey import limits
 from covey.model.assignments import AssignmentSet
 from covey.model.objects import Revision, Task
+from covey.model.reasons import TaskReason
 from covey.model.specs import Mount, UpdateConfig
 from covey.model.states import MountKind, TaskState, UpdateOrder
 from tests.support.agents.task_host import TaskHost, full, revision, task
@@ -31,6 +33,14 @@ def assign(host: TaskHost, *tasks: Task, second: Revision | None = None) -> None
     revisions = [each for each in (db("r1"), second or db("r2")) if each.id in used]
     host.step(AssignmentsReceived(full(*tasks, revisions=revisions)))
     host.settle()
+    host.run()
+
+
+def inspect(host: TaskHost, database: str = "", error: str = "") -> None:
+    """Answer the next inspection of the old task."""
+    host.tick(limits.database_scan_delay_ms)
+    host.inspecting.remove("old")
+    host.step(VolumesInspected("old", database, error))
     host.run()
 
 
@@ -63,6 +73,7 @@ def test_who_waits_for_whom(old: TaskState, successor: Task, second: Revision, w
     host = with_old_task()
     assign(host, task("old"), replace(successor, desired_state=S.READY), second=second)
     assign(host, successor, task("old", old), second=second)  # in one message, and the start comes first
+    inspect(host)
     assert host.state("new") is (S.READY if waits else S.RUNNING)
     said = [each.status.err for each in host.reports if each.task_id == "new" and each.status.err]
     assert said == ["waits for task web.1.old to end, which still has volume data"] * waits
@@ -119,3 +130,37 @@ def test_a_container_of_which_nothing_is_saved_is_waited_for() -> None:
     host.end("old", 0)
     host.run()
     assert (host.starts, list(host.containers)) == (["new"], ["new"])
+
+
+def test_start_first_needs_a_fresh_inspection_and_waits_for_a_database() -> None:
+    host = with_old_task()
+    inspect(host)
+    host.tick(1)
+    assign(host, task("old"), new(), second=db("r2", update=FIRST))
+    inspect(host, error="I/O error")
+    assert "cannot check volume data for a database: I/O error" in host.tasks.records["new"].status.err
+    host.tick(limits.task_retry_delay_ms)
+    inspect(host, "PostgreSQL")
+    assert host.tasks.records["new"].status.reason == TaskReason.AWAITS_DATABASE
+    host = host.restart()
+    assign(host, task("old", S.SHUTDOWN), new(), second=db("r2", update=FIRST))
+    assert (host.starts, host.tasks.records["old"].status.database) == (["old"], "PostgreSQL")
+    host.end("old", 0)
+    host.run()
+    assert host.starts == ["old", "new"]
+
+
+@pytest.mark.parametrize(
+    ("second", "declared", "waits"),
+    [
+        (new(slot=2), "redis", True),
+        (new(slot=2), "", False),
+        (new(slot=2), "sqlite:/data/app.db", False),
+        (new(slot=2, service_id="other"), "redis", False),
+    ],
+)
+def test_a_second_replica_waits_only_for_a_declared_server(second: Task, declared: str, waits: bool) -> None:
+    host = with_old_task()
+    inspect(host, "Redis")
+    assign(host, task("old"), second, second=db("r2", backup_database=declared))
+    assert host.state("new") is (S.READY if waits else S.RUNNING)

@@ -56,6 +56,7 @@ services:
       device_read_iops: *rates
       device_write_iops: *rates
     x-data-wait: forever
+    x-volume-sharing: separate
     x-drain-time: 40s
     x-linger: 30s
     x-unhealthy-action: keep

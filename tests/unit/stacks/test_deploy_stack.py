@@ -269,7 +269,7 @@ def test_a_secret_gets_data_that_no_variable_can_have_only_if_it_becomes_a_file(
     assert world.actions(stack(file, files=(secret(b"\0"),)))["shop_web"] == "UPDATE"
 
 
-def test_start_first_with_a_volume_is_warned_of_only_when_it_applies(world: World) -> None:
+def test_start_first_with_a_volume_is_warned_of_only_when_it_is_set(world: World) -> None:
     def warns(image: str) -> bool:
         container = ContainerSpec(image=image, mounts=(Mount(MountKind.VOLUME, "data", "/data"),))
         spec = replace(
@@ -277,4 +277,4 @@ def test_start_first_with_a_volume_is_warned_of_only_when_it_applies(world: Worl
         )
         return any("start-first" in each for each in world.deploy(stack(spec)).warnings)
 
-    assert [warns(each) for each in ("db:1", "db:1", "db:2")] == [True, False, True]
+    assert [warns(each) for each in ("db:1", "db:1", "db:2")] == [True, False, False]

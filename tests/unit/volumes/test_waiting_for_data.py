@@ -11,10 +11,8 @@ from covey.model.specs import ClusterSpec, DataWait
 from covey.model.states import Availability, DataState, EndpointState, NodeState, TaskState, UpdateState
 from manager.control.clusters import update_cluster
 from manager.control.nodes import remove_node
-from manager.control.services.notes import volume_warnings
 from manager.scheduler.feasibility import check_feasibility
 from tests.support.planners.data_cluster import DataCluster, mount, with_constraints, with_mounts
-from tests.support.planners.scenario import FRESH, spec_with
 
 EARLIER_RELEASE = ClusterSpec()
 PINNED = "cpus=1 constraint=node.labels.db!=no"
@@ -336,11 +334,3 @@ def test_a_slot_that_is_sent_away_does_not_take_the_copy_of_one_that_was_scaled_
     cluster.scale(id, 2)
     cluster.run(1)
     assert cluster.where(id) == ["c", "b"]
-
-
-def test_start_first_with_a_volume_that_is_written_to_is_warned_of_once() -> None:
-    first = spec_with(with_mounts(replace(FRESH, name="db"), mount("data")), ["order=start-first"])
-    (warning,) = volume_warnings(first, FRESH)
-    assert "write to volume data at the same time" in warning
-    assert volume_warnings(first, first) == []
-    assert volume_warnings(with_mounts(first, mount("data", read_only=True)), None) == []

@@ -1,0 +1,163 @@
+"""Warns of tasks that write to the same files, and of volumes that get several copies. Pure."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from covey.backups.known_databases import OWN_VOLUMES, database_in, declared_mounts
+from covey.model.constraint import parse_all
+from covey.model.names import listed
+from covey.model.objects import Node, Service
+from covey.model.specs import ServiceSpec
+from covey.model.states import UpdateOrder
+from covey.model.task_changes import needs_new_tasks
+from covey.model.volume_doubts import copies_to_follow
+from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
+from covey.model.volumes import local_mounts, writable_volumes
+from manager.store.lookup import name_of_node
+from manager.store.view import BY_NAME, View
+from manager.volumes.sharing import VolumeSharing, detects_databases, placed
+
+_USE_SEPARATE = (
+    "set --volume-sharing separate (x-volume-sharing in a stack file) if separate copies are intended"
+)
+
+
+def volume_warnings(
+    view: View,
+    spec: ServiceSpec,
+    before: ServiceSpec | None,
+    *,
+    force: bool = False,
+    is_rollback: bool = False,
+) -> list[str]:
+    """Return the warnings for a change of a service from `before` to `spec`. With `force`, it replaces all tasks."""
+    if not spec.task.container.mounts or spec.one_off is not None:
+        return []
+    service = next(iter(view.find(Service, BY_NAME, spec.name)), Service(name=spec.name))
+    sharing = VolumeSharing(view, service, spec)
+    replaces = before is not None and (force or needs_new_tasks(before, spec))
+    overlaps = replaces and (spec.rollback if is_rollback else spec.update).order is UpdateOrder.START_FIRST
+    texts = list(_order_warnings(view, sharing, before, overlaps=overlaps))
+    if before is not None and most_replicas(spec) <= most_replicas(before):
+        known = set(_placement_warnings(view, VolumeSharing(view, service, before)))
+    else:
+        known = set[str]()
+    texts += [each for each in _placement_warnings(view, sharing) if each not in known]
+    return [f"service {spec.name}: {text}" for text in texts]
+
+
+def _order_warnings(
+    view: View, sharing: VolumeSharing, before: ServiceSpec | None, *, overlaps: bool
+) -> Iterator[str]:
+    spec, tasks = sharing.spec, placed(sharing.tasks)
+    name = _written_in_updates(spec)
+    is_new = before is None or not _written_in_updates(before)
+    if not name or not (is_new or overlaps):
+        return
+    if database := database_in(spec, tasks):
+        yield (
+            f"using stop-first instead of start-first: its volume holds the files of {database}, and two servers on the "
+            "same files would corrupt them"
+        )
+    elif is_new and not sharing.mode:
+        yield (
+            f"with start-first, its old and new tasks write to volume {name} at the same time, unless Covey finds a "
+            "database there; use stop-first, or set --volume-sharing (x-volume-sharing in a stack file) if the program "
+            "allows this"
+        )
+    old = {name_of_node(view, task.node_id) for task in tasks if not detects_databases(view, task.node_id)}
+    if old and not database and not sharing.mode:
+        yield f"node {listed(sorted(old))} cannot detect a database in volume {name}; upgrade it, or use stop-first"
+
+
+def _written_in_updates(spec: ServiceSpec) -> str:
+    starts_first = UpdateOrder.START_FIRST in (spec.update.order, spec.rollback.order)
+    return next((mount.source for mount in writable_volumes(spec) if starts_first), "")
+
+
+def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
+    spec, replicas = sharing.spec, most_replicas(sharing.spec)
+    constraints = parse_all(spec.task.placement.constraints)
+    nodes = {node.id for node in view.all(Node) if all(each.holds(node) for each in constraints)}
+    if spec.mode.kind.everywhere and len(nodes) > 1 and not sharing.mode:
+        for name in (each.source for each in local_mounts(spec) if "{{" not in each.source):
+            if (others := sharing.partners(name)) and not any(each.shared for each in sharing.copies(name)):
+                yield (
+                    f"a global service gets a separate copy of volume {name} on each node, so not all of its tasks see "
+                    f"the files of {others[0].name}; use a volume on a file server, or {_USE_SEPARATE}"
+                )
+    for name, writes in sharing.common.items():
+        holders = {each.node_id for each in copies_to_follow(sharing.copies(name))}
+        if replicas and holders and nodes and not holders & nodes and sharing.mode != SEPARATE:
+            yield (
+                f"its constraints exclude node {_names(view, holders)}, which has volume {name}, so new tasks may get a "
+                f"separate copy; change the constraints, move the volume (covey volume move), or {_USE_SEPARATE}"
+            )
+        if replicas < 2 or (spec.mode.kind.job and holders):
+            continue
+        if writes and sharing.is_database:
+            yield from _database_warnings(sharing, name, len(nodes))
+        elif name in sharing.gathered and sharing.mode == SHARED and (rule := spreading_rule(spec)):
+            yield f"--volume-sharing shared keeps all replicas on one node, but {rule} prevents that; remove one of them"
+        elif sharing.mode or len(nodes) < 2:
+            continue
+        elif name in sharing.gathered:
+            yield (
+                f"volume {name} is also mounted by {listed([each.name for each in sharing.partners(name)])}, so new "
+                "replicas run on its node, and depend on that one node; set --volume-sharing shared (x-volume-sharing "
+                "in a stack file) to confirm this, or use a volume on a file server to spread them"
+            )
+        elif writes and not sharing.gathered:
+            cause = f" ({sharing.obstacle})" if sharing.obstacle else ""
+            gather = "" if cause else "set --volume-sharing shared to keep them on one node, "
+            yield (
+                f"replicas on different nodes get separate copies of volume {name}, which are not synchronized{cause}; "
+                f"{gather}use a volume on a file server, or {_USE_SEPARATE}"
+            )
+
+
+def _database_warnings(sharing: VolumeSharing, name: str, nodes: int) -> Iterator[str]:
+    spec = sharing.spec
+    if sharing.mode != SEPARATE and nodes > 1:
+        yield (
+            f"replicas of a database get separate copies of volume {name} on different nodes, which are not "
+            f"synchronized; {OWN_VOLUMES}, or {_USE_SEPARATE}"
+        )
+    if most_replicas(spec) > nodes and spec.task.placement.max_replicas_per_node != 1:
+        outcome = "only one of them starts" if declared_mounts(spec) else "can corrupt a database in it"
+        yield f"replicas on the same node share volume {name}, and {outcome}; {OWN_VOLUMES}"
+
+
+def sharing_notes(view: View, service: Service) -> list[str]:
+    """Say which running tasks have the files of one database, and which shared volumes have several copies in use."""
+    sharing = VolumeSharing(view, service)
+    if service.update_status.state.unfinished or not sharing.common:
+        return []
+    tasks, servers = placed(sharing.tasks), defaultdict[tuple[str, str], set[int]](set)
+    if len({each.source for each in writable_volumes(sharing.spec)}) == sum(sharing.common.values()):
+        for task in tasks:
+            if task.status.database:
+                servers[task.node_id, task.status.database].add(task.slot)
+    texts = [
+        f"{len(slots)} replicas on node {name_of_node(view, node_id)} write to the same files of {database}, which can "
+        f"corrupt them; {OWN_VOLUMES}"
+        for (node_id, database), slots in sorted(servers.items())
+        if len(slots) > 1
+    ]
+    for name in sharing.wanted:
+        others = {each.name for each in sharing.partners(name)}
+        nodes = {
+            each.node_id for each in sharing.copies(name) if any(c.service in others for c in each.claims)
+        }
+        own = {task.node_id for task in tasks}
+        if len(own) > 1 or (own and nodes and not own & nodes):
+            merge = f"merge their files and choose one (covey volume use {name} --node NODE --from NODE)"
+            texts.append(
+                f"volume {name} has separate copies on nodes {_names(view, own | nodes)}, which are not synchronized; "
+                f"{OWN_VOLUMES if sharing.is_database else merge}, or {_USE_SEPARATE}"
+            )
+    return [f"service {service.name}: {text}" for text in texts]
+
+
+def _names(view: View, node_ids: set[str]) -> str:
+    return listed(sorted(name_of_node(view, id) for id in node_ids))

@@ -1,0 +1,140 @@
+"""Decides which volumes all replicas of a service use together, on one node. Such a volume is *gathered*.
+
+A local volume is gathered if the service has `--volume-sharing shared`, or if another replicated service mounts it too
+and one of them writes to it. The replicas of a database are never gathered: they would corrupt its files.
+"""
+
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from covey.backups.known_databases import is_database_server, reported_database
+from covey.derived.stable_revision import current_revision
+from covey.feature_level import VOLUME_SHARING, cluster_level
+from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
+from covey.model.specs import ServiceSpec
+from covey.model.states import ServiceModeKind
+from covey.model.volume_sharing import SEPARATE, SHARED, spreading_rule
+from covey.model.volumes import is_common, local_mounts, volume_name
+from manager.store.view import BY_SERVICE, BY_VOLUME, View
+
+
+class VolumeSharing:
+    """How a service shares its volumes, by `spec` or else its current one. An instance is valid for one pass."""
+
+    def __init__(self, view: View, service: Service, spec: ServiceSpec | None = None) -> None:
+        self._view = view
+        self.service = service
+        self.spec = spec or current_revision(view, service).spec
+        self.mode = self.spec.task.placement.volume_sharing
+
+    @cached_property
+    def common(self) -> dict[str, bool]:
+        """The local volumes that have the same name in all replicas, each with whether the service writes to it."""
+        found = dict[str, bool]()
+        if self.spec.one_off is None and not self.spec.mode.kind.everywhere:
+            for mount in filter(is_common, local_mounts(self.spec)):
+                name = volume_name(mount, self.spec, Task(service_id=self.service.id), Node())
+                if not any(each.shared for each in self.copies(name)):
+                    found[name] = found.get(name, False) or not mount.read_only
+        return found
+
+    @cached_property
+    def wanted(self) -> list[str]:
+        """The volumes that should have only one copy, whether or not that is possible."""
+        if self.mode == SHARED:
+            return list(self.common)
+        return [name for name in self.common if _takes_part(self.spec) and self.partners(name)]
+
+    @cached_property
+    def gathered(self) -> list[str]:
+        """The volumes whose node new replicas go to."""
+        return [] if self.wanted and self.obstacle else self.wanted
+
+    @cached_property
+    def obstacle(self) -> str:
+        """Why the replicas cannot be gathered; empty if they can."""
+        if self.is_database:
+            return "it is a database"
+        if self.mode == SHARED:
+            return ""
+        if rule := spreading_rule(self.spec):
+            return f"it uses {rule}"
+        # Older releases do not recognize databases.
+        is_old = cluster_level(self._view.all(Cluster)) < VOLUME_SHARING.level
+        is_old = is_old or not all(detects_databases(self._view, id) for id in _nodes_of(self.tasks))
+        return "not all nodes are upgraded" if is_old else ""
+
+    @cached_property
+    def is_database(self) -> bool:
+        """Whether the service is known to run a database server.
+
+        Files do not count once all replicas share one copy. Otherwise an uploaded file could split the volume.
+        """
+        if is_database_server(self.spec):
+            return True
+        if not reported_database(self.tasks):
+            return False
+        name = self.service.name
+        claimed = (
+            each for each in self._view.find(VolumeLocation, BY_SERVICE, name) if each.name in self.common
+        )
+        slots = {(each.node_id, c.slot) for each in claimed for c in each.claims if c.service == name}
+        return len(slots) < 2 or len({node_id for node_id, _ in slots}) > 1
+
+    @property
+    def spec_for_waits(self) -> ServiceSpec:
+        """The spec that decides the data wait: gathered replicas wait like a single one."""
+        if not self.gathered:
+            return self.spec
+        mode = replace(self.spec.mode, replicas=1, total_completions=1, max_concurrent=1)
+        return replace(self.spec, mode=mode, autoscale=None)
+
+    @property
+    def tasks(self) -> Sequence[Task]:
+        """All tasks of the service."""
+        return self._view.find(Task, BY_SERVICE, self.service.id)
+
+    def copies(self, name: str) -> Sequence[VolumeLocation]:
+        """List all copies of a volume."""
+        return self._view.find(VolumeLocation, BY_VOLUME, name)
+
+    def partners(self, name: str) -> list[Service]:
+        """List the other replicated services that mount a volume; none if all of them, and this one, only read it."""
+        found, is_written = list[Service](), self.common.get(name, False)
+        for revision in self._view.find(Revision, BY_VOLUME, name):
+            other = self._view.get(Service, revision.service_id)
+            if other is None or other.revision_id != revision.id or other.pending_delete:
+                continue
+            mounts = [each for each in local_mounts(revision.spec) if each.source == name]
+            if mounts and other.name != self.service.name and _takes_part(revision.spec):
+                found.append(other)
+                is_written = is_written or not all(each.read_only for each in mounts)
+        return sorted(found, key=lambda each: each.name) if is_written else []
+
+    def preferred_nodes(self) -> list[frozenset[str]]:
+        """Return the nodes where the service has tasks, then those where its partners have; nothing unless gathered."""
+        ids = {each.id for name in self.gathered for each in self.partners(name)}
+        theirs = (task for id in ids for task in self._view.find(Task, BY_SERVICE, id))
+        return [_nodes_of(self.tasks), _nodes_of(theirs)] if self.gathered else []
+
+
+def detects_databases(view: View, node_id: str) -> bool:
+    """Tell whether the agent of a node reports `TaskStatus.database`."""
+    node = view.get(Node, node_id)
+    return node is None or node.description.feature_level >= VOLUME_SHARING.level
+
+
+def placed(tasks: Iterable[Task]) -> list[Task]:
+    """Select the tasks that have a node, and run or are meant to."""
+    return [t for t in tasks if t.node_id and t.desired_state.wants_up and not t.status.state.terminal]
+
+
+def _nodes_of(tasks: Iterable[Task]) -> frozenset[str]:
+    return frozenset(task.node_id for task in placed(tasks))
+
+
+def _takes_part(spec: ServiceSpec) -> bool:
+    is_replicated = spec.mode.kind is ServiceModeKind.REPLICATED and spec.one_off is None
+    return is_replicated and spec.task.placement.volume_sharing != SEPARATE

@@ -1,0 +1,221 @@
+"""One volume name stays one set of files, and a database's files have one server."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.errors import InvalidArgument
+from covey.model.objects import Task
+from covey.model.reasons import TaskReason, with_error
+from covey.model.specs import Mount, ServiceMode, ServiceSpec
+from covey.model.states import NodeState, ServiceModeKind, TaskState, UpdateState
+from covey.parse.labelled_options import VOLUME_SHARING, follow_labels
+from manager.control.services.volume_notes import sharing_notes, volume_warnings
+from manager.control.volumes.empty_start import start_empty
+from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.scenario import FRESH, spec_with
+
+DATA, READ = mount("data"), mount("data", read_only=True)
+NFS = mount("data", volume_options={"type": "nfs", "device": ":/data"})
+
+
+def spec(
+    name: str, words: str = "", volume: Mount = DATA, sharing: str = "auto", database: str = ""
+) -> ServiceSpec:
+    made = replace(FRESH, name=name, labels={VOLUME_SHARING.label: sharing}, backup_database=database)
+    return follow_labels(with_mounts(spec_with(made, words.split()), volume), {})
+
+
+def site(cluster: DataCluster, app: ServiceSpec) -> tuple[str, str]:
+    proxy, made = cluster.create(spec("proxy", "replicas=2", READ)), cluster.create(app)
+    cluster.run(3)
+    return proxy, made
+
+
+def test_replicas_join_a_volume_that_another_service_mounts_and_wait_for_its_node() -> None:
+    cluster = DataCluster()
+    proxy, app = site(cluster, spec("app", "replicas=2 cpus=0.6"))
+    cluster.scale(app, 4)
+    cluster.wait(200)
+    assert (cluster.where(app), cluster.where(proxy)) == (["a"] * 3, ["a"] * 2)
+    (waiting,) = cluster.waiting(app)
+    assert "--volume-sharing separate" in waiting.status.err
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.wait(200)
+    assert cluster.where(app) == cluster.where(proxy) == []
+
+
+def test_the_first_replica_serves_before_the_others_start_and_an_update_can_fix_it() -> None:
+    cluster = DataCluster()
+    cluster.holds = lambda task, state: state is TaskState.RUNNING and task.revision_id == broken
+    app = cluster.create(spec("app", "replicas=3", sharing="shared"))
+    broken = cluster.revision(app).id
+    cluster.run(3)
+    assert [each.status.reason for each in cluster.live(app)] == ["", *[TaskReason.AWAITS_FIRST_REPLICA] * 2]
+    cluster.update(app, lambda same: same, force=True)
+    cluster.run(5)
+    assert cluster.where(app) == ["a"] * 3
+
+
+def test_replicas_start_empty_together_and_none_returns_to_the_old_copy() -> None:
+    cluster = DataCluster()
+    proxy, app = site(cluster, spec("app", "replicas=3"))
+    cluster.scale(app, 2)
+    cluster.run(1)
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.run(1)
+    cluster.write(lambda draft: start_empty(draft, app, None))
+    cluster.plan()
+    cluster.run(0.2)
+    cluster.set_node("a", NodeState.READY)
+    cluster.run(3)
+    cluster.scale(app, 3)
+    cluster.run(3)
+    assert (cluster.where(app), cluster.where(proxy)) == (["b"] * 3, ["b"] * 2)
+
+
+def one_per_node(app: ServiceSpec) -> ServiceSpec:
+    return replace(
+        app, task=replace(app.task, placement=replace(app.task.placement, max_replicas_per_node=1))
+    )
+
+
+@pytest.mark.parametrize(
+    ("app", "found", "is_noted"),
+    [
+        (spec("app", "replicas=3", sharing="separate"), "", False),
+        (spec("app", "replicas=3", database="postgres"), "", True),
+        (spec("app", "replicas=3"), "etcd", True),
+        (spec("app", "replicas=3", sharing="shared"), "etcd", True),
+        (one_per_node(spec("app", "replicas=3")), "", True),
+    ],
+)
+def test_which_replicas_are_not_gathered(app: ServiceSpec, found: str, is_noted: bool) -> None:
+    cluster = DataCluster()
+    cluster.databases["svc-app"] = found
+    _, id = site(cluster, app)
+    assert sorted(cluster.where(id)) == ["a", "b", "c"]
+    assert (
+        "separate copies on nodes a, b" in "".join(sharing_notes(cluster.tables, cluster.service(id)))
+    ) is is_noted
+
+
+def test_an_uploaded_database_file_does_not_split_a_shared_volume() -> None:
+    cluster = DataCluster()
+    _, app = site(cluster, spec("app", "replicas=2"))
+    cluster.databases[app] = "PostgreSQL"
+    cluster.crash(app)
+    cluster.run(8)
+    cluster.scale(app, 3)
+    cluster.run(2)
+    assert cluster.where(app) == ["a"] * 3
+    (note,) = sharing_notes(cluster.tables, cluster.service(app))
+    assert "3 replicas on node a write to the same files of PostgreSQL" in note
+
+
+def test_an_upgrade_moves_no_task_and_replicas_keep_their_copies() -> None:
+    cluster = DataCluster(feature_level=5)
+    proxy = cluster.create(spec("proxy", "constraint=node.hostname==b", READ))
+    app = cluster.deploy("app", "replicas=3")
+    before = cluster.live(app) + cluster.live(proxy)
+    cluster.set_cluster(feature_level=6)
+    cluster.new_leader()
+    cluster.run(2)
+    assert cluster.live(app) + cluster.live(proxy) == before
+    cluster.crash(app)
+    cluster.scale(app, 5)
+    cluster.run(10)
+    assert cluster.where(app) == ["a", "b", "c", "b", "b"]
+
+
+@pytest.mark.parametrize("volume", [DATA, NFS])
+@pytest.mark.parametrize(
+    ("declared", "found", "most"),
+    [("postgres", "", 1), ("", "MySQL", 1), ("sqlite:/mnt/da/a", "", 2), ("", "", 2)],
+)
+def test_a_database_stops_first(volume: Mount, declared: str, found: str, most: int) -> None:
+    cluster = DataCluster()
+    cluster.databases["svc-db"] = found
+    first = spec("db", "order=start-first", volume, database=declared)
+    db = cluster.create(replace(first, rollback=first.update))
+    cluster.run(1)
+    for change in (lambda: cluster.change(db, "image=next"), lambda: cluster.roll_back(db)):
+        change()
+        counts = []
+        for _ in range(40):
+            cluster.run(0)
+            counts.append(
+                sum(TaskState.STARTING <= t.status.state <= TaskState.RUNNING for t in cluster.tasks(db))
+            )
+        cluster.wait(10)
+        assert max(counts) == most
+        assert not cluster.service(db).update_status.state.unfinished
+
+
+def test_the_old_task_stops_when_the_node_finds_a_database_at_the_last_moment() -> None:
+    cluster = DataCluster()
+    db = cluster.deploy("db", "order=start-first")
+    (old,) = cluster.live(db)
+    cluster.holds = lambda task, state: state is TaskState.STARTING and bool(cluster.running(db))
+    cluster.change(db, "image=next")
+    cluster.run(1)
+    (new,) = (each for each in cluster.live(db) if each.id != old.id)
+    cluster.write(lambda draft: draft.put(with_error(new, "waits", TaskReason.AWAITS_DATABASE)))
+    cluster.wait(15)
+    assert cluster.tables.get(Task, old.id).status.state is TaskState.SHUTDOWN
+    assert cluster.service(db).update_status.state is UpdateState.COMPLETED
+
+
+def test_a_declared_database_on_a_file_server_gets_one_server() -> None:
+    cluster = DataCluster()
+    db = cluster.create(spec("db", "replicas=2", NFS, database="mariadb"))
+    cluster.run(2)
+    assert [each.status.reason for each in cluster.live(db)] == ["", TaskReason.AWAITS_DATABASE]
+
+
+FIRST = "order=start-first"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "has_proxy", "expected"),
+    [
+        (spec("app"), spec("app", FIRST), False, "write to volume data at the same time"),
+        (spec("app", FIRST), spec("app", f"{FIRST} image=next"), False, ""),
+        (spec("app"), spec("app", FIRST, READ), False, ""),
+        (spec("app"), spec("app", FIRST, sharing="shared"), False, ""),
+        (spec("app", FIRST), spec("app", f"{FIRST} image=next", database="redis"), False, "using stop-first"),
+        (spec("app"), spec("app", "replicas=2"), False, "get separate copies of volume data"),
+        (spec("app", "replicas=3"), spec("app", "replicas=2"), False, ""),
+        (spec("app"), spec("app", "replicas=2", sharing="separate"), True, ""),
+        (spec("app"), spec("app", "replicas=2", NFS), True, ""),
+        (spec("app"), spec("app", "replicas=2", mount("data-{{.Task.Slot}}")), False, ""),
+        (spec("app"), spec("app", "replicas=2"), True, "depend on that one node"),
+        (spec("app"), spec("app", "replicas=2", sharing="shared"), True, ""),
+        (spec("app"), one_per_node(spec("app", "replicas=2")), True, "--replicas-max-per-node"),
+        (spec("app"), spec("app", "constraint=node.hostname==c"), False, "exclude node a"),
+        (spec("app"), spec("app", "replicas=2", database="redis"), True, "replicas of a database"),
+        (spec("app"), spec("app", "replicas=4", DATA, "separate", "redis"), True, "only one of them starts"),
+    ],
+)
+def test_warnings(before: ServiceSpec, after: ServiceSpec, has_proxy: bool, expected: str) -> None:
+    cluster = DataCluster()
+    if has_proxy:
+        cluster.create(spec("proxy", "", READ))
+    cluster.create(before)
+    cluster.run(1)
+    assert [expected in each for each in volume_warnings(cluster.tables, after, before)] == [True] * bool(
+        expected
+    )
+    assert volume_warnings(cluster.tables, after, after) == []
+
+
+def test_an_unknown_mode_is_refused() -> None:
+    with pytest.raises(InvalidArgument, match=r"'yes' is not a volume sharing mode: use shared"):
+        spec("app", sharing="yes")
+
+
+def test_a_global_service_is_warned_that_it_gets_copies() -> None:
+    cluster = DataCluster()
+    cluster.deploy("app")
+    proxy = replace(spec("proxy", "", READ), mode=ServiceMode(ServiceModeKind.GLOBAL))
+    (warning,) = volume_warnings(cluster.tables, proxy, None)
+    assert "separate copy of volume data on each node" in warning
