@@ -90,7 +90,10 @@ class BackupOperations:
         """Write a dump or a volume to a snapshot. Answers with the snapshot's id only if all the data was written."""
         request = call.request.save_backup
         if request.command or request.database:
-            yield NodeCallResponse(saved_backup=await _save(request, DUMP_FILE, make_dump(self._node, call)))
+            found = SavedBackup()
+            saved = await _save(request, DUMP_FILE, make_dump(self._node, call, found))
+            saved.MergeFrom(found)
+            yield NodeCallResponse(saved_backup=saved)
             return
         name = request.volume
         preempted = Unavailable(f"another command needs volume {name}, and the backup has given way")

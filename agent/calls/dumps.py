@@ -4,18 +4,29 @@
 
 import asyncio
 import logging
+import os
 import re
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from importlib import resources
+from itertools import groupby
+from pathlib import PurePosixPath
 
-from agent.runtime.runtime import CommandNotStarted, CommandSession
+from agent.runtime.runtime import CommandNotStarted, CommandSession, ContainerFacts
 from covey import limits
-from covey.backups.databases import DATABASES, DUMP_EDGE_BYTES, DatabaseKind, ScriptExit, database_of
+from covey.backups.databases import (
+    DATABASES,
+    DUMP_EDGE_BYTES,
+    DatabaseKind,
+    ScriptExit,
+    database_of,
+    database_paths,
+)
+from covey.backups.dump_readers import DumpPart, DumpReader
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.waiting import cancel_and_wait
 from covey.model.backups import command_argv
-from covey.v1.backups_pb2 import LoadedDump
+from covey.v1.backups_pb2 import LoadBackup, LoadedDump, SavedBackup
 from covey.v1.exec_pb2 import Exec
 
 from .exec_operations import command_in, known_task_id
@@ -27,6 +38,9 @@ log = logging.getLogger(__name__)
 _CLEAN_TIMEOUT_S = 20  # to remove what a killed script has left; if that fails, the next script removes it
 _LINE_BYTES_MAX = 4096  # of a line of standard error; the rest is not looked at
 _ERROR = re.compile(r"(psql:\S* ?)?(ERROR|FATAL|PANIC|[Ee]rror|(Parse|Runtime) error)\b")
+_WARNING, _COVERS = "covey-warning: ", "covey-covers: "
+_LINES_KEPT = 50  # of the errors and of the warnings of a script
+_PSQL_STOPPED = (2, 3)  # its exit codes after a lost connection, and after an error with ON_ERROR_STOP
 _FILES = resources.files("covey.backups") / "scripts"
 _SCRIPTS = {  # read on import, as an upgrade replaces the files under a running agent
     each.script: "".join((_FILES / name).read_text() for name in ("common.sh", each.script)) + '"$action"\n'
@@ -34,16 +48,46 @@ _SCRIPTS = {  # read on import, as an upgrade replaces the files under a running
 }
 
 
-async def make_dump(node: NodeParts, call: ReceivedCall) -> AsyncGenerator[bytes, None]:
-    """Yield the dump that a `SaveBackup` asks for. If the dump is not whole, an error is raised after the last piece."""
+async def make_dump(node: NodeParts, call: ReceivedCall, found: SavedBackup) -> AsyncGenerator[bytes, None]:
+    """Yield the dump that a `SaveBackup` asks for. If the dump is not whole, an error is raised after the last piece.
+
+    Its warnings and paths are added to `found`.
+    """
     request, task_id = call.request.save_backup, known_task_id(node, call)
     if request.database:
-        pieces = _dump_database(node, task_id, request.database)
+        pieces = _dump_database(node, task_id, request.database, found)
     else:
         pieces = _dump_by_command(node, task_id, request.command)
     async with aclosing(pieces):
         async for piece in pieces:
             yield piece
+    facts = await _facts(node, task_id)
+    found.ephemeral_paths.extend(await asyncio.to_thread(_ephemeral_paths, facts, task_id, request.database))
+
+
+async def _facts(node: NodeParts, task_id: str) -> ContainerFacts:
+    if (facts := (await node.runtime.describe([task_id])).get(task_id)) is None:
+        raise FailedPrecondition(f"the container of task {task_id} is gone; try again")
+    return facts
+
+
+def _ephemeral_paths(facts: ContainerFacts, task_id: str, setting: str) -> list[str]:
+    """List where a database has files that end with its task. Without a `setting`, any anonymous volume may have them."""
+    anonymous = {
+        each.target
+        for each in facts.mounts
+        if f"/{task_id}/volumes/" in each.source and os.path.isdir(each.source) and os.listdir(each.source)
+    }
+    if not setting:
+        return sorted(anonymous)
+    env = {name: value for name, _, value in (each.partition("=") for each in facts.env)}
+    found, defaults = set[str](), database_paths(setting, {})
+    for path in database_paths(setting, env):
+        around = (each.target for each in facts.mounts if PurePosixPath(path).is_relative_to(each.target))
+        mount = max(around, key=len, default="")
+        if mount in anonymous or not (mount or path in defaults):  # a default path may be unused
+            found.add(mount or path)
+    return sorted(found)
 
 
 async def load_dump(node: NodeParts, call: ReceivedCall, dump: AsyncGenerator[bytes, None]) -> LoadedDump:
@@ -51,21 +95,22 @@ async def load_dump(node: NodeParts, call: ReceivedCall, dump: AsyncGenerator[by
     async with aclosing(dump):
         request, task_id = call.request.load_backup, known_task_id(node, call)
         if request.database:
-            return LoadedDump(warnings=await _load_database(node, task_id, request.database, dump))
+            return await _load_database(node, task_id, request, dump)
         return LoadedDump(warnings=await _load_by_command(node, task_id, request.command, dump))
 
 
 class _Stderr:
     """Collects what a command writes to standard error, to quote it in a message.
 
-    It keeps the end of the text. For a `database` it skips the harmless lines, and also keeps the first error lines, in
-    `errors`.
+    It keeps the end of the text. For a `database` it skips the harmless lines, and also keeps the first `errors` and
+    the script's `warnings` and `covered` paths.
     """
 
     def __init__(self, database: DatabaseKind | None = None) -> None:
         self._database = database
         self._open_line = self._tail = b""
-        self.errors = ""
+        self.errors, self.warnings, self.covered = list[str](), list[str](), list[str]()
+        self.error_count, self.is_fatal = 0, False
 
     def add(self, data: bytes) -> None:
         if self._database is None:
@@ -77,9 +122,17 @@ class _Stderr:
             text = line[:_LINE_BYTES_MAX].decode(errors="replace")
             if self._database.is_harmless(text):
                 continue
+            if text.startswith(_COVERS):
+                self.covered = [*self.covered, text.removeprefix(_COVERS)][:_LINES_KEPT]
+                continue
+            if text.startswith(_WARNING):
+                self.warnings = [*self.warnings, text.removeprefix(_WARNING)][:_LINES_KEPT]
+                continue
             self._keep(line + b"\n")
             if _ERROR.match(text):
-                self.errors = f"{self.errors}{text}\n"[: limits.backup_reason_chars_max]
+                self.errors = [*self.errors, text[: limits.backup_reason_chars_max]][:_LINES_KEPT]
+                self.error_count += 1
+                self.is_fatal |= bool(self._database.fatal and re.match(self._database.fatal, text))
 
     def end(self) -> None:
         """Process the last line, if it has no newline."""
@@ -96,7 +149,8 @@ class _Stderr:
         It begins a new line. Notifications have only the first line of a message, and this text may contain the user's
         data.
         """
-        text = " ".join((self.errors or self._tail.decode(errors="replace")).split())
+        errors = " ".join(self.errors)[: limits.backup_reason_chars_max]
+        text = " ".join((errors or self._tail.decode(errors="replace")).split())
         return f"\nit said: {text}" if text else ""
 
 
@@ -145,7 +199,9 @@ async def _load_by_command(
     return [f"the command has succeeded{stderr.quoted}"] if stderr.quoted else []
 
 
-async def _dump_database(node: NodeParts, task_id: str, setting: str) -> AsyncGenerator[bytes, None]:
+async def _dump_database(
+    node: NodeParts, task_id: str, setting: str, found: SavedBackup
+) -> AsyncGenerator[bytes, None]:
     database, _ = database_of(setting)
     stderr, edges = _Stderr(database), _Edges()
     async with _script(node, task_id, setting, "dump") as session:
@@ -160,25 +216,78 @@ async def _dump_database(node: NodeParts, task_id: str, setting: str) -> AsyncGe
             raise FailedPrecondition((_exit_text(setting, code) or otherwise) + stderr.quoted)
     if not database.is_whole(edges.head, edges.tail, edges.size_bytes):
         raise FailedPrecondition(f"the dump of {database.title} is not complete; {remedy}{stderr.quoted}")
+    found.warnings.extend(stderr.warnings)
+    found.covered_paths.extend(stderr.covered)
+
+
+class _Parts:
+    """Reads a dump part by part. `current` is the part of the next piece; None at the end."""
+
+    def __init__(self, reader: DumpReader, dump: AsyncIterator[bytes]) -> None:
+        self._reader, self._dump = reader, dump
+        self._ready = list[tuple[DumpPart, bytes]]()
+
+    async def current(self) -> DumpPart | None:
+        while not self._ready:
+            if (piece := await anext(self._dump, None)) is None:
+                return None
+            by_part = groupby(self._reader.feed(piece), lambda each: each[0])
+            self._ready = [(part, b"".join(data for _, data in some)) for part, some in by_part]
+        return self._ready[0][0]
+
+    async def rest_of(self, part: DumpPart) -> AsyncGenerator[bytes, None]:
+        while await self.current() is part:
+            yield self._ready.pop(0)[1]
 
 
 async def _load_database(
-    node: NodeParts, task_id: str, setting: str, dump: AsyncIterator[bytes]
-) -> list[str]:
-    database, _ = database_of(setting)
-    stderr = _Stderr(database)
+    node: NodeParts, task_id: str, request: LoadBackup, dump: AsyncIterator[bytes]
+) -> LoadedDump:
+    database, _ = database_of(request.database)
+    loaded, reader = LoadedDump(), database.reader()
     async with aclosing(verified_dump(database, dump)) as pieces:
-        # Check the beginning before the script starts, so that a dump of the wrong kind changes nothing.
-        first = await anext(pieces)
-        async with _script(node, task_id, setting, "load") as session:
-            code, ended_early = await _feed(session, pieces, stderr, first)
-            if code != 0 or ended_early or stderr.errors:
-                otherwise = (
-                    f"{database.title} has not loaded the whole dump; mend the cause, which `covey service logs` "
-                    "may show, and restore again"
-                )
-                raise FailedPrecondition((_exit_text(setting, code) or otherwise) + stderr.quoted)
-    return [f"{database.title} has loaded the dump{stderr.quoted}"] if stderr.quoted else []
+        parts = _Parts(reader, pieces)
+        # This checks the beginning before a script starts, so that a dump of the wrong kind changes nothing.
+        while part := await parts.current():
+            try:
+                async with aclosing(parts.rest_of(part)) as rest:
+                    loaded.MergeFrom(
+                        await _load_part(node, task_id, request, part, rest, loaded.failure_count)
+                    )
+            except FailedPrecondition as error:
+                raise FailedPrecondition("\n".join([str(error), *loaded.failures])) from None
+            del loaded.failures[_LINES_KEPT:]
+    loaded.notes.extend(reader.notes)
+    return loaded
+
+
+async def _load_part(
+    node: NodeParts,
+    task_id: str,
+    request: LoadBackup,
+    part: DumpPart,
+    pieces: AsyncIterator[bytes],
+    failed: int,
+) -> LoadedDump:
+    """Load a part of a dump. The result's `failure_count` includes those that have `failed` before."""
+    database, _ = database_of(setting := request.database)
+    stderr = _Stderr(database)
+    async with _script(node, task_id, setting, "load", part.database, request.restored_paths) as session:
+        code, ended_early = await _feed(session, pieces, stderr)
+        is_skipped = bool(part.database) and code in _PSQL_STOPPED
+        if (code != 0 or ended_early or stderr.is_fatal) and not is_skipped:
+            otherwise = f"{database.title} has not loaded the whole dump; `covey service logs` may show why"
+            raise FailedPrecondition((_exit_text(setting, code) or otherwise) + stderr.quoted)
+    failures = list(map(part.located, stderr.errors))
+    if is_skipped:
+        failures.append(
+            f"{failures.pop() if failures else part.database}; the rest of this database was skipped"
+        )
+        async for _ in pieces:
+            pass
+    said = [f"{database.title} has loaded the dump{stderr.quoted}"] if stderr.quoted and not failures else []
+    count = failed + max(stderr.error_count, len(failures))
+    return LoadedDump(warnings=[*stderr.warnings, *said], failures=failures, failure_count=count)
 
 
 async def verified_dump(database: DatabaseKind, dump: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
@@ -204,14 +313,20 @@ async def verified_dump(database: DatabaseKind, dump: AsyncIterator[bytes]) -> A
 
 
 @asynccontextmanager
-async def _script(node: NodeParts, task_id: str, setting: str, action: str) -> AsyncIterator[CommandSession]:
+async def _script(
+    node: NodeParts, task_id: str, setting: str, action: str, part: str = "", restored: Sequence[str] = ()
+) -> AsyncIterator[CommandSession]:
     """Run a database's script during the block. If the block raises, remove what the script has left in the task."""
     database, path = database_of(setting)
-    facts = (await node.runtime.describe([task_id])).get(task_id)
-    env = database.variables(facts.args) if facts else []
+    facts = await _facts(node, task_id)
+    env = [
+        *database.variables(facts.args),
+        "COVEY_MOUNTS=" + "\n".join(os.path.normpath(each.target) for each in facts.mounts),
+        "COVEY_RESTORED=" + "\n".join(map(os.path.normpath, restored)),
+    ]
 
     def open_script(action: str, ready_s: int) -> AbstractAsyncContextManager[CommandSession]:
-        argv = ("/bin/sh", "-c", _SCRIPTS[database.script], "covey", action, str(ready_s), path)
+        argv = ("/bin/sh", "-c", _SCRIPTS[database.script], "covey", action, str(ready_s), part or path)
         wanted = Exec(argv=argv, env=env, interactive=action == "load")
         return node.runtime.open_command(task_id, command_in(node, task_id, wanted))
 
@@ -252,16 +367,14 @@ def _exit_text(setting: str, code: int | None) -> str:
 
 
 async def _feed(
-    session: CommandSession, dump: AsyncIterator[bytes], stderr: _Stderr, first: bytes = b""
+    session: CommandSession, dump: AsyncIterator[bytes], stderr: _Stderr
 ) -> tuple[int | None, bool]:
-    """Write `first` and then `dump` to a command's input.
+    """Write `dump` to a command's input.
 
     Returns the exit code, and whether the command ended before all of the dump was written.
     """
     running = asyncio.create_task(_run_to_end(session, stderr))
     try:
-        if first:
-            await session.write(first)
         # If `dump` raises, the command is killed with its input still open, so it cannot take a part for the whole dump.
         async for piece in dump:
             if running.done():

@@ -2,6 +2,7 @@
 
 * `destination`: reads the secret that names the destination.
 * `databases`: the databases that Covey knows.
+* `dump_readers`: prepares a dump for loading, so that an error harms no other data.
 * `dumped_files`: which files of volumes a dump covers, so that they are not saved as files.
 * `tags`: how the facts about a backup are stored as tags of its snapshot.
 * `retention`: which backups of a series stay.

@@ -15,6 +15,8 @@ from typing import NamedTuple
 
 from covey.errors import InvalidArgument
 
+from .dump_readers import DumpReader, MariadbReader, PostgresReader
+
 DUMP_EDGE_BYTES = 256  # how much of the beginning and of the end of a dump is checked to see that it is whole
 
 
@@ -50,6 +52,8 @@ class DatabaseKind(NamedTuple):
     - `size`: reads from the beginning of a dump how long the dump must be.
     - `harmless`: a pattern for the error lines that even a successful load may print.
     - `failures`: the message, with its remedy, for exit codes of the script. `{}` stands for the path.
+    - `reader`: prepares a dump for the script's action `load`.
+    - `fatal`: a pattern for the error lines after which the script loads nothing more, whatever its exit code.
     """
 
     paths: tuple[str, ...]
@@ -65,6 +69,8 @@ class DatabaseKind(NamedTuple):
     size: Callable[[bytes], int] | None = None
     harmless: str = ""
     failures: Mapping[int, str] = {}
+    reader: type[DumpReader] = DumpReader
+    fatal: str = ""
 
     @property
     def takes_path(self) -> bool:
@@ -114,6 +120,7 @@ DATABASES: Mapping[str, DatabaseKind] = {
         own_mount_targets=r"/var/lib/postgresql(/\d+(/docker)?)?",
         title="PostgreSQL",
         script="postgres.sh",
+        reader=PostgresReader,
         begins=rb"--\n-- PostgreSQL database cluster dump\n",
         ends=rb"\n-- PostgreSQL database dump complete\n--\s+(\\unrestrict \w+\s+)?-- End of the databases\n",
         harmless=r'(psql:\S+ )?ERROR:  (role|tablespace) ".*" already exists',
@@ -128,10 +135,13 @@ DATABASES: Mapping[str, DatabaseKind] = {
         ("/var/lib/mysql",),
         title="MariaDB",
         script="mariadb.sh",
+        reader=MariadbReader,
+        fatal=r"ERROR 20(06|13) ",  # the connection is lost
         begins=rb"(/\*[^\n]*\n)?-- (MariaDB|MySQL) dump ",
         ends=rb"\n-- Dump completed\n(FLUSH PRIVILEGES;\n)?-- End of the databases\n",
         failures={
-            ScriptExit.NO_PROGRAM: f"the image lacks mariadb or mariadb-dump; add them to it, {_OR_BY_COMMAND}",
+            ScriptExit.NO_PROGRAM: "the image lacks mariadb or mariadb-dump; add them to it, or, for MySQL, use "
+            "--backup-command",
             ScriptExit.NO_LOGIN: "MariaDB refuses the login; set MARIADB_ROOT_PASSWORD or its _FILE form to the "
             "password that root has now, or with a random one, MARIADB_USER and MARIADB_PASSWORD",
             ScriptExit.NOT_LOADABLE: "MARIADB_USER could not load this dump, as another user has defined views, "
@@ -139,12 +149,12 @@ DATABASES: Mapping[str, DatabaseKind] = {
         },
     ),
     "redis": DatabaseKind(
-        ("/data/appendonlydir",),
-        own_mount_targets="/data",
+        # Other files, such as the ACL file, are saved as files: the server needs them to start.
+        ("/data/dump.rdb", "/data/appendonlydir", "/data/appendonly.aof", "/data/.covey-load"),
         title="Redis",
         script="redis.sh",
         needs_clean_after=("load",),
-        options={"--requirepass": "COVEY_REQUIREPASS", "--port": "COVEY_PORT"},
+        options={"--requirepass": "COVEY_REQUIREPASS", "--port": "COVEY_PORT", "--user": "COVEY_USER"},
         begins=rb"REDIS\d{4}|VALKEY\d{3}",
         # The end-of-file byte, the checksum, and the delimiter that follows a diskless transfer.
         ends=rb"\xff.{8}([0-9a-f]{40})?",

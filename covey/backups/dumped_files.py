@@ -2,6 +2,7 @@
 
 import posixpath
 import re
+from collections.abc import Sequence
 from pathlib import PurePosixPath
 
 from covey.model.specs import Mount, ServiceSpec
@@ -17,10 +18,10 @@ def saved_mounts(spec: ServiceSpec) -> list[Mount]:
     return [mount for mount in local_mounts(spec) if not mount.read_only]
 
 
-def dumped_files(spec: ServiceSpec, source: str) -> tuple[str, ...]:
+def dumped_files(spec: ServiceSpec, source: str, more: Sequence[str] = ()) -> tuple[str, ...]:
     """List the paths that the dump covers in a volume, relative to the volume's top; `(ALL_FILES,)` if it covers all.
 
-    `source` is the volume's name as the mounts have it (`Mount.source`).
+    `source` is the volume's name as the mounts have it (`Mount.source`). `more` are further paths in the container.
     """
     found = set[str]()
     for mount in saved_mounts(spec):
@@ -30,7 +31,7 @@ def dumped_files(spec: ServiceSpec, source: str) -> tuple[str, ...]:
         is_all_database = spec.backup_database and re.fullmatch(
             database_of(spec.backup_database)[0].own_mount_targets, str(target)
         )
-        for path in [target] if is_all_database else map(_path, _dumped_paths(spec)):
+        for path in [target] if is_all_database else map(_path, (*_dumped_paths(spec), *more)):
             if target.is_relative_to(path):  # all of the mount is covered
                 found.add(posixpath.normpath(mount.subpath))
             elif path.is_relative_to(target):  # a part of the mount is covered

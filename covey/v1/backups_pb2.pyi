@@ -187,16 +187,18 @@ class SaveBackup(_message.Message):
     def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SavedBackup(_message.Message):
-    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths")
+    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths", "covered_paths")
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     EPHEMERAL_PATHS_FIELD_NUMBER: _ClassVar[int]
+    COVERED_PATHS_FIELD_NUMBER: _ClassVar[int]
     snapshot_id: str
     size_bytes: int
     warnings: _containers.RepeatedScalarFieldContainer[str]
     ephemeral_paths: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ...) -> None: ...
+    covered_paths: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
     __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "detailed", "dump_file")

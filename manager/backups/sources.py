@@ -181,6 +181,18 @@ def lacks_its_dump(view: View, item: BackupItem) -> bool:
     return bool(item.without) if dump is None else bool(dump.failures) or not dump.good_id
 
 
+def without_covered(item: BackupItem, paths: Sequence[str]) -> BackupItem:
+    """Leave out of a volume the `paths` that its dump has reported as its own, such as tablespaces.
+
+    Restored, these files would keep an init script from creating the tablespace.
+    """
+    if item.dump is None or not item.spec.backup_database:
+        return item
+    source = next(each.source for each in saved_mounts(item.spec) if each.target == item.path)
+    without = dumped_files(item.spec, source, paths)
+    return item if ALL_FILES in without else item._replace(without=without)
+
+
 def ephemeral_data_warnings(item: BackupItem, paths: Sequence[str]) -> list[str]:
     """Warn if a dump's series follows named volumes, while its data is in `paths`, which end with the task.
 

@@ -2,6 +2,10 @@
 #
 # ACTION is a function of the script. `dump` prints a dump, `load` reads one, and `clean` removes what these have left
 # if they were killed. The shell may be dash or busybox. Passwords go into variables and pipes, never into arguments.
+#
+# `load` exits with 0 if it has read all its input, also after errors, which the agent finds on standard error.
+# There, `dump` may also write `covey-covers: PATH` for files that need no backup beside the dump.
+# COVEY_MOUNTS has the task's mount points, and COVEY_RESTORED those that this restore has written, one a line.
 set -eu
 action=$1 ready_s=$2 path=$3
 export LC_ALL=C LANGUAGE=C
@@ -14,6 +18,36 @@ IS_LINK=98
 fail() {
     [ -z "${2:-}" ] || printf '%s\n' "$2" >&2
     exit "$1"
+}
+
+warn() {
+    printf 'covey-warning: %s\n' "$1" >&2
+}
+
+# warn_of TEXT NAMES: warns if there are any names, which come one a line.
+warn_of() {
+    [ -n "$2" ] || return 0
+    warn "$1: $(printf '%s\n' "$2" | { comma= && while IFS= read -r each; do
+        printf %s "$comma$each"
+        comma=', '
+    done; })"
+}
+
+# has_line LINES LINE
+has_line() {
+    newline='
+'
+    case $newline$1$newline in *"$newline$2$newline"*) return 0 ;; esac
+    return 1
+}
+
+# Prints the mount point that a directory is in; nothing if it is among the container's own files.
+mount_of() {
+    above=$(cd "$1" && pwd -P)
+    until [ -z "$above" ] || has_line "$COVEY_MOUNTS" "$above"; do
+        above=${above%/*}
+    done
+    printf %s "$above"
 }
 
 # Prints the first of these programs that the image has.

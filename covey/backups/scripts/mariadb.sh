@@ -1,4 +1,4 @@
-# A dump has all databases but `mysql` and `sys`, and then the users with their grants. It leaves out the users that
+# A dump has all databases but `mysql` and `sys`, then added tables of `mysql`, and the users. It leaves out the users that
 # the entry point makes for each data directory: the password of `healthcheck` is in a file there, and root's is in the
 # task's variables.
 
@@ -21,23 +21,31 @@ is_ready() {
         case $said in 1 | *[[:space:]]1) return 0 ;; esac
         said='the temporary server of the first start still runs'
     elif is_denied "$said"; then
-        [ $is_last = 0 ] || fail $NO_LOGIN "$said"
+        if [ $is_last = 1 ]; then
+            # The image prefers a random password to a given one, but the data may be older than that variable.
+            [ -n "$is_random" ] || fail $NO_LOGIN "$said"
+            use_own_user
+        fi
         if by_port=$(sql --protocol=tcp --host=127.0.0.1 -e 'SELECT 1' 2>&1) || is_denied "$by_port"; then is_last=1; fi
     fi
     return 1
 }
 
+use_own_user() {
+    user=$(variable MARIADB_USER MYSQL_USER)
+    MYSQL_PWD=$(variable MARIADB_PASSWORD MYSQL_PASSWORD)
+    is_random=
+    [ -n "$user" ] || fail $NO_LOGIN "the password of root is not known, and MARIADB_USER is not set"
+}
+
 connect() {
     client=$(program mariadb mysql)
+    case $("$client" --version) in *MySQL* | *' Ver '[89].*) fail $NO_PROGRAM "$client is MySQL's client" ;; esac
     user=root
-    password=$(variable MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD)
-    hash=$(variable MARIADB_ROOT_PASSWORD_HASH)
-    if [ -n "${MARIADB_RANDOM_ROOT_PASSWORD:-}${MYSQL_RANDOM_ROOT_PASSWORD:-}$hash" ] && [ -z "$password" ]; then
-        user=$(variable MARIADB_USER MYSQL_USER)
-        password=$(variable MARIADB_PASSWORD MYSQL_PASSWORD)
-        [ -n "$user" ] || fail $NO_LOGIN "the password of root is not known, and MARIADB_USER is not set"
-    fi
-    export MYSQL_PWD="$password"
+    MYSQL_PWD=$(variable MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD)
+    export MYSQL_PWD
+    is_random=${MARIADB_RANDOM_ROOT_PASSWORD:-}${MYSQL_RANDOM_ROOT_PASSWORD:-}$(variable MARIADB_ROOT_PASSWORD_HASH)
+    [ -z "$is_random" ] || [ -n "$MYSQL_PWD" ] || use_own_user
     is_last=0
     within "$ready_s" is_ready || fail $NOT_READY "$said"
 }
@@ -57,11 +65,45 @@ refuse_what_others_defined() {
     [ -z "$others" ] || fail $NOT_LOADABLE "$others"
 }
 
+# warn_of_rows TEXT QUERY
+warn_of_rows() {
+    found=$(sql -e "$2")
+    warn_of "$1" "$found"
+}
+
+# warn_of_tables TEXT CONDITION
+warn_of_tables() {
+    warn_of_rows "$1" "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables WHERE $2 ORDER BY 1"
+}
+
+warn_of_system_databases() {
+    warn_of_rows 'plugins and loadable functions are not saved (install them in an init script)' \
+        'SELECT name FROM mysql.plugin UNION SELECT CONVERT(name USING utf8mb4) FROM mysql.func ORDER BY 1'
+    warn_of_tables 'tables in sys are not saved' "table_schema = 'sys' AND table_type <> 'VIEW' AND table_name <> 'sys_config'"
+    warn_of_rows 'routines and events in system databases are not saved' "SELECT CONCAT(db, '.', name) FROM (
+            SELECT db, name, definer FROM mysql.proc UNION SELECT db, name, definer FROM mysql.event
+        ) made WHERE db IN ('mysql', 'sys') AND definer NOT LIKE 'mariadb.sys@%' AND name NOT LIKE '%GeometryColumn' ORDER BY 1"
+}
+
+# The tables that users have created in the database `mysql`.
+dump_added_tables() {
+    system='(columns|global|procs|proxies|tables)_priv|(column|(innodb_)?(index|table))_stats|(general|slow)_log'
+    system="$system|db|event|func|host|plugin|proc|roles_mapping|servers|transaction_registry|user|ndb_binlog_index"
+    system="$system|help_(category|keyword|relation|topic)|(gtid_|slave_|spider_|time_zone|wsrep_).*"
+    added=$(sql -e "SELECT table_name FROM information_schema.tables
+        WHERE table_schema = 'mysql' AND table_name NOT REGEXP '^($system)\$'")
+    [ -z "$added" ] || printf '%s\n' "$added" | {
+        while IFS= read -r name; do set -- "$@" "$name"; done
+        run_dumper $history --hex-blob -- mysql "$@"
+    }
+}
+
 dump_users() {
     own="User = 'mariadb.sys' OR User = 'root' AND Host IN ('localhost', '%')"
     directory=$(sql -e 'SELECT @@datadir')
     [ ! -e "$directory/.my-healthcheck.cnf" ] || own="$own OR User = 'healthcheck'"
     echo 'USE mysql;'
+    dump_added_tables
     sql -e "SELECT CONCAT('DROP USER IF EXISTS ', QUOTE(User), '@', QUOTE(Host), ';') FROM mysql.user
             WHERE is_role = 'N' AND NOT ($own)"
     rows='--no-create-info --skip-triggers --skip-add-locks --skip-disable-keys --replace --complete-insert'
@@ -75,12 +117,22 @@ dump() {
     connect
     set -- --all-databases --add-drop-database --routines --events --triggers \
         --ignore-database=mysql --ignore-database=sys --ignore-database='#mysql50#lost+found'
-    case $("$dumper" --help) in *--dump-history*) set -- "$@" --dump-history ;; esac
+    history=
+    case $("$dumper" --help) in
+        *--dump-history*) history=--dump-history ;;
+        *) warn_of_tables 'the history of these tables is not saved before MariaDB 10.11' "table_type = 'SYSTEM VERSIONED'" ;;
+    esac
+    set -- "$@" $history
+    warn_of_tables 'the rows of tables with external data are not saved' "engine IN ('CONNECT', 'FEDERATED', 'S3', 'SPIDER')"
     if [ "$user" = root ]; then
         run_dumper "$@" --hex-blob
         dump_users
+        warn_of_system_databases
     else
         refuse_what_others_defined
+        warn_of_rows "without root's password in MARIADB_ROOT_PASSWORD, no accounts are saved, and only what $user can read" \
+            "SELECT COALESCE(GROUP_CONCAT(schema_name ORDER BY 1 SEPARATOR ', '), 'nothing')
+             FROM information_schema.schemata WHERE schema_name <> 'information_schema'"
         run_dumper "$@" --no-tablespaces # in hex, a row may pass max_allowed_packet, which only root can raise
     fi
     echo '-- End of the databases'
@@ -98,5 +150,5 @@ load() {
         before=$(sql -e 'SELECT @@GLOBAL.max_allowed_packet; SET GLOBAL max_allowed_packet = 1073741824')
         first="$first, GLOBAL max_allowed_packet = $before"
     fi
-    sql --binary-mode --comments --skip-force --skip-reconnect --init-command="$first" >/dev/null
+    sql --binary-mode --comments --force --skip-reconnect --init-command="$first" >/dev/null
 }

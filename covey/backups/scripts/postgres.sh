@@ -1,6 +1,11 @@
 # A dump is what `pg_dumpall --clean` writes, but that it drops no roles, and drops databases by force. pg_dumpall's own
 # statements fail while a health check or a pool is connected.
-END_OF_ROLES='-- PostgreSQL database cluster dump complete'
+#
+# `load` runs once for the roles and tablespaces, and then for each database, with its name as PATH (dump_readers.py).
+
+# The server's own directory in each tablespace.
+VERSION_DIRECTORY="SELECT format('PG_%s_%s', current_setting('server_version_num')::int / 10000, catalog_version_no)
+    FROM pg_control_system()"
 
 sql() {
     psql -XqAtw -v ON_ERROR_STOP=1 "$@"
@@ -18,7 +23,7 @@ is_ready() {
     find_server
     is_first_process postgres postmaster && is_last=true || is_last=false
     said=$(pg_isready 2>&1) || { refusals=0; return 1; }
-    for PGDATABASE in postgres "${database:-template1}"; do
+    for PGDATABASE in postgres "${database:-postgres}" template1; do
         if said=$(sql -c "SELECT $is_last OR setting <> '' OR source <> 'command line' FROM pg_settings
                           WHERE name = 'listen_addresses'" 2>&1); then
             case $said in t | *[[:space:]]t) return 0 ;; esac
@@ -48,6 +53,67 @@ connect() {
     within "$ready_s" is_ready || fail $NOT_READY "$said"
 }
 
+# warn_of_rows TEXT QUERY
+warn_of_rows() {
+    if found=$(sql -c "$2" 2>&1); then warn_of "$1" "$found"; else warn_of "cannot check for omissions" "$found"; fi
+}
+
+# Prints the files that a restore empties with the database, and that PostgreSQL has not made.
+other_files() {
+    data=$(sql -c 'SHOW data_directory')
+    spaces=$(sql -c "SELECT pg_tablespace_location(oid) || '/' FROM pg_tablespace")
+    set -- "$data"/*
+    ! has_line "$COVEY_MOUNTS" /var/lib/postgresql || set -- "$@" /var/lib/postgresql/*
+    for each; do
+        case ${each##*/} in
+            base | global | log | lost+found | current_logfiles | PG_VERSION | pg_* | postmaster.* | postgresql.*) continue ;;
+        esac
+        case "$data/ ${POSTGRES_INITDB_WALDIR:-}/ $spaces" in *"$each/"*) continue ;; esac
+        [ -L "$each" ] || has_line "$COVEY_MOUNTS" "$each" || [ -z "$(ls -A "$each" 2>/dev/null)" ] || printf '%s\n' "$each"
+    done
+}
+
+warn_of_server() {
+    warn_of_rows 'databases that refuse connections are not saved (see ALTER DATABASE ... ALLOW_CONNECTIONS)' \
+        "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0' ORDER BY 1"
+    warn_of_rows 'replication slots are not saved' 'SELECT slot_name FROM pg_replication_slots WHERE NOT temporary ORDER BY 1'
+    warn_of_rows 'subscriptions are restored disabled, and without their position' 'SELECT subname FROM pg_subscription ORDER BY 1'
+    warn_of_rows 'prepared transactions are not saved until they are committed' 'SELECT gid FROM pg_prepared_xacts ORDER BY 1'
+    # What the first start has written, it will write again.
+    warn_of_rows 'edited configuration files are not saved (mount them as configs)' "SELECT setting FROM pg_settings
+        WHERE CASE WHEN name IN ('config_file', 'hba_file', 'ident_file')
+            AND strpos(setting, current_setting('data_directory') || '/') = 1
+        THEN (pg_stat_file(setting, true)).modification
+            > least(pg_postmaster_start_time(), (pg_stat_file('PG_VERSION')).modification + '10 min') END ORDER BY 1"
+    warn_of "other files beside the database's are not saved (move them to another volume)" "$(other_files)"
+}
+
+# pg_dump skips system schemas, and expects that an extension fills its tables itself unless it has registered them.
+warn_of_database() (
+    export PGDATABASE="$1" PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog -c lock_timeout=${ready_s}s"
+    warn_of_rows "database $1: objects in system schemas are not saved" "SELECT name FROM (
+            SELECT oid, relname, relnamespace FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'm')
+            UNION ALL SELECT oid, proname, pronamespace FROM pg_proc
+            UNION ALL SELECT oid, cfgname, cfgnamespace FROM pg_ts_config
+        ) made (id, name, space) WHERE id >= 16384 AND space::regnamespace::text IN ('pg_catalog', 'information_schema')
+        AND id NOT IN (SELECT objid FROM pg_depend WHERE deptype = 'e') ORDER BY 1"
+    warn_of_rows "database $1: rows added to tables of extensions are not saved" "SELECT c.oid::regclass::text
+        FROM pg_extension e JOIN pg_depend d ON refobjid = e.oid AND deptype = 'e' AND classid = 'pg_class'::regclass
+        JOIN pg_class c ON c.oid = objid
+        WHERE CASE WHEN relkind = 'r' AND c.oid <> ALL (coalesce(extconfig, '{}')) THEN query_to_xml(format(
+            'SELECT 1 FROM ONLY %s WHERE xmin::text NOT IN (%L, %L) LIMIT 1', c.oid::regclass, e.xmin, d.xmin
+        ), false, true, '')::text <> '' END ORDER BY 1"
+)
+
+# pg_dumpall lacks both kinds. Those of ALTER SYSTEM are comments: they could point a copy at the original's archive.
+dump_settings() {
+    sql -c "SELECT format('-- Set by ALTER SYSTEM: %s = %L', name, translate(setting, E'\r\n', '  '))
+        FROM pg_file_settings WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL ORDER BY seqno"
+    sql -c "SELECT format('BEGIN; SELECT set_config(%L, %L, true); ALTER ROLE ALL SET %1\$I FROM CURRENT; COMMIT;',
+            split_part(setting, '=', 1), substr(setting, strpos(setting, '=') + 1))
+        FROM pg_db_role_setting, unnest(setconfig) setting WHERE setdatabase = 0 AND setrole = 0"
+}
+
 dump() {
     connect
     first_user=$(sql -c 'SELECT quote_ident(rolname) FROM pg_roles WHERE oid = 10')
@@ -58,6 +124,10 @@ dump() {
         case $line in "GRANT "*" GRANTED BY $first_user;") line="${line% GRANTED BY *};" ;; esac
         printf '%s\n' "$line"
     done
+    dump_settings
+    warn_of_server
+    sql -c "SELECT format('covey-covers: %s/%s', pg_tablespace_location(oid), ($VERSION_DIRECTORY))
+        FROM pg_tablespace WHERE pg_tablespace_location(oid) LIKE '/%'" >&2
     # template1 is first, so that each database is dropped from a connection to another one. -2 marks a half-dropped one.
     ids=$(sql -c "SELECT oid FROM pg_database WHERE datallowconn AND datconnlimit <> -2 AND datname <> 'template0'
                   ORDER BY datname <> 'template1', datname")
@@ -70,8 +140,29 @@ dump() {
             || CASE WHEN current_setting('server_version_num')::int < 130000 THEN ';' ELSE ' WITH (FORCE);' END
             FROM pg_database WHERE oid = $id"
         PGDATABASE=$name pg_dump -w --create --lock-wait-timeout="${ready_s}000"
+        warn_of_database "$name"
     done
     echo '-- End of the databases'
+}
+
+# Prints a CREATE TABLESPACE statement, once it has a directory that PostgreSQL accepts.
+prepare_tablespace() {
+    location=$(sql -c "SELECT ${1##* LOCATION }")
+    used=$(sql -c 'SELECT pg_tablespace_location(oid) FROM pg_tablespace') suffix=
+    if ! has_line "$used" "$location" && mkdir -p "$location"; then
+        mount=$(mount_of "$location")
+        [ -n "$mount" ] || warn "the tablespace at $location is in no volume, and will be lost with this task; mount one, and restore again"
+        old=$location/$(sql -c "$VERSION_DIRECTORY")
+        if [ -n "$mount" ] && has_line "$COVEY_RESTORED" "$mount"; then
+            rm -rf "$old" # a copy from the backup of the volume; the dump has its data
+        elif [ -e "$old" ]; then
+            suffix=/restored-$(date +%s)
+            warn "$old has files of another server, which are kept; the tablespace is now at $location$suffix"
+            mkdir "$location$suffix" || : # PostgreSQL reports a directory that it cannot use
+        fi
+        [ "$(id -u)" != 0 ] || chown "$(stat -Lc %u:%g "$(sql -c 'SHOW data_directory')")" "$location$suffix" || :
+    fi
+    printf '%s\n' "${1%??}$suffix';"
 }
 
 # Passes on the roles, but for a change that would lock the task's own user out.
@@ -80,16 +171,28 @@ pass_roles() {
         case $line in
             "ALTER ROLE $own WITH SUPERUSER "*" LOGIN "*) ! $needs_password || continue ;;
             "ALTER ROLE $own WITH "*) continue ;;
+            "CREATE TABLESPACE "*" LOCATION '/"*"';") line=$(prepare_tablespace "$line" </dev/null) ;;
         esac
         printf '%s\n' "$line"
-        [ "$line" != "$END_OF_ROLES" ] || break
     done
+}
+
+# Terse errors quote no statement, which could have a password. With -f, they have line numbers.
+run_statements() {
+    psql -Xqw -v VERBOSITY=terse -f - >/dev/null
 }
 
 load() {
     connect
+    if [ -n "$path" ]; then
+        # A database is dropped from a connection to another one.
+        [ "$path" != "$PGDATABASE" ] || PGDATABASE=$(sql -c "SELECT datname FROM pg_database WHERE datallowconn
+            AND datconnlimit <> -2 ORDER BY datname = current_database(), datname <> 'template1' LIMIT 1")
+        run_statements
+        return
+    fi
     own=$(sql -c 'SELECT quote_ident(current_user)')
     (PGPASSWORD='' PGPASSFILE=/nonexistent sql -c '') 2>/dev/null && needs_password=false || needs_password=true
-    # Roles may exist, so the agent judges the errors of that part. Terse errors quote no statement with a password.
-    { pass_roles; printf '%s\n' '\set ON_ERROR_STOP on'; cat; } | psql -Xqw -v VERBOSITY=terse >/dev/null
+    roles=$(pass_roles)
+    printf '%s\n' "$roles" | run_statements
 }

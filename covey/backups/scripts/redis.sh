@@ -1,7 +1,7 @@
 # A dump is an RDB file. Redis reads one only when it starts, and then prefers its append-only file. So a second server
 # reads the dump, and the task's server is its replica until it has all keys.
 #
-# COVEY_REQUIREPASS and COVEY_PORT are the server's arguments, which /proc no longer shows once it runs.
+# COVEY_REQUIREPASS, COVEY_PORT and COVEY_USER are the server's arguments, which /proc no longer shows once it runs.
 
 # The exit code of redis-cli says nothing about the answer.
 ask() {
@@ -42,8 +42,24 @@ connect() {
     within "$ready_s" is_ready || fail $NOT_READY "$said"
 }
 
+# Prints the users that only the server's memory has.
+unsaved_users() (
+    cd "$data" || return 0
+    file=$(setting aclfile)
+    [ -n "$file" ] || file=$(ask info server | sed -n 's/^config_file://p')
+    ask acl list | while read -r word name _; do
+        [ "$word" != user ] || [ "$name" = default ] || grep -qswF "user $name" "$file" || printf '%s\n' "$name"
+    done
+)
+
 dump() {
     connect
+    data=$(setting dir)
+    if [ -z "$data" ] || [ "$(setting cluster-enabled)" = yes ]; then
+        warn 'this dump can only be restored into a server that allows CONFIG and is not in cluster mode'
+    elif [ -z "${COVEY_USER:-}" ]; then
+        warn_of 'users that are in no file are not saved (set aclfile, and run ACL SAVE)' "$(unsaved_users)"
+    fi
     "$cli" -h 127.0.0.1 -p "${COVEY_PORT:-6379}" --rdb - </dev/null
 }
 

@@ -31,7 +31,7 @@ from covey.errors import (
     Unavailable,
 )
 from covey.io import call_errors
-from covey.model.backups import IMAGES, Backup, SeriesEntry, attempt_limit_ns, series_name
+from covey.model.backups import IMAGES, Backup, SeriesEntry, attempt_limit_ns, series_name, slot_name
 from covey.model.cron import zone_of
 from covey.model.objects import BackupFinding, BackupSeries, Cluster
 from covey.model.quantity import data_size, duration_text
@@ -49,7 +49,13 @@ from manager.backups.planner import (
     record_end,
     record_success,
 )
-from manager.backups.sources import dump_series, ephemeral_data_warnings, lacks_its_dump, was_replaced
+from manager.backups.sources import (
+    dump_series,
+    ephemeral_data_warnings,
+    lacks_its_dump,
+    was_replaced,
+    without_covered,
+)
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster, name_of_node
 from manager.store.store import Store
@@ -85,10 +91,14 @@ class Attempts:
         self._access = access
         self._call_node = call_node
         self._own = own
+        # What the last dump of each slot has reported. A new leader saves these files too, until the next dump.
+        self._covered = dict[str, Sequence[str]]()
 
     async def back_up(self, attempt: BackupAttempt) -> bool:
         """Make one attempt, and tell whether it has succeeded. If it is cancelled, the planner finds it interrupted."""
         name, source, contents = attempt.series.id, attempt.series.source, None
+        if covered := self._covered.get(slot_name(source)):
+            attempt = attempt._replace(item=without_covered(attempt.item, covered))
         try:
             if attempt.obstacle:
                 raise FailedPrecondition(attempt.obstacle)
@@ -224,6 +234,8 @@ class Attempts:
             shrinking=attempt.series.shrinking,
         )
         made, contents = await catalog.commit(series, planned)
+        if not series.source.volume:
+            self._covered[slot_name(series.source)] = list(saved.covered_paths)
         shrinking = None
         if (larger := shrunk_from(made, series.backups)) is not None:
             sizes = f"from {data_size(larger.size_bytes)} to {data_size(made.size_bytes)}"

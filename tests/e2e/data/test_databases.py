@@ -3,6 +3,7 @@
 The programs are this machine's, in images that imitate the official ones.
 """
 
+import os
 import shutil
 from collections.abc import Iterator
 from functools import partial
@@ -10,9 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import nodes
+from devcluster import cluster, nodes
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.managers import several_managers
+from tests.support.commands import warm_covey
 from tests.support.data import database_image
 from tests.support.data.backups import PASSWORD
 from tests.support.data.sample_databases import SAMPLES
@@ -23,7 +25,11 @@ pytestmark = [
     pytest.mark.timeout(1800),
     pytest.mark.usefixtures("quick_commands"),
 ]
-FILES = {"postgres": "/uploads/photo", "sqlite": "/data/settings"}  # which no dump has
+FILES = {
+    "postgres": "/uploads/photo",
+    "sqlite": "/data/settings",
+    "redis": "/data/users.acl",
+}  # which no dump has
 
 
 @pytest.fixture
@@ -108,3 +114,27 @@ def test_every_row_and_the_files_beside_them_come_back_without_a_command(dev: De
         if name in FILES:
             assert shell(dev, name, f"cat {FILES[name]}").strip() == f"of {name}"
         dev.covey("backup", "run", name, timeout_s=300)
+
+
+def test_a_database_that_started_empty_in_an_anonymous_volume_pushes_out_no_dump(dev: DevCluster) -> None:
+    def run(*arguments: str) -> tuple[str, str]:
+        done = warm_covey.run(arguments, os.environ | cluster.exports(dev.paths, "m1"), 300)
+        assert done.returncode == 0, done.stderr
+        return done.stdout.strip(), done.stderr
+
+    name, sample = "postgres", SAMPLES["postgres"]
+    options = [f"--env={key}={value}" for key, value in sample.env.items()]
+    options += ["--mount", "source=above,target=/var/lib/postgresql", "--backup", "@yearly keep-last=1"]
+    dev.create(name, *options, "--backup-database", name, database_image.push(dev.paths, "test/pg", sample.image()))
+    good, said = run("backup", "run", name)
+    assert f"{sample.data} is not in a named volume" in said
+    assert "has warnings" in dev.covey("cluster", "status")
+    dev.covey("service", "update", "--force", name, timeout_s=300)
+    first, last = (run("backup", "run", name)[0] for _ in range(2))
+    listed, said = run("backup", "ls", name)
+    assert [each in listed for each in (good, first, last)] == [True, False, True]
+    assert "is not in a named volume" in said
+    assert "deleting 1 backup from the destination; this cannot be undone" in run("backup", "rm", last)[1]
+
+    assert "are not backed up" in run("run", "-d", "--name=one", "--label=covey.backup=@daily", dev.tools)[1]
+    assert "run it as a service" in dev.refused("backup", "run", "one")

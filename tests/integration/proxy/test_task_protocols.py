@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from contextlib import ExitStack
 
 import pytest
 from msgspec.structs import replace
@@ -108,3 +109,12 @@ def test_a_task_with_tls_is_told_the_host_and_gets_websockets(bed: ProxyBed, alp
     assert [bed.client.get(SHOP).task for _ in range(3)] == ["2"] * 3
     with bed.client.websocket(SHOP) as websocket:
         assert echoes(websocket)
+
+
+def test_a_hundred_open_streams_block_no_call(bed: ProxyBed) -> None:
+    start_tasks(bed, "h2c", 1)
+    bed.apply(table("h2c", 1))
+    with grpc_client(bed.client, "http://plain.test") as client, ExitStack() as streams:
+        for _ in range(100):
+            assert streams.enter_context(client.stream())(b"open") == b"open"
+        assert client.unary() == "1"

@@ -9,6 +9,7 @@ import pytest
 from covey import limits
 from covey.errors import FailedPrecondition
 from covey.io.waiting import cancel_and_wait
+from covey.v1.backups_pb2 import SavedBackup
 from devcluster.images import oci_layout
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.data import database_image
@@ -35,6 +36,7 @@ async def comes_back_under_writes(db: DatabaseBed) -> None:
         await db.until(lambda: ticks_at_least(db, 1))
         dump = await db.dump()
     assert await db.leftovers() == []
+    assert db.saved == SavedBackup(), "an ordinary server has nothing to warn of"
 
     await db.start_empty(env=SLOW_START)
     assert await db.load(dump) == []
@@ -56,7 +58,7 @@ def test_a_dump_under_writes_replaces_the_rows_of_a_first_start(bed: ContainerBe
 
 
 @pytest.mark.campaign
-def test_postgres_loads_a_staging_copy_beside_its_clients_and_fails_on_any_error(bed: ContainerBed) -> None:
+def test_postgres_loads_a_staging_copy_beside_its_clients(bed: ContainerBed) -> None:
     db = DatabaseBed(bed, POSTGRES)
     bed.add_layer(oci_layout.text("etc/user", "The Owner\n"))
     staging = {
@@ -96,10 +98,7 @@ def test_postgres_loads_a_staging_copy_beside_its_clients_and_fails_on_any_error
         early = dump.replace(
             b"CREATE ROLE clerk;", b"ALTER ROLE nobody PASSWORD 'secret';\n" + noise + b"CREATE ROLE clerk;"
         )
-        with pytest.raises(FailedPrecondition, match=r'whole dump.*\n.*role "nobody" does not exist$'):
-            await db.load(early)
-        with pytest.raises(FailedPrecondition, match=r"whole dump.*\n.*invalid input syntax"):
-            await db.load(dump.replace(b"\n4999\t", b"\nno number\t"))
+        assert await db.load(early) == ['ERROR: role "nobody" does not exist']
         await db.ask("ALTER ROLE CURRENT_USER PASSWORD 'changed'")
         with pytest.raises(FailedPrecondition, match="refuses the login; set POSTGRES_USER"):
             await db.dump()
@@ -119,7 +118,7 @@ def test_postgres_loads_a_staging_copy_beside_its_clients_and_fails_on_any_error
 
 
 @pytest.mark.campaign
-def test_mariadb_loads_a_staging_copy_beside_its_clients_and_fails_on_any_error(bed: ContainerBed) -> None:
+def test_mariadb_loads_a_staging_copy_beside_its_clients(bed: ContainerBed) -> None:
     db = DatabaseBed(bed, MARIADB)
     bed.add_layer(oci_layout.text("etc/root", "another\n"))
     staging = {"MARIADB_ROOT_PASSWORD": "", "MYSQL_ROOT_PASSWORD_FILE": "/etc/root", **SLOW_START}
@@ -142,8 +141,6 @@ def test_mariadb_loads_a_staging_copy_beside_its_clients_and_fails_on_any_error(
         assert await db.ask(MARIADB.rows) == rows
         assert await db.is_healthy()
 
-        with pytest.raises(FailedPrecondition, match=r"whole dump.*\nit said: ERROR 1136"):
-            await db.load(dump.replace(b"(4999,", b"(4999,1,"))
         await db.ask("SET PASSWORD = PASSWORD('changed')")
         with pytest.raises(FailedPrecondition, match="refuses the login; set MARIADB_ROOT_PASSWORD"):
             await db.dump()
@@ -170,7 +167,9 @@ def test_mariadb_with_a_random_root_password_is_dumped_by_its_user(bed: Containe
         await db.until_healthy()
         await db.ask("DROP TABLE only_at_first; CREATE VIEW one AS SELECT 1; UPDATE orders SET note = x'00'")
         dump = await db.dump()
-        await db.start_empty(env={"FIRST_START": f"{env['FIRST_START']} CREATE VIEW of_root AS SELECT 1;"})
+        assert db.saved.warnings[0].endswith("no accounts are saved, and only what app can read: shop")
+        first = f"{env['FIRST_START']} CREATE VIEW of_root AS SELECT 1;"
+        await db.start_empty(env={"FIRST_START": first, "MARIADB_ROOT_PASSWORD": "the image ignores it"})
         with pytest.raises(FailedPrecondition, match=r"set MARIADB_ROOT_PASSWORD.*\nit said: of_root"):
             await db.dump()
         assert await db.load(dump) == []

@@ -13,7 +13,7 @@ from agent.runtime.runtime import Command
 from agent.tasks.events import AssignmentsReceived
 from covey.model.specs import Mount
 from covey.model.states import MountKind
-from covey.v1.backups_pb2 import LoadBackup, SaveBackup
+from covey.v1.backups_pb2 import LoadBackup, LoadedDump, SaveBackup, SavedBackup
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.agents.task_host import TaskHost, full, revision, task
@@ -58,7 +58,10 @@ class DatabaseBed:
         self._settings = {
             "env": (*self._config["Env"], *(f"{name}={value}" for name, value in variables.items() if value)),
             "cwd": self._config["WorkingDir"],
-            "mounts": (Mount(MountKind.BIND, str(self.data), self.sample.data),),
+            "mounts": (
+                Mount(MountKind.BIND, str(self.data), self.sample.data),
+                *settings.pop("more_mounts", ()),
+            ),
             **settings,
         }
         await self._start()
@@ -118,21 +121,26 @@ class DatabaseBed:
 
     def pieces(self, setting: str = "") -> AsyncGenerator[bytes, None]:
         request = SaveBackup(database=setting or self.sample.setting)
-        return make_dump(self._node, _call(NodeCallRequest(task_id=_TASK, save_backup=request)))
+        self.saved = SavedBackup()
+        return make_dump(self._node, _call(NodeCallRequest(task_id=_TASK, save_backup=request)), self.saved)
 
     async def dump(self, setting: str = "") -> bytes:
         return b"".join([each async for each in self.pieces(setting)])
 
     async def load(self, dump: bytes, setting: str = "") -> list[str]:
+        """Load a dump, and return the failures and warnings."""
+        loaded = await self.loaded(dump, setting)
+        return [*loaded.failures, *loaded.warnings]
+
+    async def loaded(self, dump: bytes, setting: str = "", restored: tuple[str, ...] = ()) -> LoadedDump:
         async def pieces() -> AsyncGenerator[bytes, None]:
             for at in range(0, len(dump), _PIECE_BYTES):
                 yield dump[at : at + _PIECE_BYTES]
 
-        request = LoadBackup(database=setting or self.sample.setting)
-        loaded = await load_dump(
+        request = LoadBackup(database=setting or self.sample.setting, restored_paths=restored)
+        return await load_dump(
             self._node, _call(NodeCallRequest(task_id=_TASK, load_backup=request)), pieces()
         )
-        return list(loaded.warnings)
 
     async def leftovers(self) -> list[str]:
         return (await self.shell(f"find /tmp {self.sample.data} -name '*covey*'")).split()

@@ -37,7 +37,9 @@ def serve(address: str, name: str, pem_file: str = "") -> None:
         "Join": grpc.stream_unary_rpc_method_handler(join),
         "Echo": grpc.stream_stream_rpc_method_handler(echo),
     }
-    server = grpc.server(ThreadPoolExecutor(16), [grpc.method_handlers_generic_handler("test.Task", methods)])
+    server = grpc.server(
+        ThreadPoolExecutor(128), [grpc.method_handlers_generic_handler("test.Task", methods)]
+    )
     if pem_file:
         pem = Path(pem_file).read_bytes()
         server.add_secure_port(address, grpc.ssl_server_credentials([(pem, pem)]))

@@ -8,11 +8,12 @@ from covey.backups.selection import choose_backups
 from covey.cli.spec.apply_options import update_spec
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.backups import Backup, SeriesEntry, policy_text
-from covey.model.objects import BackupSource
+from covey.model.objects import BackupSource, VolumeLocation
 from covey.model.specs import ContainerSpec, Mount, ServiceSpec, TaskSpec
 from covey.model.states import MountKind
 from covey.parse.backup import backup_policy
 from covey.validation.backups import backup_doubts, check_backup
+from manager.backups.sources import BackupItem, SlotCopies, ephemeral_data_warnings, without_covered
 
 PG = "/var/lib/postgresql/data"
 
@@ -34,7 +35,10 @@ def service(
         (service(PG, "/uploads", backup_database="PostgreSQL"), [(".",), ()]),
         (service("/srv", "/srv2", env=("PGDATA=/srv/pg/",), backup_database="postgres"), [("pg",), ()]),
         (service("/var/lib/postgresql", "/var/lib/postgresql/x", backup_database="postgres"), [(".",), ()]),
-        (service("/data", "/data/x", backup_database="redis"), [(".",), ()]),
+        (
+            service("/data", "/data/x", backup_database="redis"),
+            [(".covey-load", "appendonly.aof", "appendonlydir", "dump.rdb"), ()],
+        ),
         (service(PG, subpath="pg", backup_database="postgres"), [("pg",)]),
         (service("/db", "/up", more="dump-covers=/db", backup_database="mariadb"), [(".",), ()]),
         (
@@ -139,3 +143,30 @@ def test_an_older_backup_is_taken_for_a_lost_one_only_by_its_name(name: str, lef
     assert chosen(both, f"{DUMP.name}:5") == (["5", "up9"] if left else ["5"])
     if left:
         assert chosen(both, DUMP.name, f"{UPLOADS.name}:up9") == ["5", "up9"]
+
+
+def item(spec: ServiceSpec) -> BackupItem:
+    return BackupItem(BackupSource(), spec, "n", SlotCopies("1", None, ()), [VolumeLocation()])
+
+
+def test_a_tablespace_is_left_out_of_the_files_beside_its_dump() -> None:
+    files = item(service(PG, "/fast", subpath="s", backup_database="postgres"))._replace(
+        path="/fast", dump=BackupSource()
+    )
+    assert without_covered(files, ["/fast/a/PG_15_1", "/other/PG_15_1"]).without == ("s/a/PG_15_1",)
+    assert without_covered(files, ["/"]) == files
+
+
+@pytest.mark.parametrize(
+    ("more", "path", "warns"),
+    [
+        ("", "/cache", True),
+        ("dump-covers=/db", "/db/data", True),
+        ("dump-covers=/db", "/cache", False),
+        ("data=external", "/cache", False),
+    ],
+)
+def test_an_anonymous_volume_counts_if_the_dump_covers_it(more: str, path: str, warns: bool) -> None:
+    assert (
+        bool(ephemeral_data_warnings(item(service("/db", more=more, backup_command="dump")), [path])) is warns
+    )

@@ -1,4 +1,4 @@
-"""A key that looks like an allow list or a login gets one warning wherever it has no effect."""
+"""A key that looks like an allow list, a login or a backup gets one warning wherever it has no effect."""
 
 import pytest
 
@@ -7,7 +7,9 @@ from tests.unit.compose.test_compose_ignored_settings import web
 
 KEYS = "x-allow-from x-route-login x-allow x-allowed-ips x-login x-basic-auth x-alow-from x-ip_whitelist"
 KEYS += " x-allow-only x-allowed-networks x-only-from x-deny-from x-ip-filter x-route-users x-password"
+KEYS += " x-backup x-backups x-backup-database x-backup-command"
 PLACES = (
+    web("volumes: [data:/data]") + "volumes: {data: {KEY: a}}",
     "KEY: a\n" + web(""),
     "x-unused: &unused {KEY: a}\n" + web(""),
     "x-port: &port {target: 80, KEY: a}\n" + web("ports: [*port]"),
@@ -55,6 +57,7 @@ def test_other_forms_are_named(file: str, key: str) -> None:
         "x-allow-from: {office: &office 192.0.2.1}\n" + web("x-allow-from: [*office]"),
         "x-a: &a 192.0.2.1\nx-defaults: &defaults {x-allow-from: *a}\n" + web("<<: *defaults"),
         "x-login: &login {USER: ada}\n" + web("environment: {<<: *login, ALLOW_FROM: a}"),
+        "x-backup: &often '@daily keep-last=1'\n" + web("x-backup: *often, x-backup-command: dump"),
         "x-logging: {driver: none}\nx-author: ada\n" + web("x-logging: a"),
         "services: {x-login: {image: a}, b: {image: b, depends_on: {x-login: {condition: service_started}}}}",
     ],

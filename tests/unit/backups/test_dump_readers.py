@@ -1,0 +1,50 @@
+"""Dumps are prepared alike however they are cut into pieces, and text in rows and functions stays as it is."""
+
+import pytest
+
+from covey.backups.dump_readers import DumpPart, DumpReader, MariadbReader, PostgresReader
+
+BEGIN = b"UPDATE pg_catalog.pg_database SET datistemplate = false WHERE datname = 'it''s';\n"
+LOOKALIKES = BEGIN + b"SELECT pg_catalog.set_config('search_path', '', false);\nCOPY t (a) FROM stdin;\n"
+FUNCTION = b"-- it's\nCREATE FUNCTION f() AS $_$ $$ '\n" + LOOKALIKES + b"$_$;\n"
+ROWS = b"'\n\n\\\\.\n" + LOOKALIKES + b"\\.\n"
+POSTGRES = (
+    b"CREATE ROLE a;\n" + LOOKALIKES + b"\\.\n" + FUNCTION + b'COPY "a\n\'" (a) FROM stdin;\n' + ROWS + BEGIN
+)
+MARIADB = (
+    b"--\n-- Current Database: `a`\n-- Table structure for table `t`\n" + b"row" * 400 + b"\nUSE mysql;\n"
+)
+
+
+def parts(reader: DumpReader, dump: bytes, size: int) -> dict[DumpPart, bytes]:
+    found = dict[DumpPart, bytes]()
+    for at in range(0, len(dump), size):
+        for part, data in reader.feed(dump[at : at + size]):
+            found[part] = found.get(part, b"") + data
+    return found
+
+
+@pytest.mark.parametrize(
+    ("kind", "dump"), [(PostgresReader, POSTGRES), (MariadbReader, MARIADB)], ids=["pg", "maria"]
+)
+def test_the_size_of_pieces_does_not_matter(kind: type[DumpReader], dump: bytes) -> None:
+    assert len({tuple(parts(kind(), dump, size).values()) for size in range(1, len(dump) + 1)}) == 1
+
+
+def test_rows_and_functions_are_not_taken_for_statements() -> None:
+    found = parts(PostgresReader(), POSTGRES, 64)
+    assert [each.database for each in found] == ["", "it's", "it's"]
+    _, text, _ = found.values()
+    assert (FUNCTION in text, text.endswith(b"\n;\n" + ROWS), text.count(b"/dev/null")) == (True, True, 2)
+
+
+def test_the_dump_of_an_old_server_stops_at_an_error() -> None:
+    copy = b"COPY t (a) FROM stdin;\n\\.\n"
+    found = parts(PostgresReader(), b"-- Dumped from database version 11.2\n" + copy, 64)
+    assert list(found.values()) == [b"\\set ON_ERROR_STOP on\n" + copy]
+
+
+def test_an_error_names_its_table() -> None:
+    ((part, text),) = parts(MariadbReader(), MARIADB, 64).items()
+    assert text.replace(b"USE information_schema;\n", b"") == MARIADB
+    assert part.located("ERROR 1 (2) at line 5: no") == "database a, table t: ERROR 1 (2): no"
