@@ -5,6 +5,7 @@
 import asyncio
 import logging
 import os
+import posixpath
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
@@ -285,7 +286,11 @@ async def _load_part(
         )
         async for _ in pieces:
             pass
-    said = [f"{database.title} has loaded the dump{stderr.quoted}"] if stderr.quoted and not failures else []
+    said = (
+        [f"{database.title} printed warnings during the load{stderr.quoted}"]
+        if stderr.quoted and not failures
+        else []
+    )
     count = failed + max(stderr.error_count, len(failures))
     return LoadedDump(warnings=[*stderr.warnings, *said], failures=failures, failure_count=count)
 
@@ -321,8 +326,8 @@ async def _script(
     facts = await _facts(node, task_id)
     env = [
         *database.variables(facts.args),
-        "COVEY_MOUNTS=" + "\n".join(os.path.normpath(each.target) for each in facts.mounts),
-        "COVEY_RESTORED=" + "\n".join(map(os.path.normpath, restored)),
+        "COVEY_MOUNTS=" + "\n".join(posixpath.normpath(each.target) for each in facts.mounts),
+        "COVEY_RESTORED=" + "\n".join(map(posixpath.normpath, restored)),
     ]
 
     def open_script(action: str, ready_s: int) -> AbstractAsyncContextManager[CommandSession]:

@@ -4,8 +4,8 @@ restic's errors are raised as `Unauthenticated` (wrong password), `NotFound` (no
 `Corrupt` (damage) or `Unavailable`. Version 0.14 has the same exit code for all of these, so they are told apart by the
 text on its standard error.
 
-That text is read after exit code 0 too. Versions up to 0.19 exit with 0 when they could not list a snapshot, and some versions
-when they could not remove a snapshot.
+That text is read after exit code 0 too. Versions up to 0.19 exit with 0 when they could not list a snapshot, and some
+versions when they could not remove a snapshot.
 """
 
 import asyncio

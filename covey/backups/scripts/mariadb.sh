@@ -54,6 +54,17 @@ run_dumper() {
     "$dumper" $LOCAL --user="$user" --comments --skip-dump-date --single-transaction "$@"
 }
 
+# with_lines LINES COMMAND...: runs a command with each line as a further argument.
+with_lines() {
+    printf '%s\n' "$1" | {
+        shift
+        while IFS= read -r line; do
+            [ -z "$line" ] || set -- "$@" "$line"
+        done
+        "$@"
+    }
+}
+
 # Only root may create what runs as another user.
 refuse_what_others_defined() {
     others=$(sql -e "SELECT name FROM (
@@ -79,7 +90,7 @@ warn_of_tables() {
 warn_of_system_databases() {
     warn_of_rows 'plugins and loadable functions are not saved (install them in an init script)' \
         'SELECT name FROM mysql.plugin UNION SELECT CONVERT(name USING utf8mb4) FROM mysql.func ORDER BY 1'
-    warn_of_tables 'tables in sys are not saved' "table_schema = 'sys' AND table_type <> 'VIEW' AND table_name <> 'sys_config'"
+    warn_of_tables 'tables in sys are not saved' "BINARY table_schema = 'sys' AND table_type <> 'VIEW' AND table_name <> 'sys_config'"
     warn_of_rows 'routines and events in system databases are not saved' "SELECT CONCAT(db, '.', name) FROM (
             SELECT db, name, definer FROM mysql.proc UNION SELECT db, name, definer FROM mysql.event
         ) made WHERE db IN ('mysql', 'sys') AND definer NOT LIKE 'mariadb.sys@%' AND name NOT LIKE '%GeometryColumn' ORDER BY 1"
@@ -91,11 +102,8 @@ dump_added_tables() {
     system="$system|db|event|func|host|plugin|proc|roles_mapping|servers|transaction_registry|user|ndb_binlog_index"
     system="$system|help_(category|keyword|relation|topic)|(gtid_|slave_|spider_|time_zone|wsrep_).*"
     added=$(sql -e "SELECT table_name FROM information_schema.tables
-        WHERE table_schema = 'mysql' AND table_name NOT REGEXP '^($system)\$'")
-    [ -z "$added" ] || printf '%s\n' "$added" | {
-        while IFS= read -r name; do set -- "$@" "$name"; done
-        run_dumper $history --hex-blob -- mysql "$@"
-    }
+        WHERE BINARY table_schema = 'mysql' AND table_name NOT REGEXP '^($system)\$'")
+    [ -z "$added" ] || with_lines "$added" run_dumper $history --hex-blob -- mysql
 }
 
 dump_users() {
@@ -115,17 +123,21 @@ dump_users() {
 dump() {
     dumper=$(program mariadb-dump mysqldump)
     connect
-    set -- --all-databases --add-drop-database --routines --events --triggers \
-        --ignore-database=mysql --ignore-database=sys --ignore-database='#mysql50#lost+found'
+    # --ignore-database would also skip a user's database `Sys`. But --databases needs at least one name.
+    databases=$(sql -e "SELECT schema_name FROM information_schema.schemata WHERE BINARY schema_name
+        NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', '#mysql50#lost+found') ORDER BY 1")
+    set -- --databases
+    [ -n "$databases" ] ||
+        set -- --all-databases --ignore-database=mysql --ignore-database=sys --ignore-database='#mysql50#lost+found'
     history=
     case $("$dumper" --help) in
         *--dump-history*) history=--dump-history ;;
         *) warn_of_tables 'the history of these tables is not saved before MariaDB 10.11' "table_type = 'SYSTEM VERSIONED'" ;;
     esac
-    set -- "$@" $history
+    set -- "$databases" run_dumper "$@" $history --add-drop-database --routines --events --triggers
     warn_of_tables 'the rows of tables with external data are not saved' "engine IN ('CONNECT', 'FEDERATED', 'S3', 'SPIDER')"
     if [ "$user" = root ]; then
-        run_dumper "$@" --hex-blob
+        with_lines "$@" --hex-blob --
         dump_users
         warn_of_system_databases
     else
@@ -133,7 +145,7 @@ dump() {
         warn_of_rows "without root's password in MARIADB_ROOT_PASSWORD, no accounts are saved, and only what $user can read" \
             "SELECT COALESCE(GROUP_CONCAT(schema_name ORDER BY 1 SEPARATOR ', '), 'nothing')
              FROM information_schema.schemata WHERE schema_name <> 'information_schema'"
-        run_dumper "$@" --no-tablespaces # in hex, a row may pass max_allowed_packet, which only root can raise
+        with_lines "$@" --no-tablespaces -- # in hex, a row may pass max_allowed_packet, which only root can raise
     fi
     echo '-- End of the databases'
 }

@@ -9,7 +9,7 @@ the cluster's own series, the leader writes the snapshot; `own` is the data then
 import asyncio
 import logging
 import time
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
 

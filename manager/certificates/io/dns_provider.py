@@ -40,7 +40,7 @@ def _serve(request: dict[str, Any], logged_in: threading.Event) -> str:
         return f"dns-lexicon has no provider {name}"
     if not is_usable:
         # The environment of the Debian package has no pip of its own.
-        return f"on all managers, install python3-pip and run: pip --python {sys.executable} install 'dns-lexicon[{name}]'"
+        return f"on all managers, run (with python3-pip): pip --python {sys.executable} install 'dns-lexicon[{name}]'"
     kind = discovery.load_provider_module(name).Provider
     settings = {
         "provider_name": name,

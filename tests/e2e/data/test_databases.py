@@ -125,7 +125,9 @@ def test_a_database_that_started_empty_in_an_anonymous_volume_pushes_out_no_dump
     name, sample = "postgres", SAMPLES["postgres"]
     options = [f"--env={key}={value}" for key, value in sample.env.items()]
     options += ["--mount", "source=above,target=/var/lib/postgresql", "--backup", "@yearly keep-last=1"]
-    dev.create(name, *options, "--backup-database", name, database_image.push(dev.paths, "test/pg", sample.image()))
+    dev.create(
+        name, *options, "--backup-database", name, database_image.push(dev.paths, "test/pg", sample.image())
+    )
     good, said = run("backup", "run", name)
     assert f"{sample.data} is not in a named volume" in said
     assert "has warnings" in dev.covey("cluster", "status")

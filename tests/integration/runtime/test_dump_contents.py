@@ -32,9 +32,12 @@ OF_EVERY_KIND = """CREATE TABLESPACE fast LOCATION '/fast/a b'; CREATE TABLE qui
     CREATE UNLOGGED TABLE unlogged AS SELECT 1; CREATE TABLE bare (); INSERT INTO bare DEFAULT VALUES;
     SELECT lo_from_bytea(0, 'large'); CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN positive int CHECK (VALUE > 0);
     CREATE TABLE parted (n int) PARTITION BY LIST (n); CREATE TABLE part PARTITION OF parted DEFAULT;
-    INSERT INTO parted VALUES (1); CREATE POLICY nobody ON quick USING (false); ALTER TABLE quick ENABLE ROW LEVEL SECURITY;
-    CREATE PUBLICATION news FOR TABLE quick; CREATE STATISTICS pairs ON id, note FROM orders; COMMENT ON ROLE clerk IS 'a';
-    CREATE FOREIGN DATA WRAPPER far; CREATE SERVER away FOREIGN DATA WRAPPER far; CREATE USER MAPPING FOR clerk SERVER away;
+    INSERT INTO parted VALUES (1); CREATE POLICY nobody ON quick USING (false);
+    ALTER TABLE quick ENABLE ROW LEVEL SECURITY;
+    CREATE PUBLICATION news FOR TABLE quick; CREATE STATISTICS pairs ON id, note FROM orders;
+    COMMENT ON ROLE clerk IS 'a';
+    CREATE FOREIGN DATA WRAPPER far; CREATE SERVER away FOREIGN DATA WRAPPER far;
+    CREATE USER MAPPING FOR clerk SERVER away;
     CREATE TEXT SEARCH CONFIGURATION words (COPY = simple); CREATE CAST (mood AS int) WITH INOUT;
     ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reader; GRANT SET ON PARAMETER log_statement TO clerk;
     ALTER ROLE clerk IN DATABASE shop SET work_mem = '6MB'; ALTER ROLE ALL SET search_path = public, "a b";
@@ -89,7 +92,8 @@ def test_postgres_saves_each_kind_of_object_or_warns(bed: ContainerBed) -> None:
         (own,) = fast.glob("*/PG_*")
         assert (named(db), db.saved.covered_paths) == ([], [f"/fast/a b/{own.name}"])
 
-        await db.ask("""CREATE DATABASE closed ALLOW_CONNECTIONS false; SELECT pg_create_physical_replication_slot('slot');
+        await db.ask("""CREATE DATABASE closed ALLOW_CONNECTIONS false;
+            SELECT pg_create_physical_replication_slot('slot');
             CREATE TABLE information_schema.hidden (n int); CREATE TABLE member (n int);
             ALTER EXTENSION plpgsql ADD TABLE member; INSERT INTO member VALUES (1);
             CREATE SUBSCRIPTION feed CONNECTION 'host=/none' PUBLICATION news WITH (connect = false);
@@ -128,7 +132,8 @@ def test_mariadb_saves_each_kind_of_table_or_warns_and_loads_all_but_what_fails(
 
     async def census() -> str:
         return await db.ask(
-            await db.ask("""SELECT CONCAT('SELECT "', table_name, '", count(*) FROM `', table_schema, '`.`', table_name, '`',
+            await db.ask("""SELECT CONCAT('SELECT "', table_name, '", count(*) FROM `',
+                table_schema, '`.`', table_name, '`',
                 IF(table_type = 'SYSTEM VERSIONED', ' FOR SYSTEM_TIME ALL;', ';')) FROM information_schema.tables
                 WHERE table_type NOT LIKE '%VIEW' AND table_schema <> 'performance_schema'
                 AND table_name NOT LIKE '%_stats' ORDER BY 1""")
@@ -138,7 +143,8 @@ def test_mariadb_saves_each_kind_of_table_or_warns_and_loads_all_but_what_fails(
         await db.start_empty()
         await filled(db)
         await db.ask("""CREATE TABLE mysql.`-my notes` AS SELECT 1 AS n; CREATE SEQUENCE numbers;
-            CREATE TABLE versions (n int) WITH SYSTEM VERSIONING; INSERT INTO versions VALUES (1); UPDATE versions SET n = 2;
+            CREATE TABLE versions (n int) WITH SYSTEM VERSIONING; INSERT INTO versions VALUES (1);
+            UPDATE versions SET n = 2;
             CREATE TABLE aria ENGINE Aria AS SELECT 1 AS n; CREATE TABLE heap ENGINE MEMORY AS SELECT 1 AS n;
             CREATE DATABASE Sys; CREATE TABLE Sys.upper AS SELECT 1 AS n; CREATE DATABASE vacant;
             CREATE DATABASE store; CREATE TABLE store.orders AS SELECT 1 AS n;""")
@@ -164,6 +170,8 @@ def test_mariadb_saves_each_kind_of_table_or_warns_and_loads_all_but_what_fails(
         assert await db.ask("SELECT * FROM store.orders") == "1\n"
         with pytest.raises(FailedPrecondition, match="has not loaded the whole dump"):
             await db.load(dump.replace(b"USE `store`;", b"KILL CONNECTION_ID();"))
+        await db.ask("".join(f"DROP DATABASE {each};" for each in ("Sys", "vacant", "store", "shop")))
+        assert await db.load(await db.dump()) == []
 
     db.play(steps)
 

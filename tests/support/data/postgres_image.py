@@ -102,7 +102,7 @@ def _installed_files(home: Path) -> tuple[LayerEntry, ...]:
     share = Path("/usr/share/postgresql") / home.name
     programs = [
         *(home / "bin" / name for name in _PROGRAMS),
-        *(home / "lib" / name for name in ("plpgsql.so", "dict_snowball.so")),
+        *(home / "lib" / name for name in ("plpgsql.so", "dict_snowball.so", "libpqwalreceiver.so")),
         Path(shutil.which("flock") or "/usr/bin/flock"),
     ]
     files = [

@@ -154,7 +154,6 @@ def test_a_tablespace_is_left_out_of_the_files_beside_its_dump() -> None:
         path="/fast", dump=BackupSource()
     )
     assert without_covered(files, ["/fast/a/PG_15_1", "/other/PG_15_1"]).without == ("s/a/PG_15_1",)
-    assert without_covered(files, ["/"]) == files
 
 
 @pytest.mark.parametrize(

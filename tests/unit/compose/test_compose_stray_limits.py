@@ -9,7 +9,7 @@ KEYS = "x-allow-from x-route-login x-allow x-allowed-ips x-login x-basic-auth x-
 KEYS += " x-allow-only x-allowed-networks x-only-from x-deny-from x-ip-filter x-route-users x-password"
 KEYS += " x-backup x-backups x-backup-database x-backup-command"
 PLACES = (
-    web("volumes: [data:/data]") + "volumes: {data: {KEY: a}}",
+    "services: {db: {image: a, volumes: [data:/data]}}\nvolumes: {data: {KEY: a}}",
     "KEY: a\n" + web(""),
     "x-unused: &unused {KEY: a}\n" + web(""),
     "x-port: &port {target: 80, KEY: a}\n" + web("ports: [*port]"),
