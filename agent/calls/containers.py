@@ -4,7 +4,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Coroutine, Iterable, Mapping
+from collections.abc import AsyncGenerator, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any
 
@@ -13,20 +13,22 @@ from agent.runtime.runtime import ContainerFacts, ContainerState, Exit, Observed
 from agent.session.messages import LogSelection
 from agent.tasks.events import PauseChanged, StopPlanned
 from agent.tasks.lifecycle import Goal
-from agent.tasks.one_offs import runs_by_owner
+from agent.tasks.one_offs import is_restarting, runs_by_owner
 from agent.tasks.restore import grace_period_ms
+from agent.tasks.task_record import TaskRecord
 from covey import limits
 from covey.derived.container_lifecycle import check_request
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import Poll, within
+from covey.model.names import container_name
 from covey.model.objects import Network
 from covey.model.one_offs import OneOffState
 from covey.model.predefined import BRIDGE
 from covey.model.signals import signal_number
 from covey.model.specs import NetworkSpec
 from covey.v1 import objects_pb2
-from covey.v1.containers_pb2 import ContainerDetails, ContainerList, LogLines
+from covey.v1.containers_pb2 import ContainerDetails, ContainerList, ContainerPhase, LogLines
 from covey.v1.exec_pb2 import Exited
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.wire.codec import from_message, to_message
@@ -70,20 +72,26 @@ class ContainerOperations:
         }
 
     async def list(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
-        """Describe all containers, or that of the call's task: a few at a time, so that other work goes on."""
-        runtime, records = self._node.runtime, self._node.tasks.records
-        sizes, most = call.request.list_containers.sizes, CONTAINERS_PER_MESSAGE
-        of_services = [
-            each for each in await runtime.list() if each.id in records and not self._node.owner_of(each.id)
-        ]
-        wanted = [each for each in of_services if call.task_id in ("", each.id)]
-        owners = [
+        """Describe the containers that a call asks for: a few at a time, so that other work goes on."""
+        runtime, records, asked = self._node.runtime, self._node.tasks.records, call.request.list_containers
+        sizes, most = asked.sizes, CONTAINERS_PER_MESSAGE
+        observed = {each.id: each for each in await runtime.list()}
+        running = {id: each for id, each in observed.items() if each.state is ContainerState.RUNNING}
+        names = tuple(asked.names)
+        selected = [
             id
-            for id in runtime.kept.containers
-            if not call.task_id or id == self._node.owner_of(call.task_id)
+            for id, record in records.items()
+            if call.task_id in ("", id)
+            and (not names or self._is_named(record, names))
+            and (not asked.active_only or id in running or self._may_restart(record))
         ]
+        wanted = [observed[id] for id in sorted(selected) if id in observed and not self._node.owner_of(id)]
+        owners = sorted({self._node.owner_of(id) for id in selected} - {""})
         if call.task_id and not (wanted or owners):
             raise NotFound(f"task {call.task_id} has no container on this node")
+        if asked.states_only:
+            yield _states([running[id] for id in selected if id in running], len(wanted) + len(owners))
+            return
         for start in range(0, len(wanted), most):
             part = wanted[start : start + most]
             facts = await runtime.describe([each.id for each in part], sizes=sizes)
@@ -95,6 +103,16 @@ class ContainerOperations:
         for start in range(0, len(owners), most):
             ids = (id for id in owners[start : start + most] if id in runtime.kept.containers)
             yield await self._one_offs({id: await runtime.kept.describe(id, sizes=sizes) for id in ids})
+
+    def _is_named(self, record: TaskRecord, names: tuple[str, ...]) -> bool:
+        task, revision = record.task, self._node.tasks.revision_of(record)
+        if task.id.startswith(names) or (self._node.owner_of(task.id) and task.service_id.startswith(names)):
+            return True
+        return revision is None or container_name(revision.spec, task) in names
+
+    def _may_restart(self, record: TaskRecord) -> bool:
+        revision = self._node.tasks.revision_of(record) if record.one_off else None
+        return revision is not None and is_restarting(record, revision.spec, None)
 
     async def _one_offs(self, facts: Mapping[str, ContainerFacts]) -> NodeCallResponse:
         containers = {each.id: each for each in await self._node.runtime.list()}
@@ -288,6 +306,14 @@ class ContainerOperations:
         async with aclosing(self._node.events.watch(call.request.watch_containers.since_ns)) as events:
             async for event in events:
                 yield NodeCallResponse(container_event=event)
+
+
+def _states(running: Sequence[ObservedContainer], total: int) -> NodeCallResponse:
+    found = [
+        ContainerDetails(phase=ContainerPhase.CONTAINER_PHASE_RUNNING, paused=each.paused) for each in running
+    ]
+    found += [ContainerDetails()] * (total - len(running))
+    return NodeCallResponse(containers=ContainerList(containers=found))
 
 
 def _checked(signal: int) -> int:

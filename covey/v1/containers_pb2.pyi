@@ -22,10 +22,16 @@ CONTAINER_PHASE_RUNNING: ContainerPhase
 CONTAINER_PHASE_EXITED: ContainerPhase
 
 class ListContainers(_message.Message):
-    __slots__ = ("sizes",)
+    __slots__ = ("sizes", "names", "active_only", "states_only")
     SIZES_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    ACTIVE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    STATES_ONLY_FIELD_NUMBER: _ClassVar[int]
     sizes: bool
-    def __init__(self, sizes: _Optional[bool] = ...) -> None: ...
+    names: _containers.RepeatedScalarFieldContainer[str]
+    active_only: bool
+    states_only: bool
+    def __init__(self, sizes: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., active_only: _Optional[bool] = ..., states_only: _Optional[bool] = ...) -> None: ...
 
 class ContainerList(_message.Message):
     __slots__ = ("containers",)

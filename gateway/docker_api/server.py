@@ -21,6 +21,7 @@ from covey.errors import Bug, CoveyError, Unavailable
 from covey.io import call_errors
 from covey.model.node_config import NodeConfig
 from covey.model.objects import Node
+from covey.v1.containers_pb2 import ListContainers
 from covey.wire.authorization import authorize_docker
 from covey.wire.method import Role
 from covey.wire.viewer_shares import ViewerShares
@@ -185,7 +186,9 @@ class DockerServer:
         """Describe this host, with its containers. If its agent does not answer, the managers' counts are used."""
         info = await self._info_of_cluster(request)
         try:
-            containers = await local.list_containers(self._host, waits=False)
+            containers = await local.list_containers(
+                self._host, asked=ListContainers(states_only=True), waits=False
+            )
         except Unavailable:
             return info
         here = local.LocalRequest(request, self._host, self._follower)

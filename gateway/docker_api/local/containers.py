@@ -31,6 +31,7 @@ from covey.parse.amounts import since_ns
 from covey.v1.containers_pb2 import (
     ContainerDetails,
     ContainerPhase,
+    ListContainers,
     RemoveContainer,
     SignalContainer,
     StopContainer,
@@ -74,7 +75,10 @@ async def _list(request: LocalRequest) -> web.StreamResponse:
     limit = query.get("limit", "") or "0"
     if not re.fullmatch(r"-?\d{1,9}", limit):
         raise InvalidArgument(f"invalid limit {limit!r}; use a number")
-    found = _completed(request, await request.containers(sizes=is_set(query, "size")))
+    needs_all = is_set(query, "all") or int(limit) > 0 or filters.keys() & {"status", "since", "before"}
+    found = _completed(
+        request, await request.containers(sizes=is_set(query, "size"), active_only=not needs_all)
+    )
     wanted = select(found, filters, all=is_set(query, "all"), limit=int(limit))
     now_ns = time.time_ns()
     listed = [docker_json.listed_container(each, now_ns) for each in wanted]
@@ -86,7 +90,9 @@ async def _list(request: LocalRequest) -> web.StreamResponse:
 async def _inspect(request: LocalRequest) -> web.StreamResponse:
     found = await request.find_container()
     if is_set(request.query, "size"):
-        (found,) = await list_containers(request.host, found.id, sizes=True, viewer=request.viewer)
+        (found,) = await list_containers(
+            request.host, found.id, asked=ListContainers(sizes=True), viewer=request.viewer
+        )
     shown = docker_json.inspected_container(*_completed(request, [found]))
     return json_answer(200, {**_as_task(request, found), **msgspec.to_builtins(shown)})
 

@@ -83,9 +83,12 @@ class LocalRequest:
         async with connect(replace(self.host, user=caller.user(self.follower.tables))) as cluster:
             yield cluster
 
-    async def containers(self, *, sizes: bool = False) -> list[ContainerDetails]:
-        """Return all containers of this node, the oldest first. A host that is in no cluster has none."""
-        found = await list_containers(self.host, sizes=sizes, viewer=self.viewer)
+    async def containers(
+        self, *names: str, sizes: bool = False, active_only: bool = False
+    ) -> list[ContainerDetails]:
+        """Return the containers of this node, the oldest first. The filters are hints: see `ListContainers`."""
+        asked = ListContainers(names=names, sizes=sizes, active_only=active_only)
+        found = await list_containers(self.host, asked=asked, viewer=self.viewer)
         return sorted(found, key=lambda each: each.created_ns)
 
     async def find_container(self, name: str = "") -> ContainerDetails:
@@ -95,21 +98,19 @@ class LocalRequest:
         Raises `NotFound`, or `InvalidArgument` if several are meant.
         """
         wanted = (name or self.wanted[0]).removeprefix("/")
-        id = wanted.rpartition(".")[2]  # names end with it
-        if is_id(id):
-            with suppress(NotFound):
-                containers = await list_containers(self.host, id)
-                if found := [each for each in containers if wanted in (id, name_of(each))]:
-                    return found[0]
-        containers = await self.containers()
+        containers = await self.containers(wanted)
         # The newest: the container of a removed one-off task may still be stopping when its name is used again.
         found = [each for each in containers if wanted in (id_of(each), name_of(each))][-1:]
         found = found or [
             each for each in containers if id_of(each).startswith(wanted) or each.id.startswith(wanted)
         ]
+        if not found and is_id(wanted):  # an earlier run of a one-off task
+            with suppress(NotFound):
+                found = await list_containers(self.host, wanted)
         if not found:
             caller = await asyncio.to_thread(find_caller, self.http.transport)
-            found = own_container(containers, caller.cgroups, wanted)
+            if task_ids := [each for each in caller.cgroups if is_id(each)]:
+                found = own_container(await self.containers(*task_ids), caller.cgroups, wanted)
         if len(found) > 1:
             raise InvalidArgument(f"container {wanted} is ambiguous ({len(found)} matches found)")
         if not found:
@@ -137,12 +138,17 @@ def name_caller(http: web.BaseRequest, host: Host) -> str:
 
 
 async def list_containers(
-    host: Host, task_id: str = "", *, sizes: bool = False, waits: bool = True, viewer: str = ""
+    host: Host,
+    task_id: str = "",
+    *,
+    asked: ListContainers | None = None,
+    waits: bool = True,
+    viewer: str = "",
 ) -> list[ContainerDetails]:
     """Return the containers of a node, or that of a task; none of a host that is in no cluster."""
     if waits:
         await until_agent_listens(host)
-    request = NodeCallRequest(task_id=task_id, viewer=viewer, list_containers=ListContainers(sizes=sizes))
+    request = NodeCallRequest(task_id=task_id, viewer=viewer, list_containers=asked or ListContainers())
     try:
         async with open_socket(host, "agent") as channel, call_agent(channel, request) as call:
             return [each async for response in call.responses for each in response.containers.containers]

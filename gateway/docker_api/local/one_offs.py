@@ -96,7 +96,9 @@ async def start(request: LocalRequest, container: ContainerDetails) -> bool:
     id, spec = id_of(container), container.revision.spec
     async with manager_of(request, container, "start", sync=False) as cluster:
         runs = OneOffs(cluster)
-        await _wait_exits_reported(request, runs, await request.containers())  # also who had its ports
+        await _wait_exits_reported(
+            request, runs, await request.containers(id, *_neighbours(request, container))
+        )
         lease = held_while_starting(request.host, runs, id) if spec.one_off.auto_remove else nullcontext()
         try:
             async with runs.starting(id) as task_id:
@@ -114,6 +116,20 @@ async def start(request: LocalRequest, container: ContainerDetails) -> bool:
     return True
 
 
+def _neighbours(request: LocalRequest, container: ContainerDetails) -> list[str]:
+    """List the tasks whose exit may matter to a start: they may have held its ports, addresses or network."""
+    spec, tables = container.revision.spec, request.follower.tables
+    has_address = any(each.ipv4_address or each.ipv6_address for each in spec.task.networks)
+    if not (spec.endpoint.ports or has_address or spec.task.network_of):
+        return []
+    live = (each for each in tables.task.values() if not each.status.state.terminal)
+    return [
+        each.id
+        for each in live
+        if (revision := tables.revision.get(each.revision_id)) and revision.spec.one_off
+    ]
+
+
 async def _until_attached(id: str) -> None:
     with suppress(TimeoutError):  # then that client misses the beginning
         async with asyncio.timeout(limits.rpc_timeout_s):
@@ -129,7 +145,9 @@ async def next_container(request: LocalRequest, ended: ContainerDetails) -> Cont
             event = response.container_event
             if event.kind and (event.id != id_of(ended) or event.action not in ("prepare", "destroy")):
                 continue
-            found = next((each for each in await request.containers() if id_of(each) == id_of(ended)), None)
+            found = next(
+                (each for each in await request.containers(id_of(ended)) if id_of(each) == id_of(ended)), None
+            )
             if found is None or has_process(found) or found.started_ns != ended.started_ns:
                 return found
     raise Unavailable("the agent of this node has ended; try again")
