@@ -36,11 +36,20 @@ class Upstream(FeedMessage, frozen=True):
     from_node: bool = True
 
 
-class ResolverNetwork(FeedMessage, frozen=True):
+class OwnNames(FeedMessage, frozen=True):
+    """Names that give a container its own `addresses` instead of its service's virtual ones, so that it can bind them."""
+
+    service_id: str
+    names: tuple[str, ...]
+    addresses: tuple[str, ...]
+
+
+class ResolverNetwork(FeedMessage, frozen=True, omit_defaults=True):
     """A network of the container. With a `name`, `web.NAME` can be looked up as well as `web`."""
 
     network_id: str
     name: str = ""
+    own: OwnNames | None = None
 
 
 class Resolver(FeedMessage, frozen=True):

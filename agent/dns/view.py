@@ -1,9 +1,12 @@
 """The names that one container can see: those of its networks, in their order."""
 
 from collections.abc import Iterator, Mapping
+from ipaddress import ip_address
+
+from covey import limits
 
 from .codec import BadNameError, Records, wire_name
-from .feed import Resolver
+from .feed import OwnNames, Resolver
 from .message import labels
 from .zone import SrvTarget, Zone
 
@@ -18,13 +21,23 @@ class DnsView:
         self.resolver = resolver
         self._zones = zones
         self._networks = tuple(
-            (network.network_id, network.name if (suffix := _suffix(network.name)) else "", suffix)
+            (network.network_id, network.name if (suffix := _wire(network.name)) else "", suffix)
             for network in resolver.networks
         )
         self._suffixes = tuple(suffix for _, _, suffix in self._networks if suffix)
+        self._own: dict[
+            bytes, tuple[int, bytes, OwnNames]
+        ] = {}  # with the network's index, and the name in its zone
+        for index, network in enumerate(resolver.networks):
+            if network.own is not None:
+                for name in network.own.names:
+                    for wire in filter(None, (_wire(name), _wire(f"{name}.{network.name}"))):
+                        self._own.setdefault(wire, (index, _wire(name), network.own))
 
     def lookup(self, name: bytes) -> Records | None:
         """The records of `web` or `web.NETWORK`, given as a lower-case wire name."""
+        if self._own and name in self._own and (own := self._own_records(name)):
+            return own
         if name.endswith(self._suffixes):
             for zone, _, wire in self._zones_for(name):
                 if (records := zone.names.get(wire)) is not None:
@@ -40,6 +53,18 @@ class DnsView:
             ) is not None:
                 return records
         return None
+
+    def _own_records(self, name: bytes) -> Records | None:
+        """The container's addresses, and those of others that share the name. None if an earlier network has it."""
+        index, wire, own = self._own[name]
+        *earlier, zone = (self._zones.get(network_id) for network_id, _, _ in self._networks[: index + 1])
+        if any(each is not None and name in each.names for each in earlier):
+            return None
+        addresses = [ip_address(each) for each in own.addresses]
+        if zone is not None and (shared := zone.names.get(wire)):
+            known = {*addresses, *zone.virtual(own.service_id).addresses}
+            addresses += [each for each in shared.addresses if each not in known]
+        return Records.of(tuple(addresses), limits.dns_ttl_tasks_s)
 
     def reverse(self, name: bytes) -> tuple[str, ...]:
         """The names of an address, given its reverse name. Each ends in the network's name, if it has one."""
@@ -83,8 +108,8 @@ class DnsView:
                 yield zone, network_name, name
 
 
-def _suffix(network_name: str) -> bytes:
+def _wire(name: str) -> bytes:
     try:
-        return wire_name(network_name)
+        return wire_name(name)
     except BadNameError:
         return b""

@@ -89,6 +89,11 @@ class Zone:
         owners = self._owners.owners(name)
         return bool(owners) and owners[0].rank is NamePriority.SERVICE
 
+    def virtual(self, service_id: str) -> Records:
+        """The virtual addresses of a service, if it has any."""
+        service = self._services.get(service_id)
+        return (service.virtual if service else None) or NO_ADDRESSES
+
     def targets(self, port: str, protocol: str, service: bytes) -> tuple[SrvTarget, ...] | None:
         """The targets of the port named `port` of `service`; None if there is no such service.
 

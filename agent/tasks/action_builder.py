@@ -16,7 +16,7 @@ from covey.model.states import HealthState, UnhealthyAction
 
 from .assignment_cache import REDACTED, AssignmentCache
 from .container import JoinedContainer, build_container, image_reference, uses_host_network
-from .container_files import NodeFacts, build_resolver, own_addresses
+from .container_files import NodeFacts, build_resolver, own_addresses, with_own_names
 from .events import (
     Action,
     AttachNetwork,
@@ -210,8 +210,13 @@ class ActionBuilder:
         """The DNS resolver of the task's container; None if it uses the node's own name servers, or none."""
         if sandbox.loopback_only or self.shares_network(record):
             return None
-        spec = self.assignments.revision_of(record.task).spec.task.container
-        return build_resolver(sandbox, record.netns, spec, self.node)
+        revision = self.assignments.revision_of(record.task)
+        resolver = build_resolver(sandbox, record.netns, revision.spec.task.container, self.node)
+        return (
+            with_own_names(resolver, sandbox, revision, self.node)
+            if follows_docker(revision.spec)
+            else resolver
+        )
 
 
 def awaits_credentials(assignments: AssignmentCache, record: TaskRecord) -> bool:

@@ -72,7 +72,11 @@ class AssignmentCache:
         spec = revision.spec
         if not expansion.has_templates(spec.task.container):
             return revision
-        container = expansion.expanded(spec.task.container, self.template_facts(task))
+        facts = self.template_facts(task)
+        container = expansion.expanded(spec.task.container, facts)
+        if spec.one_off is not None:
+            sources = (template.expand("mount source", each, facts) for each in spec.one_off.made_sources)
+            spec = replace(spec, one_off=replace(spec.one_off, made_sources=tuple(sources)))
         return replace(revision, spec=replace(spec, task=replace(spec.task, container=container)))
 
     def template_facts(self, task: Task) -> template.Facts:

@@ -6,13 +6,15 @@ from ipaddress import ip_address
 from msgspec import Struct
 from msgspec.structs import replace
 
-from agent.dns.feed import Resolver, ResolverNetwork, Upstream
+from agent.dns.feed import OwnNames, Resolver, ResolverNetwork, Upstream
 from agent.dns.resolv_conf import ndots_of, options_of, search_of, upstreams_of
 from agent.network.desired.task import uses_gateway
 from agent.network.firewall import Family, family_of
 from agent.network.networks import Sandbox
 from covey.errors import InvalidArgument
+from covey.ids import SHORT_LENGTH
 from covey.model.address import HOST_GATEWAY
+from covey.model.objects import Revision
 from covey.model.specs import ContainerSpec, DnsConfig, GenericResource, LogConfig
 
 _LOCAL = "127.0.0.1\tlocalhost\n"
@@ -145,4 +147,20 @@ def build_resolver(sandbox: Sandbox, netns: str, spec: ContainerSpec, node: Node
         search=search,
         ndots=ndots_of(options),
         options=options,
+    )
+
+
+def with_own_names(resolver: Resolver, sandbox: Sandbox, revision: Revision, node: NodeFacts) -> Resolver:
+    """Let the name and aliases of a single container resolve, inside it, to its own addresses, as with Docker."""
+    aliases = {each.target: each.aliases for each in revision.spec.task.networks}
+    own = {
+        each.network.id: OwnNames(
+            revision.service_id,
+            (revision.spec.name, revision.service_id[:SHORT_LENGTH], *aliases.get(each.network.id, ())),
+            tuple(a for a in each.endpoint.addresses if node.ipv6 or family_of(a) is Family.IPV4),
+        )
+        for each in sandbox.attachments
+    }
+    return replace(
+        resolver, networks=tuple(replace(each, own=own[each.network_id]) for each in resolver.networks)
     )

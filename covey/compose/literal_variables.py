@@ -28,6 +28,6 @@ def with_literal_variables(spec: ServiceSpec, key: str, problems: Problems) -> S
                 path = ("services", key, "environment", name)
                 said = f"this is no template of Covey's, so it stays as it is; there are {', '.join(template.FIELDS)}"
                 problems.warn(problems.place_of(path), path, said)
-            value = value.replace("{{", '{{"{{"}}')
+            value = template.escaped(value)
         env.append(f"{name}{equals}{value}")
     return replace(spec, task=replace(spec.task, container=replace(spec.task.container, env=tuple(env))))

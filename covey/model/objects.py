@@ -512,6 +512,8 @@ class Service(Part, frozen=True):
     last_deploy: Annotated[LastDeploy | None, Option(since=6)] = None
     unchecked: Annotated[tuple[str, ...], Option(since=6)] = ()
     """The `unloaded` slots whose health checks begin only after the load."""
+    one_off: Annotated[bool, Option(since=6)] = False
+    """Repeats what its spec says, for readers of changes, which come without revisions. Older ones lack it."""
 
 
 class Scaling(Part, frozen=True):

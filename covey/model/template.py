@@ -115,6 +115,11 @@ def expand(field: str, text: str, facts: Facts) -> str:
     return "".join(_value(part, facts) for part in parts(field, text))
 
 
+def escaped(text: str) -> str:
+    """Return the template that expands to exactly this text."""
+    return text.replace("{{", _BRACES)
+
+
 def _value(part: Part, facts: Facts) -> str:
     match part:
         case Field(name):

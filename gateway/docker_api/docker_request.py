@@ -61,8 +61,14 @@ class DockerRequest(Struct, frozen=True):
 
     @property
     def services(self) -> Mapping[str, Service]:
-        """All services by id. To Docker's clients, those whose last tasks are being stopped are gone already."""
-        return {service.id: service for service in self.tables.service.values() if not service.pending_delete}
+        """The services by id, without single containers, and without those that are being removed."""
+        services = self.tables.service.values()
+        return {each.id: each for each in services if not (each.pending_delete or self.is_container(each))}
+
+    def is_container(self, item: Service | Task) -> bool:
+        """Tell whether this is how a single container is stored. Docker's clients see it only as a container."""
+        revision = self.tables.revision.get(item.revision_id)
+        return revision is not None and revision.spec.one_off is not None
 
     @property
     def networks(self) -> Mapping[str, Network]:
@@ -108,7 +114,10 @@ class DockerRequest(Struct, frozen=True):
             revision = self.tables.revision.get(task.revision_id)
             return task_name(revision.spec, task) if revision else ""
 
-        return find("task", self.tables.task, name, wanted)
+        tasks = self.tables.task
+        if wanted not in tasks or self.is_container(tasks[wanted]):
+            tasks = {id: task for id, task in tasks.items() if not self.is_container(task)}
+        return find("task", tasks, name, wanted)
 
     def find_node(self, wanted: str) -> Node:
         """Return the node that a client means."""

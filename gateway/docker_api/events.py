@@ -90,7 +90,7 @@ def _event(at_ns: int, change: ObjectChange, revisions: Mapping[str, Revision]) 
     before, after = _present(change.before), _present(change.after)
     item = after or before
     match item:
-        case Service():
+        case Service() if not _is_container(item, revisions):
             kind, name = "service", item.name
         case Node():
             kind, name = "node", node_name(item)
@@ -116,6 +116,13 @@ def _event(at_ns: int, change: ObjectChange, revisions: Mapping[str, Revision]) 
         attributes |= differences
         action = "update"
     return _cluster_event(kind, action, DockerActor(item.id, attributes), at_ns)
+
+
+def _is_container(service: Service, revisions: Mapping[str, Revision]) -> bool:
+    """Tell whether a service is a single container. In past events, its revision may be gone."""
+    if revision := revisions.get(service.revision_id):
+        return revision.spec.one_off is not None
+    return service.one_off or service.unstarted or service.ended or service.leased
 
 
 def _cluster_event(kind: str, action: str, actor: DockerActor, at_ns: int) -> DockerEvent:

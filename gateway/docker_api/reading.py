@@ -121,7 +121,7 @@ def _is_wanted(request: DockerRequest, filters: DockerFilters, task: Task) -> bo
     """Check the filters that need the revision of a task. One that is being removed may have lost its service."""
     revision = request.tables.revision.get(task.revision_id)
     service = request.tables.service.get(task.service_id)
-    if revision is None or service is None:
+    if revision is None or service is None or revision.spec.one_off is not None:
         return False
     if "_up-to-date" in filters:
         current = request.revision_of(service)
@@ -229,7 +229,7 @@ def _network(request: DockerRequest, wanted: str) -> object:
     endpoints = [each for each in endpoints if each.task_id not in idle]
     shown = docker_json.network(network, endpoints, names)
     if request.wants("verbose"):
-        shown = docker_json.with_details(shown, network, endpoints, tables.service, tables.node)
+        shown = docker_json.with_details(shown, network, endpoints, request.services, tables.node)
     return with_container_ids(shown, ids)
 
 

@@ -293,11 +293,11 @@ class ActionRunner:
                 files["hosts"] = hosts_file(facts.hostname, addresses, action.extra_hosts, action.node)
             if action.resolver is None:
                 self.names.drop_resolver(task_id)
-            else:
-                self.names.set_resolver(action.resolver)
-                await self.names.wait_resolver(task_id)
-                if not action.sandbox.self_managed:  # a VPN client may have written its own servers there
-                    files["resolv.conf"] = resolv_conf(action.resolver)
+            elif not action.sandbox.self_managed:  # a VPN client may have written its own servers there
+                files["resolv.conf"] = resolv_conf(action.resolver)
+        if action.resolver is not None:  # also on the same networks: it has the container's name
+            self.names.set_resolver(action.resolver)
+            await self.names.wait_resolver(task_id)
         await self.runtime.update(task_id, action.limits, files)
 
     async def _drain(self, drain: DrainConnections) -> DrainTimedOut | None:

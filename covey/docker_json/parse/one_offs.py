@@ -29,6 +29,7 @@ from covey.model.specs import (
     TaskSpec,
 )
 from covey.model.states import MountKind
+from covey.model.template import escaped
 from covey.parse import addresses, mounts, ports
 from covey.parse.container import restart_policy
 from covey.parse.devices import device_of, namespace_mode
@@ -171,7 +172,9 @@ def one_off_spec(
     networks = _networks(wanted, with_bridge=as_docker)
     spec = ServiceSpec(
         name=name,
-        task=TaskSpec(container=_container(wanted), resources=resources, networks=networks),
+        task=TaskSpec(
+            container=_without_templates(_container(wanted)), resources=resources, networks=networks
+        ),
         endpoint=EndpointSpec(ports=_ports(wanted, exposed)),
     )
     restart = policy_of(config.RestartPolicy)
@@ -179,7 +182,9 @@ def one_off_spec(
         with_named_owner(spec), auto_remove=config.AutoRemove, restart=restart, as_docker=as_docker
     )
     if as_docker and spec.one_off is not None:
-        return replace(spec, one_off=replace(spec.one_off, made_sources=_made_sources(config)))
+        return replace(
+            spec, one_off=replace(spec.one_off, made_sources=tuple(map(escaped, _made_sources(config))))
+        )
     return spec
 
 
@@ -241,6 +246,23 @@ def _container(wanted: DockerContainerCreate) -> ContainerSpec:
         open_stdin=wanted.OpenStdin,
         stdin_once=wanted.StdinOnce and wanted.OpenStdin,
     )
+
+
+def _without_templates(spec: ContainerSpec) -> ContainerSpec:
+    """Escape `{{` wherever agents expand templates. In Docker only services have them."""
+    variables = (each.partition("=") for each in spec.env)
+    mounts = (
+        replace(
+            each,
+            source=escaped(each.source),
+            target=escaped(each.target),
+            labels={key: escaped(value) for key, value in each.labels.items()},
+            volume_options={key: escaped(value) for key, value in each.volume_options.items()},
+        )
+        for each in spec.mounts
+    )
+    env = tuple(name + equals + escaped(value) for name, equals, value in variables)
+    return replace(spec, hostname=escaped(spec.hostname), env=env, mounts=tuple(mounts))
 
 
 def _with_devices(spec: ContainerSpec, config: DockerWantedHostConfig) -> ContainerSpec:

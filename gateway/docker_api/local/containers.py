@@ -104,7 +104,7 @@ def _as_task(request: LocalRequest, container: ContainerDetails) -> dict[str, ob
     """
     tables, wanted = request.follower.tables, request.wanted[0]
     task = tables.task.get(container.id if container.id.startswith(wanted) else wanted)
-    if task is None or wanted == name_of(container):
+    if task is None or is_one_off(container) or wanted == name_of(container):
         return {}
     return msgspec.json.decode(shown_task(tables, tables.network, task), type=dict[str, object])
 

@@ -36,7 +36,7 @@ def create(
     if spec.one_off is None:
         raise InvalidArgument("one-off: the spec is that of a service; use `covey service create`")
     service = put_service(draft, with_joined_task(draft, spec), rng, author, docker_wording=wording)
-    draft.put(replace(service, unstarted=True))
+    draft.put(replace(service, unstarted=True, one_off=True))
     if leased:
         set_leased(draft, service.id, leased=True)
     return _put_task(draft, current_revision(draft, service), rng, now_ns)
@@ -67,7 +67,9 @@ def prepare(
     mark_handled(draft, tasks)
     revision = next_revision(service, current, current.spec, rng, force=True, author=author)
     draft.put(revision)
-    draft.put(replace(adopt(service, current, revision), stopped=False, unstarted=True, ended=False))
+    draft.put(
+        replace(adopt(service, current, revision), stopped=False, unstarted=True, one_off=True, ended=False)
+    )
     return _put_task(draft, revision, rng, now_ns, last.meta.created_at_ns)
 
 

@@ -1,15 +1,24 @@
 """A single container keeps its files until it is removed, and can be changed while it runs."""
 
+import asyncio
 import json
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
+from covey.client.cluster import ClusterClient
+from covey.client.one_offs import OneOffs
+from covey.errors import FailedPrecondition
+from covey.v1.control_pb2 import RemoveServiceRequest
+from covey.wire.services import ControlService
 from devcluster import cgroups
+from devcluster.paths import address_of
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.managers import several_managers
+from tests.support.commands import warm_covey
 from tests.support.data import database_image, postgres_image
 from tests.support.docker_api.docker_command import docker, events_so_far, shown
 
@@ -214,3 +223,80 @@ def test_the_files_outlast_the_database_of_the_agent_and_the_cluster() -> None:
         assert (entry["name"], entry["cause"]) == ("db", "leave")
         dev.covey("trash", "restore", "db", "--into", "rescued")
         assert (folder / "volumes/rescued/data/runs").read_text() == "x\nx\n"
+
+
+def test_for_dockers_clients_it_is_only_a_container(dev: DevCluster, api: Path, tmp_path: Path) -> None:
+    text, source = 'Hi {{name}} {{{.Service.Name}} {{- "a" }} pa{{ss', tmp_path / "{{project}}"
+    shown(api, "network", "create", "own")
+    options = (
+        "--name=only",
+        "--network=own",
+        "--network-alias=cache",
+        f"-eT={text}",
+        f"-v{source}:/{{{{x}}}}",
+    )
+    (id,) = shown(api, "run", "-d", *options, dev.tools, "sh", "-c", 'echo "$T" >"/{{x}}/t"; exec idle')
+    dev.until("the variable", lambda: [each.read_text() for each in source.iterdir()] == [f"{text}\n"])
+    about = inspect(api, "only")
+    assert f"T={text}" in about["Config"]["Env"]
+    address = about["NetworkSettings"]["Networks"]["own"]["IPAddress"]
+    shown(api, "rename", "only", "sole")
+    for name in ("sole", "cache"):
+        assert f"Address: {address}" in shown(api, "exec", id, "nslookup", "-type=a", name)
+
+    assert shown(api, "service", "ls", "-q") == shown(api, "node", "ps", "-q") == []
+    for words in (
+        ("service", "rm", id),
+        ("service", "ps", "sole"),
+        ("inspect", "--type=task", dev.tasks("sole")[0].id),
+    ):
+        assert docker(api, *words).returncode == 1
+    assert state(dev) == "running"
+    variables = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
+    assert "sole is a single container" in warm_covey.run(("service", "rm", "sole"), variables, 60).stderr
+    dev.until("its removal", lambda: not shown(api, "ps", "-aq", "--filter=name=sole"))
+    assert events_so_far(api, "--filter=type=service", f"--filter=service={id}") == []
+
+
+@pytest.mark.campaign
+def test_a_prune_skips_a_container_that_was_started_after_its_list(dev: DevCluster, api: Path) -> None:
+    for _ in range(24):
+        shown(api, "run", dev.tools, "true")
+    shown(api, "run", "-d", "--name=db", dev.tools, "idle")
+    shown(api, "kill", "db")
+
+    async def start_after_the_first_removal(cluster: ClusterClient) -> None:
+        runs = OneOffs(cluster)
+        db, *_, oldest = await runs.list()
+        pruning = asyncio.create_task(asyncio.to_thread(shown, api, "container", "prune", "-f"))
+        while not pruning.done() and await runs.find(oldest.id):
+            pass
+        await runs.start(await runs.prepare_again(db.id))
+        await pruning
+        # The leader refuses by itself, whatever a client has seen.
+        request = RemoveServiceRequest(service_id=db.id, precondition="prune")
+        with pytest.raises(FailedPrecondition, match="container is running"):
+            await cluster.channel.call(ControlService.remove_service, request)
+
+    dev.call(start_after_the_first_removal)
+    dev.until("only db", lambda: shown(api, "ps", "-a", "--format={{.Names}} {{.State}}") == ["db running"])
+    shown(api, "kill", "db")
+    with ThreadPoolExecutor() as pool:
+        assert list(pool.map(lambda _: shown(api, "start", "db"), range(4))) == [["db"]] * 4
+
+
+@pytest.mark.campaign
+def test_a_start_fails_after_the_host_has_left_and_restored_the_cluster(tmp_path: Path) -> None:
+    with several_managers("s", managers=1, workers=0) as dev:
+        api, backup = dev.paths.docker_socket("m1"), str(tmp_path / "cluster.backup")
+        dev.until_gateways_answer()
+        for policy in ("always", "no"):
+            shown(api, "run", "-d", f"--name={policy}", f"--restart={policy}", dev.tools, "idle")
+        dev.covey("cluster", "backup", backup)
+        dev.covey("leave", "--force")
+        dev.covey("cluster", "restore", "--advertise-addr", address_of("m1"), backup, timeout_s=120)
+        dev.until("the gateway", lambda: "Down" in docker(api, "node", "ls").stdout)
+        for name in ("always", "no"):
+            assert "covey trash ls" in docker(api, "start", name).stderr
+            assert "covey trash ls" in dev.refused("start", name)
+            shown(api, "rm", "-f", name)

@@ -3,7 +3,7 @@
 import pytest
 
 from agent.dns.codec import wire_name
-from agent.dns.feed import Resolver, ResolverNetwork
+from agent.dns.feed import OwnNames, Resolver, ResolverNetwork
 from agent.dns.view import DnsView
 from agent.dns.zone import Zone
 from covey.errors import InvalidArgument
@@ -61,3 +61,23 @@ def test_only_one_off_tasks_of_an_upgraded_cluster_have_such_names(name: str) ->
     for refused in (spec, as_one_off(ServiceSpec(f".{name}", task=spec.task))):
         with pytest.raises(InvalidArgument, match="not a valid name"):
             check_service(refused)
+
+
+def test_its_own_names_give_a_container_its_own_address() -> None:
+    def lookup(name: str) -> list[str]:
+        return [str(each) for each in view.lookup(wire_name(name)).addresses]
+
+    own = OwnNames("s1", ("App-1", "app", "proxied", "a" * 72), ("10.0.0.1",))
+    zones = {"front": zone_with("proxied", "9"), "back": Zone()}
+    view = DnsView(
+        Resolver("t", "/ns", (ResolverNetwork("front"), ResolverNetwork("back", "back", own))), zones
+    )
+    assert lookup("app") == ["10.0.0.1"], "even before the table has it"
+    rows = (
+        ServiceRow(service_id=f"s{n}", name=f"app-{n}", aliases=("app",), virtual_ips=(f"10.0.1.{n}",))
+        for n in "12"
+    )
+    zones["back"].set_table(NetworkTable(services=tuple(rows)))
+    assert lookup("app-1") == lookup("app-1.back") == ["10.0.0.1"]
+    assert lookup("app") == ["10.0.0.1", "10.0.1.2"], "replicas still find each other"
+    assert (lookup("app-2"), lookup("proxied")) == (["10.0.1.2"], ["10.0.0.9"])
