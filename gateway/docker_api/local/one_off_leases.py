@@ -9,13 +9,13 @@ container ends with that connection. Otherwise the start releases it. If this pr
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 from covey import limits
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_offs import NotStarted, OneOffs
-from covey.errors import NotFound, Refused
+from covey.errors import NotFound, Refused, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import cancel_and_wait
 
@@ -29,17 +29,12 @@ _BACKGROUND_TASKS: set[asyncio.Task[None]] = set()
 
 
 def hold_until_started(host: Host, service_id: str, task_id: str) -> None:
-    """Keep a new container until it starts. If nobody starts it in time, remove it."""
+    """Keep a new container until it starts. If that fails or takes too long, the lease expires."""
 
     async def hold(runs: OneOffs) -> None:
-        try:
+        with suppress(NotStarted, TimeoutError):
             async with runs.holding(service_id), asyncio.timeout(limits.gateway_unstarted_s):
                 await runs.wait_started(service_id, task_id)
-        except TimeoutError:
-            await runs.remove(service_id, force=True)
-        except NotStarted:
-            pass  # whoever waits for it learns why, and the lease expires
-        else:
             await runs.release(service_id)
 
     task = _UNSTARTED[service_id] = _in_background(host, f"hold container {service_id}", hold)
@@ -86,27 +81,22 @@ async def end_lease(host: Host, service_id: str, *, remove: bool) -> None:
         await cancel_and_wait(_UNSTARTED.get(service_id))
         await (runs.remove(service_id, force=True) if remove else runs.release(service_id))
 
-    await asyncio.wait(
-        [_in_background(host, f"{'remove' if remove else 'release'} container {service_id}", end)]
-    )
+    await asyncio.wait([_in_background(host, f"end the lease of container {service_id}", end)])
 
 
 def _in_background(host: Host, what: str, work: Callable[[OneOffs], Awaitable[None]]) -> asyncio.Task[None]:
     """Do something for which no client waits, and log its errors."""
 
     async def run() -> None:
-        async with connect(host) as cluster:
-            await work(OneOffs(cluster))
-
-    def ended(task: asyncio.Task[None]) -> None:
-        _BACKGROUND_TASKS.discard(task)
-        error = None if task.cancelled() else task.exception()
-        if isinstance(error, Exception) and call_errors.is_unexpected(error):
-            call_errors.report(what, error)
-        elif error is not None and not isinstance(error, NotFound):  # somebody else has removed it
-            log.warning("cannot %s: %s", what, error)
+        with call_errors.contained(what):
+            try:
+                with suppress(NotFound):  # another client has removed it
+                    async with connect(host) as cluster:
+                        await work(OneOffs(cluster))
+            except (Refused, Unavailable, OSError) as error:
+                log.warning("cannot %s: %s", what, error)
 
     task = asyncio.create_task(run())
     _BACKGROUND_TASKS.add(task)
-    task.add_done_callback(ended)
+    task.add_done_callback(_BACKGROUND_TASKS.discard)
     return task
