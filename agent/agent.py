@@ -170,6 +170,7 @@ class Agent:
         self._events = NodeEvents()
         parts.runtime.trash.on_evicted = self._events.trash_evicted
         parts.runtime.trash.collect_images = self.collector.try_collect
+        parts.runtime.volumes.on_event = self._events.publish_volume
         self._observer = ContainerObserver(tasks, self._events)
         self._health_ports, self._active_tasks = HealthPortServer(), ActiveTasks(tasks.node.node_id)
         self._session_errors, self._logged_session = RepeatFilter(), 0

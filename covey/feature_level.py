@@ -26,6 +26,7 @@ from typing import NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.model.log_limits import other_file_options
 from covey.model.names import name_fault, one_off_name_fault
 from covey.model.objects import (
     BackupSeries,
@@ -47,7 +48,7 @@ from covey.model.objects import (
 )
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
 from covey.model.routes import is_wildcard
-from covey.model.specs import ClusterSpec, EndpointSpec, Placement, ServiceSpec, StoredFileSpec
+from covey.model.specs import ClusterSpec, EndpointSpec, Placement, Resources, ServiceSpec, StoredFileSpec
 from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
@@ -108,6 +109,10 @@ DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that 
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
 SINGLE_CONTAINERS = _feature(Service, "ended", "changes of one-off tasks", Scope.NODE)
+CONTAINER_LIMITS = _feature(
+    Resources, "swap_bytes", "--cpu-shares, --cpuset-cpus and --memory-swap", Scope.NODE
+)
+LOG_DETAILS = Feature(6, "a log option of json-file or local other than max-size and max-file")
 SIDECARS = _feature(Task, "owner_id", "a task in the network of another")
 CONTAINER_NAMES = Feature(5, "a name that no service can have, such as one with dots")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
@@ -174,6 +179,8 @@ def needed_by_managers(value: Struct) -> Feature:
         least = CONTAINER_NAMES
     if isinstance(value, ServiceSpec) and "covey.drain-time" in value.labels:
         least = DRAIN_TIME_LABEL
+    if _has_log_details(value):
+        least = LOG_DETAILS
     return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=False)
 
 
@@ -181,7 +188,13 @@ def needed_by_agents(value: Struct) -> Feature:
     """Return the newest option in a spec that agents act on. An older agent would ignore it."""
     lacks_entrypoint = isinstance(value, ServiceSpec) and value.task.container.command == ("",)
     least = EMPTY_ENTRYPOINT if lacks_entrypoint else BASELINE
+    if _has_log_details(value):
+        least = LOG_DETAILS
     return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=True)
+
+
+def _has_log_details(value: Struct) -> bool:
+    return isinstance(value, ServiceSpec) and bool(other_file_options(value.task.container.log))
 
 
 def without_newer_fields(value: S, level: int) -> S:

@@ -33,7 +33,9 @@ async def serving_docker(config: NodeConfig) -> AsyncIterator[list[asyncio.Task[
     manager = KeptConnection()
     follower = Follower(host, manager)
     running = list[asyncio.Task[object]]()
-    facts = HostFacts(_describe(config), platform.release(), system_name(), config.container_log.driver)
+    facts = HostFacts(
+        _describe(config), platform.release(), system_name(), config.container_log.driver, config.state_dir
+    )
     server = DockerServer(host, manager, follower, facts, Registries(config.registries), config)
     try:
         if config.docker_socket:

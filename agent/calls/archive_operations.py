@@ -2,15 +2,15 @@
 
 # shell: reads and writes files in threads
 
-import errno
 import os
 import posixpath
 import stat
-from collections.abc import AsyncGenerator, Callable, Generator
+from collections.abc import AsyncGenerator, Callable, Generator, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
+from dataclasses import dataclass
 from functools import partial
 
-from agent.runtime.runtime import ContainerState
+from agent.runtime.runtime import ContainerFacts, ContainerState
 from covey import limits
 from covey.archives.faults import naming
 from covey.archives.packing import Packing, batches
@@ -18,17 +18,51 @@ from covey.archives.unpacking import Unpacking, UnpackRules, remove_below
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.io.own_thread import OwnThread
 from covey.io.rooted_paths import open_below
+from covey.model.names import container_name
 from covey.v1.archives_pb2 import ArchiveWritten, PathStatus, ReadArchive, WriteArchive
-from covey.v1.containers_pb2 import FileChange, FileChangeList
+from covey.v1.containers_pb2 import ContainerMount, FileChange, FileChangeList
 from covey.v1.node_calls_pb2 import NodeCallResponse
 
+from .container_details import container_mounts
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
+from .unreachable_mounts import unreachable_mount
 
 _LINKS_MAX = 40  # as the kernel
 _CHANGES_PER_MESSAGE = 250
 
-_OpenFiles = Callable[[], AbstractContextManager[int]]
+
+@dataclass(frozen=True, slots=True)
+class _Files:
+    """The files of the container `name`. `mounts` are its volumes and bind mounts, and `user` its uid and gid."""
+
+    open_root: Callable[[], AbstractContextManager[int]]
+    name: str
+    mounts: Sequence[ContainerMount]
+    user: tuple[int, int]
+
+    def open(self, root: int, path: str, *, follow_link: bool) -> int:
+        """Open a path with O_PATH. Raises `NotFound` if it is not there."""
+        if not path or "\0" in path:
+            raise InvalidArgument(f"{path!r} is no path; write one like /etc/hosts")
+        with naming("open", path.encode()):
+            try:
+                return open_below(root, path, os.O_PATH | (0 if follow_link else os.O_NOFOLLOW))
+            except (FileNotFoundError, NotADirectoryError):
+                self.require_mounts(root, path)
+                raise NotFound(f"Could not find the file {path} in container {self.name}") from None
+
+    def require_mounts(
+        self, root: int, path: str, *, follow_link: bool = True, recursive: bool = False
+    ) -> None:
+        """Raise `FailedPrecondition` if a copy would get the image's files in place of those of a mount."""
+        if mount := unreachable_mount(root, self.mounts, path, follow_link=follow_link, recursive=recursive):
+            problem = (
+                f"its volume at {mount.target} is not mounted; copy while a container that uses the volume is running"
+                if mount.kind == "volume"
+                else f"the source {mount.source} of its mount at {mount.target} is missing; copy another path"
+            )
+            raise FailedPrecondition(f"cannot reach {path}: container {self.name} is stopped, and {problem}")
 
 
 class ArchiveOperations:
@@ -47,10 +81,19 @@ class ArchiveOperations:
             "list_file_changes": self.list_changes,
         }
 
-    def _files(self, task_id: str, *, writable: bool = False) -> _OpenFiles:
+    async def _files(self, task_id: str, *, writable: bool = False) -> _Files:
+        tasks, runtime = self._node.tasks, self._runtime
         if owner_id := self._node.owner_of(task_id):
-            return partial(self._runtime.kept.open_files, owner_id, writable=writable)
-        return partial(self._runtime.open_files, task_id)
+            open_root = partial(runtime.kept.open_files, owner_id, writable=writable)
+            facts = await runtime.kept.describe(owner_id)
+        else:
+            open_root = partial(runtime.open_files, task_id)
+            facts = (await runtime.describe([task_id])).get(task_id, ContainerFacts())
+        name, mounts = task_id, list[ContainerMount]()
+        if (record := tasks.records.get(task_id)) and (revision := tasks.revision_of(record)):
+            name, sources = container_name(revision.spec, record.task), {each.source for each in facts.mounts}
+            mounts = [each for each in container_mounts(task_id, revision, facts) if each.source in sources]
+        return _Files(open_root, name, mounts, (facts.uid, facts.gid))
 
     async def list_changes(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send the paths that differ from the image."""
@@ -68,18 +111,18 @@ class ArchiveOperations:
     async def read(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send a file or folder."""
         asked = call.request.read_archive
-        responses = _read(self._files(call.task_id), call.task_id, asked)
+        responses = _read(await self._files(call.task_id), asked)
         async with OwnThread("read archive", responses.close) as thread:
             while (response := await thread.run(partial(next, responses, None))) is not None:
                 yield response
 
     async def read_status(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Describe a file or folder."""
-        asked = call.request.read_path_status
+        asked, files = call.request.read_path_status, await self._files(call.task_id)
 
         def work() -> PathStatus:
-            with self._files(call.task_id)() as root:
-                place = _open(root, asked.path, call.task_id, follow_link=asked.follow_link)
+            with files.open_root() as root:
+                place = files.open(root, asked.path, follow_link=asked.follow_link)
                 try:
                     return _status(root, place, asked.path)
                 finally:
@@ -96,7 +139,7 @@ class ArchiveOperations:
                 raise FailedPrecondition(
                     f"task {call.task_id} has ended and will not run again, so files can only be copied from it"
                 )
-        work = _Writing(self._files(call.task_id, writable=True), call.task_id, asked)
+        work = _Writing(await self._files(call.task_id, writable=True), asked)
         alone = self._runtime.kept.exclusive(owner_id) if owner_id else nullcontext()
         async with alone, OwnThread("write archive", work.close) as thread:
             await thread.run(work.open)
@@ -109,13 +152,14 @@ class ArchiveOperations:
             yield NodeCallResponse(archive_written=written)
 
 
-def _read(
-    open_files: _OpenFiles, task_id: str, asked: ReadArchive
-) -> Generator[NodeCallResponse, None, None]:
+def _read(files: _Files, asked: ReadArchive) -> Generator[NodeCallResponse, None, None]:
     """Yield the responses with an archive. All of it runs in one thread."""
-    with open_files() as root:
-        place = _open(root, asked.path, task_id, follow_link=asked.follow_link)
+    with files.open_root() as root:
+        place = files.open(root, asked.path, follow_link=asked.follow_link)
         try:
+            files.require_mounts(
+                root, asked.path, follow_link=asked.follow_link, recursive=not asked.one_mount
+            )
             status = _status(root, place, asked.path)
             yield NodeCallResponse(path_status=status)
             whole = posixpath.basename(asked.path.rstrip("/")) in ("", ".", "..") and stat.S_ISDIR(
@@ -132,28 +176,29 @@ def _read(
 class _Writing:
     """Unpacks an archive in a container. All methods run in one thread."""
 
-    def __init__(self, open_files: _OpenFiles, task_id: str, asked: WriteArchive) -> None:
-        self._open_files = open_files
-        self._task_id = task_id
+    def __init__(self, files: _Files, asked: WriteArchive) -> None:
+        self._files = files
         self._asked = asked
         self._open = ExitStack()
         self.unpacking: Unpacking
 
     def open(self) -> None:
         """Open the container's files, and remove what is to go. Raises an error if the folder is not there."""
-        root = self._open.enter_context(self._open_files())
-        place = _open(root, self._asked.path, self._task_id, follow_link=True)
+        root = self._open.enter_context(self._files.open_root())
+        place = self._files.open(root, self._asked.path, follow_link=True)
         self._open.callback(os.close, place)
+        self._files.require_mounts(root, self._asked.path)
         if not stat.S_ISDIR(os.fstat(place).st_mode):
             raise InvalidArgument(
-                f"{self._asked.path} is no folder in task {self._task_id}; name the one it is in"
+                f"{self._asked.path} is not a directory in container {self._files.name}; name its parent"
             )
         for path in self._asked.remove:
             remove_below(root, os.fsencode(path))
+        owner = self._files.user if self._asked.as_user else (0, 0)
         rules = UnpackRules(
             keep_kinds=self._asked.keep_kinds,
             keep_owners=self._asked.keep_owners,
-            owner=None if self._asked.inherit_owners else (0, 0),
+            owner=None if self._asked.inherit_owners else owner,
             inherit_owners=self._asked.inherit_owners,
             privileged=True,
         )
@@ -163,19 +208,6 @@ class _Writing:
     def close(self) -> None:
         """Close the container's files, and remove what is not complete."""
         self._open.close()
-
-
-def _open(root: int, path: str, task_id: str, *, follow_link: bool) -> int:
-    """Open a path of a container with O_PATH. Raises `NotFound` if it is not there."""
-    if not path or "\0" in path:
-        raise InvalidArgument(f"{path!r} is no path; write one like /etc/hosts")
-    with naming("open", path.encode()):
-        try:
-            return open_below(root, path, os.O_PATH | (0 if follow_link else os.O_NOFOLLOW))
-        except OSError as error:
-            if error.errno in (errno.ENOENT, errno.ENOTDIR):
-                raise NotFound(f"there is no {path} in task {task_id}; check the path") from None
-            raise
 
 
 def _status(root: int, place: int, path: str) -> PathStatus:

@@ -71,7 +71,7 @@ class ContainerDescriber:
             written_bytes=facts.written_bytes,
             total_bytes=facts.total_bytes,
             labels=facts.labels or revision.spec.task.container.labels,
-            mounts=_mounts(container.id, revision, facts),
+            mounts=container_mounts(container.id, revision, facts),
             exposed_ports=facts.exposed_ports,
             entrypoint=facts.entrypoint,
             hostname=facts.hostname,
@@ -169,24 +169,26 @@ class ContainerDescriber:
         monitor = self.tasks.checks.monitors.get(record.task.id)
         if monitor is not None:
             health.failures = monitor.failures
-            health.results.extend(self._result(each) for each in monitor.recent)
+            health.results.extend(self._result(each, check.timeout_ms) for each in monitor.recent)
         elif record.unhealthy_reason:
             health.failures = check.retries
             health.results.append(HealthResult(output=record.unhealthy_reason))
         return health
 
-    def _result(self, check: CompletedCheck) -> HealthResult:
+    def _result(self, check: CompletedCheck, timeout_ms: int) -> HealthResult:
         boot_ns = self.tasks.now_ns - self.tasks.now_ms * 1_000_000  # when the monotonic clock was 0
-        result = check.result
+        result, reason = check.result, check.result.reason
+        if result.code is None and check.ended_ms - check.started_ms >= timeout_ms:
+            reason = f"Health check exceeded timeout ({timeout_ms / 1000:g}s)"
         return HealthResult(
             started_ns=boot_ns + check.started_ms * 1_000_000,
             ended_ns=boot_ns + check.ended_ms * 1_000_000,
             exit_code=result.code,
-            output=result.output or result.reason,
+            output=": ".join(filter(None, (reason, result.output))),
         )
 
 
-def _mounts(container_id: str, revision: Revision, facts: ContainerFacts) -> list[ContainerMount]:
+def container_mounts(container_id: str, revision: Revision, facts: ContainerFacts) -> list[ContainerMount]:
     """Return the mounts of the service, and the anonymous volumes of the image. Secrets and configs are none."""
     there = {each.target: each for each in facts.mounts}
     wanted = revision.spec.task.container.mounts

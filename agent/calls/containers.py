@@ -65,6 +65,7 @@ class ContainerOperations:
             "stop_container": self.stop,
             "signal_container": self.signal,
             "pause_container": self.pause,
+            "report_restart": self.report_restart,
             "wait_container": self.wait,
             "remove_container": self.remove,
             "read_container_log": self.read_log,
@@ -300,6 +301,11 @@ class ContainerOperations:
                     yield NodeCallResponse(log_lines=LogLines(records=records))
                 if len(part) < len(batch):
                     return
+
+    async def report_restart(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Publish a restart. This node has only seen a stop and a start."""
+        self._node.events.tell(call.request.report_restart.one_off_id, "restart")
+        yield NodeCallResponse()
 
     async def watch(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send what happens on this node, until the caller hangs up."""

@@ -69,6 +69,7 @@ class Container(Struct, frozen=True, kw_only=True):
     - `devices`: those of the spec, and those that are reserved for the task. The node allows them.
     - `netns`: the path of the network namespace to join, `HOST_NETNS`, or empty for a new one without interfaces.
     - `resolv_conf`, `hosts`: the contents of these files; empty leaves the image's own.
+    - `fallback_hosts`: on the node's network, `hosts` is followed by the node's own file, and then by this.
     - `network_files_of`: the container whose two files it has instead. `pidns`: the path of a PID namespace to join.
     - `stop_signal`: saved for the next agent (`ObservedContainer.stop_signal`).
     - `mounts`: an anonymous volume (kind volume, no source) is removed with the container.
@@ -96,6 +97,7 @@ class Container(Struct, frozen=True, kw_only=True):
     netns: str = ""
     resolv_conf: str = ""
     hosts: str = ""
+    fallback_hosts: str = ""
     network_files_of: str = ""
     pidns: str = ""
     labels: dict[str, str] = {}

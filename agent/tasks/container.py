@@ -23,7 +23,7 @@ from covey.model.log_origin import LogOrigin, described
 from covey.model.missing_data import gave_up_lost_data
 from covey.model.names import container_id, container_name, task_name
 from covey.model.objects import Revision, Task
-from covey.model.one_offs import anonymous_volume_name
+from covey.model.one_offs import anonymous_volume_name, follows_docker
 from covey.model.secret_variables import variables_of
 from covey.model.sidecars import OWNERS_PROCESSES
 from covey.model.signals import signal_number
@@ -32,7 +32,7 @@ from covey.model.states import MountKind
 from covey.model.swarm_labels import swarm_labels
 from covey.model.volumes import ANONYMOUS_LABEL
 
-from .container_files import NodeFacts, hostname_of, hosts_file, static_resolv_conf
+from .container_files import NodeFacts, around_node_hosts, hostname_of, hosts_file, static_resolv_conf
 from .one_offs import owner_of
 
 PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -101,8 +101,17 @@ def build_container(
         starts_empty=gave_up_lost_data(task),
         service=revision.spec.name,
     )
-    container = replace(container, log_origin=_log_origin(container, log, task, revision, node))
+    origin = _log_origin(container, log, task, revision, node)
+    container = _with_dockers_hosts(replace(container, log_origin=origin), revision, node)
     return _with_owner(_joining(container, joined, node) if joined else container, revision)
+
+
+def _with_dockers_hosts(container: Container, revision: Revision, node: NodeFacts) -> Container:
+    """On the node's network, Docker's containers go by the node's /etc/hosts, even for their own name."""
+    if not (uses_host_network(revision) and follows_docker(revision.spec)):
+        return container
+    before, after = around_node_hosts(container.hostname, container.spec.hosts, node)
+    return replace(container, hosts=before, fallback_hosts=after)
 
 
 def _hostname(task: Task, revision: Revision, node: NodeFacts, joined: JoinedContainer | None) -> str:

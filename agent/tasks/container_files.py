@@ -86,6 +86,12 @@ def hosts_file(
     return _LOCAL + (_LOCAL_IPV6 if node.ipv6 else "") + "\n".join(lines) + "\n"
 
 
+def around_node_hosts(hostname: str, extra: Iterable[str], node: NodeFacts) -> tuple[str, str]:
+    """The least that a container needs before and after its node's /etc/hosts: the user's lines, and its own names."""
+    before = "\n".join(_extra_line(text, node.address) for text in extra)
+    return before, f"{_LOCAL}{node.address or _NO_ADDRESS}\t{hostname}"
+
+
 def _extra_line(text: str, node_address: str) -> str:
     words = text.split()
     if len(words) == 1:

@@ -130,15 +130,18 @@ _OF_RUN = {
 """Flags of `docker run` that people try with services."""
 
 _ISOLATED = DockerFlag("only --network, --pid and --ipc can be those of the node; leave it out")
-_LIMITS = DockerFlag("there is no such limit; use --cpus, --memory or --pids-limit")
 
 FLAGS = {
     "run": {
-        **{flag: _OF_RUN[flag] for flag in ("--expose", "--link", "--gpus")},
+        **{flag: _OF_RUN[flag] for flag in ("--expose", "--gpus")},
+        "--link": DockerFlag(
+            "run `covey network create NET`, and start both with --network NET; they then reach each other by name"
+        ),
         **{flag: _OF_RUN[flag] for flag in ("--blkio-weight-device", "--device-cgroup-rule")},
         "--mac-address": DockerFlag("it follows from the IP address; for one that stays, use --ip"),
         **dict.fromkeys(("--uts", "--userns", "--cgroupns", "--cgroup-parent"), _ISOLATED),
-        **dict.fromkeys(("-c", "--cpu-shares", "--cpuset-cpus", "--cpu-quota", "--memory-swap"), _LIMITS),
+        "-c": DockerFlag("write --cpu-shares"),
+        "--cpu-quota": DockerFlag("use --cpus"),
         **dict.fromkeys(
             ("-P", "--publish-all"),
             DockerFlag("name each port: -p 80 gets a free one", ("false",), is_switch=True),

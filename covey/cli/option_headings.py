@@ -14,7 +14,8 @@ _CONTAINER: Headings = {
     "Network and DNS": "allow-from route-login network-* ip ip6 endpoint-mode affinity drain-time linger "
     "host add-host dns*",
     "Placement and scaling": "mode constraint placement-pref place replicas-max-per-node autoscale",
-    "CPU, memory and disks": "limit-* reserve-* generic-resource shm-size ulimit oom-score-adj blkio-weight "
+    "CPU, memory and disks": "limit-* reserve-* cpu-shares cpuset-cpus memory-swap "
+    "generic-resource shm-size ulimit oom-score-adj blkio-weight "
     "device-read-* device-write-*",
     "Health checks": "health-* unhealthy-action no-healthcheck",
     "Starts and restarts": "depends-on restart*",

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, Unavailable
-from covey.feature_level import SINGLE_CONTAINERS
+from covey.feature_level import FEATURE_LEVEL, SINGLE_CONTAINERS
 from covey.io.waiting import Poll
 from covey.model.objects import Revision
 from covey.model.one_offs import OneOffState, connected, disconnected
@@ -102,6 +102,7 @@ class OneOffChanges:
             version=found.detail.revision.meta.version,
             spec=to_message(spec, specs_pb2.ServiceSpec),
             docker_wording=wording,
+            feature_level=FEATURE_LEVEL,
         )
         await require_known_options(self._cluster.channel, request)
         await change_once(lambda: self._cluster.channel.call(ControlService.change_one_off, request))

@@ -6,6 +6,7 @@ The functions are pure, and are not part of the public API.
 * `members`: how many replicas of a clustered service a drain leaves.
 * `failed_task`: the task that shows best why a service fails.
 * `limits_hit`: OOM kills, CPU throttling and forced stops of a task, in words.
+* `container_limits`: CPU shares, CPU sets and swap of single containers.
 * `slot_key`: which slot a task is in.
 * `stable_revision`: the revision by which a service works during a trial of canaries.
 * `copy_state`: the state of a copy of a volume, which decides whether tasks use it.

@@ -34,7 +34,9 @@ def host_config_as_sent(own: DockerHostConfig, revision: Revision) -> DockerHost
         shown = replace(shown, NanoCpus=own.NanoCpus, CpuQuota=0, CpuPeriod=0)
     elif shown.CpuQuota:
         shown = replace(shown, NanoCpus=0)
-    if not is_default_swap(shown.MemorySwap, own.Memory):
+    if own.CpuShares:
+        shown = replace(shown, CpuShares=own.CpuShares)
+    if own.MemorySwap != own.Memory or not is_default_swap(shown.MemorySwap, own.Memory):
         shown = replace(shown, MemorySwap=own.MemorySwap)
     if (shown.RestartPolicy.Name, own.RestartPolicy.Name) != ("unless-stopped", "always"):
         shown = replace(shown, RestartPolicy=own.RestartPolicy)

@@ -43,5 +43,5 @@ def nano_cpus_of(nano_cpus: int, quota_us: int, period_us: int) -> int:
 
 
 def is_default_swap(swap_bytes: int, memory_bytes: int) -> bool:
-    """Tell whether `MemorySwap` asks for Covey's default or for Docker's, which is twice the memory."""
+    """Tell whether `MemorySwap` can be the wording of a container without swap. Release 0.5.0 took twice the memory."""
     return swap_bytes in (0, memory_bytes, 2 * memory_bytes or -1)

@@ -159,6 +159,7 @@ def info(
     kernel: str = "",
     system: str = "",
     log_driver: str = "",
+    state_dir: str = "",
 ) -> DockerInfo:
     """Translate a node of a cluster of that many `nodes`. `tasks` are its own; the rest is about its host.
 
@@ -186,6 +187,7 @@ def info(
         NCPU=about.resources.nano_cpus // 1_000_000_000,
         MemTotal=about.resources.memory_bytes,
         GenericResources=generic(about.resources.generic) or None,
+        DockerRootDir=state_dir,
         Name=about.hostname,
         Labels=tuple(f"{key}={value}" for key, value in about.engine_labels.items()),
         ServerVersion=about.engine_version,

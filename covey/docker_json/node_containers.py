@@ -3,6 +3,7 @@
 from msgspec.structs import replace
 
 from covey.client.node_containers import ContainerHealth, ContainerStage, NodeContainer
+from covey.derived.container_limits import memory_and_swap
 from covey.model import names, predefined
 from covey.model.one_offs import follows_docker
 from covey.model.sidecars import CONTAINER
@@ -368,7 +369,9 @@ def _host_config(container: NodeContainer) -> DockerHostConfig:
         ExtraHosts=own.hosts or None,
         SecurityOpt=_security(own) or None,
         Memory=limits.memory_bytes,
-        MemorySwap=limits.memory_bytes,
+        MemorySwap=memory_and_swap(limits),
+        CpuShares=limits.cpu_shares,
+        CpusetCpus=limits.cpuset_cpus,
         MemoryReservation=reserved.memory_bytes,
         NanoCpus=limits.nano_cpus,
         PidsLimit=limits.pids or None,

@@ -119,9 +119,7 @@ def with_node_default(log: LogConfig | None, default: LogConfig) -> LogConfig:
 def check_log(log: LogConfig) -> None:
     """Check a driver and its options. Raises `InvalidArgument` with the value and what to use instead."""
     log_limits(log)
-    if log.driver not in FORWARDING_DRIVERS:
-        return
-    checks = {**_OF_DRIVERS[log.driver], **_OF_ALL}
+    checks = {**_OF_DRIVERS.get(log.driver, {"compress": _TRUTH}), **_OF_ALL}
     for option, value in log.options.items():
         if option in LIMIT_OPTIONS:
             continue
@@ -134,7 +132,8 @@ def check_log(log: LogConfig) -> None:
             checks[option](value)
         except InvalidArgument as error:
             raise InvalidArgument(f"log-opt {option}: {error}") from None
-    _check_together(log, collector_address(log))
+    if log.driver in FORWARDING_DRIVERS:
+        _check_together(log, collector_address(log))
 
 
 def _check_together(log: LogConfig, address: CollectorAddress) -> None:

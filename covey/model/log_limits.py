@@ -15,6 +15,10 @@ DRIVERS = ("json-file", "local", "none", *FORWARDING_DRIVERS)
 LIMIT_OPTIONS = ("max-size", "max-file", "cache-max-size", "cache-max-file")
 """For drivers that send to a collector, Docker has the last two."""
 
+ATTRIBUTE_OPTIONS = ("tag", "labels", "labels-regex", "env", "env-regex")
+_OTHER_OPTIONS = (*ATTRIBUTE_OPTIONS, "compress", "mode", "max-buffer-size")
+_FILE_OPTIONS = ("max-size", "max-file", *_OTHER_OPTIONS)
+
 
 class LogLimits(Struct, frozen=True, gc=False):
     """At most `files` files of `max_bytes` each are kept. With 0 files, the output is dropped."""
@@ -37,8 +41,8 @@ def log_limits(log: LogConfig | None) -> LogLimits:
     for option, value in log.options.items():
         if driver in FORWARDING_DRIVERS:
             option = option.removeprefix("cache-")
-        elif driver == "none" or option not in ("max-size", "max-file"):
-            known = "no options" if driver == "none" else "only max-size and max-file"
+        elif driver == "none" or option not in _FILE_OPTIONS:
+            known = "no options" if driver == "none" else f"only {', '.join(_FILE_OPTIONS)}"
             other = "" if log.driver else ", or name the driver that has it"
             raise InvalidArgument(
                 f"log-opt: {option!r} is not supported: {driver} has {known}; leave it out{other}"
@@ -48,6 +52,13 @@ def log_limits(log: LogConfig | None) -> LogLimits:
         elif option == "max-file":
             found = replace(found, files=_max_file(value))
     return found
+
+
+def other_file_options(log: LogConfig | None) -> dict[str, str]:
+    """Return the options of `json-file` or `local` that are not limits."""
+    if log is None or log.driver in FORWARDING_DRIVERS:
+        return {}
+    return {option: value for option, value in log.options.items() if option in _OTHER_OPTIONS}
 
 
 def _max_size(value: str) -> int:

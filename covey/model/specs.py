@@ -340,12 +340,18 @@ class GenericResource(Spec, frozen=True):
 
 
 class Resources(Spec, frozen=True):
-    """Amounts of resources. 0 means no reservation, or no limit."""
+    """Amounts of resources. 0 means no reservation, or no limit.
+
+    The last three are only for the limits of one-off tasks. `swap_bytes` adds to `memory_bytes`; -1 is unlimited.
+    """
 
     nano_cpus: Annotated[int, Option(unset_at_zero=True, bounds=_CPUS)] = 0
     memory_bytes: Annotated[int, Option(unset_at_zero=True, bounds=_MEMORY)] = 0
     pids: Annotated[int, Option(unset_at_zero=True, bounds=_NO_LIMIT)] = 0
     generic: Annotated[tuple[GenericResource, ...], Option(label="generic-resource")] = ()
+    cpu_shares: Annotated[int, Option(since=6, unset_at_zero=True)] = 0
+    cpuset_cpus: Annotated[str, Option(since=6)] = ""
+    swap_bytes: Annotated[int, Option(since=6, unset_at_zero=True)] = 0
 
 
 class ResourceRequirements(Spec, frozen=True):

@@ -29,7 +29,7 @@ from covey.v1 import specs_pb2 as covey_dot_v1_dot_specs__pb2
 from covey.v1 import types_pb2 as covey_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x63ovey/v1/containers.proto\x12\x08\x63ovey.v1\x1a\x19\x63ovey/v1/dispatcher.proto\x1a\x13\x63ovey/v1/logs.proto\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/specs.proto\x1a\x14\x63ovey/v1/types.proto\"X\n\x0eListContainers\x12\r\n\x05sizes\x18\x01 \x01(\x08\x12\r\n\x05names\x18\x02 \x03(\t\x12\x13\n\x0b\x61\x63tive_only\x18\x03 \x01(\x08\x12\x13\n\x0bstates_only\x18\x04 \x01(\x08\"?\n\rContainerList\x12.\n\ncontainers\x18\x01 \x03(\x0b\x32\x1a.covey.v1.ContainerDetails\"\xf5\x06\n\x10\x43ontainerDetails\x12\n\n\x02id\x18\x01 \x01(\t\x12\x1c\n\x04task\x18\x02 \x01(\x0b\x32\x0e.covey.v1.Task\x12$\n\x08revision\x18\x03 \x01(\x0b\x32\x12.covey.v1.Revision\x12\'\n\x05phase\x18\x04 \x01(\x0e\x32\x18.covey.v1.ContainerPhase\x12\x0b\n\x03pid\x18\x05 \x01(\x03\x12\x12\n\ncreated_ns\x18\x06 \x01(\x03\x12\x12\n\nstarted_ns\x18\x07 \x01(\x03\x12\x13\n\x0b\x66inished_ns\x18\x08 \x01(\x03\x12\x16\n\texit_code\x18\t \x01(\x03H\x00\x88\x01\x01\x12\x12\n\noom_killed\x18\n \x01(\x08\x12\r\n\x05\x65rror\x18\x0b \x01(\t\x12\x10\n\x08image_id\x18\x0c \x01(\t\x12\x0c\n\x04\x61rgv\x18\r \x03(\t\x12\x0b\n\x03\x65nv\x18\x0e \x03(\t\x12\x0f\n\x07workdir\x18\x0f \x01(\t\x12\x0c\n\x04user\x18\x10 \x01(\t\x12\x15\n\rwritten_bytes\x18\x11 \x01(\x03\x12\x13\n\x0btotal_bytes\x18\x12 \x01(\x03\x12%\n\tendpoints\x18\x13 \x03(\x0b\x32\x12.covey.v1.Endpoint\x12#\n\x08networks\x18\x14 \x03(\x0b\x32\x11.covey.v1.Network\x12\x36\n\x06labels\x18\x15 \x03(\x0b\x32&.covey.v1.ContainerDetails.LabelsEntry\x12(\n\x06mounts\x18\x16 \x03(\x0b\x32\x18.covey.v1.ContainerMount\x12)\n\x06health\x18\x17 \x01(\x0b\x32\x19.covey.v1.ContainerHealth\x12\x15\n\rexposed_ports\x18\x18 \x03(\t\x12\x12\n\nentrypoint\x18\x19 \x03(\t\x12\x10\n\x08hostname\x18\x1a \x01(\t\x12\x10\n\x08log_path\x18\x1b \x01(\t\x12\r\n\x05netns\x18\x1c \x01(\t\x12\x19\n\x11gateway_addresses\x18\x1d \x03(\t\x12\x0e\n\x06paused\x18\x1e \x01(\x08\x12\x12\n\nrestarting\x18\x1f \x01(\x08\x12\x10\n\x08prepared\x18  \x01(\x08\x12\x10\n\x08updating\x18! \x01(\x08\x12\x14\n\x0cupdate_error\x18\" \x01(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x0c\n\n_exit_code\"\x87\x01\n\x0e\x43ontainerMount\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06source\x18\x03 \x01(\t\x12\x0e\n\x06target\x18\x04 \x01(\t\x12\x11\n\tread_only\x18\x05 \x01(\x08\x12\x13\n\x0bpropagation\x18\x06 \x01(\t\x12\x11\n\tanonymous\x18\x07 \x01(\x08\"\x98\x01\n\x0f\x43ontainerHealth\x12$\n\x05state\x18\x01 \x01(\x0e\x32\x15.covey.v1.HealthState\x12\x10\n\x08\x66\x61ilures\x18\x02 \x01(\x03\x12\'\n\x07results\x18\x03 \x03(\x0b\x32\x16.covey.v1.HealthResult\x12$\n\x05\x63heck\x18\x04 \x01(\x0b\x32\x15.covey.v1.HealthCheck\"j\n\x0cHealthResult\x12\x12\n\nstarted_ns\x18\x01 \x01(\x03\x12\x10\n\x08\x65nded_ns\x18\x02 \x01(\x03\x12\x16\n\texit_code\x18\x03 \x01(\x03H\x00\x88\x01\x01\x12\x0e\n\x06output\x18\x04 \x01(\tB\x0c\n\n_exit_code\"\\\n\rStopContainer\x12\x15\n\x08grace_ms\x18\x01 \x01(\x03H\x00\x88\x01\x01\x12\x0e\n\x06signal\x18\x02 \x01(\x03\x12\x17\n\x0f\x61waits_managers\x18\x03 \x01(\x08\x42\x0b\n\t_grace_ms\"!\n\x0fSignalContainer\x12\x0e\n\x06signal\x18\x01 \x01(\x03\" \n\x0ePauseContainer\x12\x0e\n\x06paused\x18\x01 \x01(\x08\"\x11\n\x0fListFileChanges\"(\n\nFileChange\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04kind\x18\x02 \x01(\x03\"7\n\x0e\x46ileChangeList\x12%\n\x07\x63hanges\x18\x01 \x03(\x0b\x32\x14.covey.v1.FileChange\"4\n\rWaitContainer\x12\x0f\n\x07removed\x18\x01 \x01(\x08\x12\x12\n\none_off_id\x18\x02 \x01(\t\" \n\x0fRemoveContainer\x12\r\n\x05\x66orce\x18\x01 \x01(\x08\"K\n\x10ReadContainerLog\x12%\n\x07options\x18\x01 \x01(\x0b\x32\x14.covey.v1.LogOptions\x12\x10\n\x08until_ns\x18\x02 \x01(\x03\"0\n\x08LogLines\x12$\n\x07records\x18\x01 \x03(\x0b\x32\x13.covey.v1.LogRecord\"#\n\x0fWatchContainers\x12\x10\n\x08since_ns\x18\x01 \x01(\x03\"\xba\x01\n\x0e\x43ontainerEvent\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0e\n\x06\x61\x63tion\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12<\n\nattributes\x18\x04 \x03(\x0b\x32(.covey.v1.ContainerEvent.AttributesEntry\x12\r\n\x05\x61t_ns\x18\x05 \x01(\x03\x1a\x31\n\x0f\x41ttributesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1e\n\nHoldStarts\x12\x10\n\x08services\x18\x01 \x03(\t\"-\n\tHeldStart\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07service\x18\x02 \x01(\t*f\n\x0e\x43ontainerPhase\x12\x1b\n\x17\x43ONTAINER_PHASE_CREATED\x10\x00\x12\x1b\n\x17\x43ONTAINER_PHASE_RUNNING\x10\x01\x12\x1a\n\x16\x43ONTAINER_PHASE_EXITED\x10\x02\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x63ovey/v1/containers.proto\x12\x08\x63ovey.v1\x1a\x19\x63ovey/v1/dispatcher.proto\x1a\x13\x63ovey/v1/logs.proto\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/specs.proto\x1a\x14\x63ovey/v1/types.proto\"X\n\x0eListContainers\x12\r\n\x05sizes\x18\x01 \x01(\x08\x12\r\n\x05names\x18\x02 \x03(\t\x12\x13\n\x0b\x61\x63tive_only\x18\x03 \x01(\x08\x12\x13\n\x0bstates_only\x18\x04 \x01(\x08\"?\n\rContainerList\x12.\n\ncontainers\x18\x01 \x03(\x0b\x32\x1a.covey.v1.ContainerDetails\"\xf5\x06\n\x10\x43ontainerDetails\x12\n\n\x02id\x18\x01 \x01(\t\x12\x1c\n\x04task\x18\x02 \x01(\x0b\x32\x0e.covey.v1.Task\x12$\n\x08revision\x18\x03 \x01(\x0b\x32\x12.covey.v1.Revision\x12\'\n\x05phase\x18\x04 \x01(\x0e\x32\x18.covey.v1.ContainerPhase\x12\x0b\n\x03pid\x18\x05 \x01(\x03\x12\x12\n\ncreated_ns\x18\x06 \x01(\x03\x12\x12\n\nstarted_ns\x18\x07 \x01(\x03\x12\x13\n\x0b\x66inished_ns\x18\x08 \x01(\x03\x12\x16\n\texit_code\x18\t \x01(\x03H\x00\x88\x01\x01\x12\x12\n\noom_killed\x18\n \x01(\x08\x12\r\n\x05\x65rror\x18\x0b \x01(\t\x12\x10\n\x08image_id\x18\x0c \x01(\t\x12\x0c\n\x04\x61rgv\x18\r \x03(\t\x12\x0b\n\x03\x65nv\x18\x0e \x03(\t\x12\x0f\n\x07workdir\x18\x0f \x01(\t\x12\x0c\n\x04user\x18\x10 \x01(\t\x12\x15\n\rwritten_bytes\x18\x11 \x01(\x03\x12\x13\n\x0btotal_bytes\x18\x12 \x01(\x03\x12%\n\tendpoints\x18\x13 \x03(\x0b\x32\x12.covey.v1.Endpoint\x12#\n\x08networks\x18\x14 \x03(\x0b\x32\x11.covey.v1.Network\x12\x36\n\x06labels\x18\x15 \x03(\x0b\x32&.covey.v1.ContainerDetails.LabelsEntry\x12(\n\x06mounts\x18\x16 \x03(\x0b\x32\x18.covey.v1.ContainerMount\x12)\n\x06health\x18\x17 \x01(\x0b\x32\x19.covey.v1.ContainerHealth\x12\x15\n\rexposed_ports\x18\x18 \x03(\t\x12\x12\n\nentrypoint\x18\x19 \x03(\t\x12\x10\n\x08hostname\x18\x1a \x01(\t\x12\x10\n\x08log_path\x18\x1b \x01(\t\x12\r\n\x05netns\x18\x1c \x01(\t\x12\x19\n\x11gateway_addresses\x18\x1d \x03(\t\x12\x0e\n\x06paused\x18\x1e \x01(\x08\x12\x12\n\nrestarting\x18\x1f \x01(\x08\x12\x10\n\x08prepared\x18  \x01(\x08\x12\x10\n\x08updating\x18! \x01(\x08\x12\x14\n\x0cupdate_error\x18\" \x01(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x0c\n\n_exit_code\"\x87\x01\n\x0e\x43ontainerMount\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06source\x18\x03 \x01(\t\x12\x0e\n\x06target\x18\x04 \x01(\t\x12\x11\n\tread_only\x18\x05 \x01(\x08\x12\x13\n\x0bpropagation\x18\x06 \x01(\t\x12\x11\n\tanonymous\x18\x07 \x01(\x08\"\x98\x01\n\x0f\x43ontainerHealth\x12$\n\x05state\x18\x01 \x01(\x0e\x32\x15.covey.v1.HealthState\x12\x10\n\x08\x66\x61ilures\x18\x02 \x01(\x03\x12\'\n\x07results\x18\x03 \x03(\x0b\x32\x16.covey.v1.HealthResult\x12$\n\x05\x63heck\x18\x04 \x01(\x0b\x32\x15.covey.v1.HealthCheck\"j\n\x0cHealthResult\x12\x12\n\nstarted_ns\x18\x01 \x01(\x03\x12\x10\n\x08\x65nded_ns\x18\x02 \x01(\x03\x12\x16\n\texit_code\x18\x03 \x01(\x03H\x00\x88\x01\x01\x12\x0e\n\x06output\x18\x04 \x01(\tB\x0c\n\n_exit_code\"\\\n\rStopContainer\x12\x15\n\x08grace_ms\x18\x01 \x01(\x03H\x00\x88\x01\x01\x12\x0e\n\x06signal\x18\x02 \x01(\x03\x12\x17\n\x0f\x61waits_managers\x18\x03 \x01(\x08\x42\x0b\n\t_grace_ms\"!\n\x0fSignalContainer\x12\x0e\n\x06signal\x18\x01 \x01(\x03\" \n\x0ePauseContainer\x12\x0e\n\x06paused\x18\x01 \x01(\x08\"#\n\rReportRestart\x12\x12\n\none_off_id\x18\x01 \x01(\t\"\x11\n\x0fListFileChanges\"(\n\nFileChange\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04kind\x18\x02 \x01(\x03\"7\n\x0e\x46ileChangeList\x12%\n\x07\x63hanges\x18\x01 \x03(\x0b\x32\x14.covey.v1.FileChange\"4\n\rWaitContainer\x12\x0f\n\x07removed\x18\x01 \x01(\x08\x12\x12\n\none_off_id\x18\x02 \x01(\t\" \n\x0fRemoveContainer\x12\r\n\x05\x66orce\x18\x01 \x01(\x08\"K\n\x10ReadContainerLog\x12%\n\x07options\x18\x01 \x01(\x0b\x32\x14.covey.v1.LogOptions\x12\x10\n\x08until_ns\x18\x02 \x01(\x03\"0\n\x08LogLines\x12$\n\x07records\x18\x01 \x03(\x0b\x32\x13.covey.v1.LogRecord\"#\n\x0fWatchContainers\x12\x10\n\x08since_ns\x18\x01 \x01(\x03\"\xba\x01\n\x0e\x43ontainerEvent\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0e\n\x06\x61\x63tion\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12<\n\nattributes\x18\x04 \x03(\x0b\x32(.covey.v1.ContainerEvent.AttributesEntry\x12\r\n\x05\x61t_ns\x18\x05 \x01(\x03\x1a\x31\n\x0f\x41ttributesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1e\n\nHoldStarts\x12\x10\n\x08services\x18\x01 \x03(\t\"-\n\tHeldStart\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07service\x18\x02 \x01(\t*f\n\x0e\x43ontainerPhase\x12\x1b\n\x17\x43ONTAINER_PHASE_CREATED\x10\x00\x12\x1b\n\x17\x43ONTAINER_PHASE_RUNNING\x10\x01\x12\x1a\n\x16\x43ONTAINER_PHASE_EXITED\x10\x02\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,8 +40,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CONTAINERDETAILS_LABELSENTRY']._serialized_options = b'8\001'
   _globals['_CONTAINEREVENT_ATTRIBUTESENTRY']._loaded_options = None
   _globals['_CONTAINEREVENT_ATTRIBUTESENTRY']._serialized_options = b'8\001'
-  _globals['_CONTAINERPHASE']._serialized_start=2400
-  _globals['_CONTAINERPHASE']._serialized_end=2502
+  _globals['_CONTAINERPHASE']._serialized_start=2437
+  _globals['_CONTAINERPHASE']._serialized_end=2539
   _globals['_LISTCONTAINERS']._serialized_start=155
   _globals['_LISTCONTAINERS']._serialized_end=243
   _globals['_CONTAINERLIST']._serialized_start=245
@@ -62,28 +62,30 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SIGNALCONTAINER']._serialized_end=1726
   _globals['_PAUSECONTAINER']._serialized_start=1728
   _globals['_PAUSECONTAINER']._serialized_end=1760
-  _globals['_LISTFILECHANGES']._serialized_start=1762
-  _globals['_LISTFILECHANGES']._serialized_end=1779
-  _globals['_FILECHANGE']._serialized_start=1781
-  _globals['_FILECHANGE']._serialized_end=1821
-  _globals['_FILECHANGELIST']._serialized_start=1823
-  _globals['_FILECHANGELIST']._serialized_end=1878
-  _globals['_WAITCONTAINER']._serialized_start=1880
-  _globals['_WAITCONTAINER']._serialized_end=1932
-  _globals['_REMOVECONTAINER']._serialized_start=1934
-  _globals['_REMOVECONTAINER']._serialized_end=1966
-  _globals['_READCONTAINERLOG']._serialized_start=1968
-  _globals['_READCONTAINERLOG']._serialized_end=2043
-  _globals['_LOGLINES']._serialized_start=2045
-  _globals['_LOGLINES']._serialized_end=2093
-  _globals['_WATCHCONTAINERS']._serialized_start=2095
-  _globals['_WATCHCONTAINERS']._serialized_end=2130
-  _globals['_CONTAINEREVENT']._serialized_start=2133
-  _globals['_CONTAINEREVENT']._serialized_end=2319
-  _globals['_CONTAINEREVENT_ATTRIBUTESENTRY']._serialized_start=2270
-  _globals['_CONTAINEREVENT_ATTRIBUTESENTRY']._serialized_end=2319
-  _globals['_HOLDSTARTS']._serialized_start=2321
-  _globals['_HOLDSTARTS']._serialized_end=2351
-  _globals['_HELDSTART']._serialized_start=2353
-  _globals['_HELDSTART']._serialized_end=2398
+  _globals['_REPORTRESTART']._serialized_start=1762
+  _globals['_REPORTRESTART']._serialized_end=1797
+  _globals['_LISTFILECHANGES']._serialized_start=1799
+  _globals['_LISTFILECHANGES']._serialized_end=1816
+  _globals['_FILECHANGE']._serialized_start=1818
+  _globals['_FILECHANGE']._serialized_end=1858
+  _globals['_FILECHANGELIST']._serialized_start=1860
+  _globals['_FILECHANGELIST']._serialized_end=1915
+  _globals['_WAITCONTAINER']._serialized_start=1917
+  _globals['_WAITCONTAINER']._serialized_end=1969
+  _globals['_REMOVECONTAINER']._serialized_start=1971
+  _globals['_REMOVECONTAINER']._serialized_end=2003
+  _globals['_READCONTAINERLOG']._serialized_start=2005
+  _globals['_READCONTAINERLOG']._serialized_end=2080
+  _globals['_LOGLINES']._serialized_start=2082
+  _globals['_LOGLINES']._serialized_end=2130
+  _globals['_WATCHCONTAINERS']._serialized_start=2132
+  _globals['_WATCHCONTAINERS']._serialized_end=2167
+  _globals['_CONTAINEREVENT']._serialized_start=2170
+  _globals['_CONTAINEREVENT']._serialized_end=2356
+  _globals['_CONTAINEREVENT_ATTRIBUTESENTRY']._serialized_start=2307
+  _globals['_CONTAINEREVENT_ATTRIBUTESENTRY']._serialized_end=2356
+  _globals['_HOLDSTARTS']._serialized_start=2358
+  _globals['_HOLDSTARTS']._serialized_end=2388
+  _globals['_HELDSTART']._serialized_start=2390
+  _globals['_HELDSTART']._serialized_end=2435
 # @@protoc_insertion_point(module_scope)

@@ -182,6 +182,12 @@ class PauseContainer(_message.Message):
     paused: bool
     def __init__(self, paused: _Optional[bool] = ...) -> None: ...
 
+class ReportRestart(_message.Message):
+    __slots__ = ("one_off_id",)
+    ONE_OFF_ID_FIELD_NUMBER: _ClassVar[int]
+    one_off_id: str
+    def __init__(self, one_off_id: _Optional[str] = ...) -> None: ...
+
 class ListFileChanges(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

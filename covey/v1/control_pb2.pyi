@@ -833,16 +833,18 @@ class LeaseOneOffResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class ChangeOneOffRequest(_message.Message):
-    __slots__ = ("service_id", "version", "spec", "docker_wording")
+    __slots__ = ("service_id", "version", "spec", "docker_wording", "feature_level")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
     DOCKER_WORDING_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     version: int
     spec: _specs_pb2.ServiceSpec
     docker_wording: str
-    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., docker_wording: _Optional[str] = ...) -> None: ...
+    feature_level: int
+    def __init__(self, service_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., docker_wording: _Optional[str] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class ChangeOneOffResponse(_message.Message):
     __slots__ = ()

@@ -10,7 +10,8 @@ from covey.errors import InvalidArgument
 from covey.model import expansion, reference, secret_variables
 from covey.model.address import HOST_GATEWAY
 from covey.model.capability import CAPABILITIES
-from covey.model.log_drivers import check_log
+from covey.model.log_drivers import check_log, is_set
+from covey.model.log_limits import ATTRIBUTE_OPTIONS, other_file_options
 from covey.model.node_access import HOST, is_cdi_name, is_plain_path
 from covey.model.seccomp import parse_profile
 from covey.model.sidecars import OWNERS_PROCESSES
@@ -360,6 +361,17 @@ def _check_rates(container: ContainerSpec) -> None:
                 problem = f"is out of range; use {_RATE_MIN} to {most}, or leave it out for no limit"
                 raise invalid(f"{field} {each.path}", each.rate, problem)
         check_unique(field, [each.path for each in rates], "is given twice; give it once")
+
+
+def log_file_doubts(log: LogConfig | None) -> Iterator[str]:
+    """Yield warnings of the options of `json-file` and `local` that do less than in Docker."""
+    options = other_file_options(log)
+    if named := [each for each in ATTRIBUTE_OPTIONS if each in options]:
+        yield f"the node's log files do not include {', '.join(named)}; collectors can use `docker logs --details`"
+    if is_set(LogConfig(options=options), "compress"):
+        yield "compress has no effect: log files are not compressed; to save space, lower max-size or max-file"
+    if options.get("mode") == "non-blocking" or "max-buffer-size" in options:
+        yield "mode and max-buffer-size have no effect: output is written directly to a file on the node"
 
 
 def log_doubts(log: LogConfig | None) -> Iterator[str]:

@@ -25,7 +25,7 @@ from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, Publi
 from .access import check_access
 from .autoscale import autoscale_doubts, check_autoscale
 from .backups import backup_doubts, check_backup
-from .containers import check_container, log_doubts
+from .containers import check_container, log_doubts, log_file_doubts
 from .errors import (
     check_alias,
     check_bounds,
@@ -91,6 +91,7 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
         *(("route", text) for text in route_doubts(spec)),
         *(("schedule", text) for text in schedule_doubts(spec)),
         *(("backup", text) for text in backup_doubts(spec)),
+        *(("log-opt", text) for text in log_file_doubts(spec.task.container.log)),
         *(("log-opt", text) for text in log_doubts(spec.task.container.log)),
     ]
 

@@ -437,7 +437,7 @@ def _metric_row(name: str, kind: str, labels: Iterable[str], meaning: str) -> st
 _DIFFERENCES_INTRO = """\
 These differences of [single containers](../how-to/use-docker-clients.md#run-single-containers) are intentional.
 `tests/clients/test_like_dockerd.py` sends the same calls to Docker 26 and to Covey, and fails at any other difference
-in status codes, inspections, lists, logs or files. It does not compare times, addresses or the wording of errors.
+in status codes, inspections, lists, logs, files or events. It does not compare times, addresses or the wording of errors.
 """
 
 

@@ -24,12 +24,13 @@ def is_set(query: Mapping[str, str], option: str, default: str = "") -> bool:
 
 
 class HostFacts(Struct, frozen=True):
-    """This host, the version of its kernel, the name of its operating system, and its default log driver."""
+    """This host, with its kernel version, operating system, default log driver and state directory."""
 
     about: NodeDescription = NodeDescription()
     kernel: str = ""
     system: str = ""
     log_driver: str = ""
+    state_dir: str = ""
 
 
 class DockerRequest(Struct, frozen=True):

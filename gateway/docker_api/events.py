@@ -20,9 +20,10 @@ from ..read_model import Item, item_of
 from .filters import DockerFilters, labelled, one_of
 
 KINDS = ("service", "node", "network", "secret", "config")
-NODE_KINDS = ("container", "image", "volume")
+NODE_KINDS = ("container", "image", "volume", "network")
 _OTHER_KINDS = ("daemon", "plugin")  # Covey has no events for them
-FILTERS = ("type", "event", "scope", "label", *KINDS, *NODE_KINDS, *_OTHER_KINDS)
+_UNSET_TIME = re.compile(r"|-62135596800(\.0*)?|0001-01-01T.*")  # Go's time without a value
+FILTERS = ("type", "event", "scope", "label", *dict.fromkeys(KINDS + NODE_KINDS), *_OTHER_KINDS)
 
 
 class DockerActor(Struct, frozen=True):
@@ -198,6 +199,16 @@ def _matches(event: DockerEvent, filters: DockerFilters) -> bool:
         for key, values in filters.items()
         if key != "label"
     )
+
+
+def time_range(query: Mapping[str, str]) -> tuple[int, int]:
+    """Return `since` and `until` of a request for events, or 0 for one that is not given.
+
+    So the time 0 becomes 1 ns. As with Docker, `until` alone begins with the oldest event.
+    """
+    texts = (query.get(name, "") for name in ("since", "until"))
+    since, until = (0 if _UNSET_TIME.fullmatch(text) else max(1, time_ns(text)) for text in texts)
+    return since or min(1, until), until
 
 
 def time_ns(text: str) -> int:

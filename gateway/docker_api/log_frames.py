@@ -3,11 +3,18 @@
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from urllib.parse import quote_plus
 
 from msgspec import Struct
 
+from covey import docker_json
+from covey.client.node_containers import NodeContainer
 from covey.client.views import LogLine, LogOptions
 from covey.errors import InvalidArgument
+from covey.model.log_drivers import with_node_default
+from covey.model.log_origin import LogOrigin, described
+from covey.model.node_config import NodeConfig
+from covey.model.specs import LogConfig
 
 from .docker_request import is_set
 from .events import time_ns
@@ -23,6 +30,7 @@ class LogFormat(Struct, frozen=True):
     frames: bool
     timestamps: bool = False
     details: bool = False
+    attributes: str = ""  # the details of a container's lines
 
 
 def log_options(query: Mapping[str, str]) -> LogOptions:
@@ -42,7 +50,24 @@ def log_options(query: Mapping[str, str]) -> LogOptions:
 
 def log_format(query: Mapping[str, str], service_id: str, tty: bool) -> LogFormat:
     """Return how a request wants the lines. Those of a terminal are sent as they are."""
-    return LogFormat(service_id, not tty, *(is_set(query, name) for name in ("timestamps", "details")))
+    return LogFormat(service_id, not tty, is_set(query, "timestamps"), is_set(query, "details"))
+
+
+def log_attributes(container: NodeContainer, node: NodeConfig | None) -> str:
+    """Return what the log options `tag`, `labels` and `env` add to the details of a container's lines."""
+    spec = container.revision.spec.task.container
+    origin = LogOrigin(
+        log=with_node_default(spec.log, node.container_log if node else LogConfig()),
+        container_id=docker_json.container_id(container),
+        container_name=docker_json.container_name(container),
+        image_id=container.image_id,
+        image_name=spec.image,
+        command=container.argv,
+        host=node.node_name if node else "",
+    )
+    origin = described(origin, docker_json.container_labels(container), container.env)
+    found = origin.attributes | ({"tag": origin.tag} if origin.log.options.get("tag") else {})
+    return ",".join(f"{quote_plus(key)}={quote_plus(value)}" for key, value in sorted(found.items()))
 
 
 def encode_line(line: LogLine, form: LogFormat) -> bytes:
@@ -50,9 +75,8 @@ def encode_line(line: LogLine, form: LogFormat) -> bytes:
     data = line.data if line.partial else line.data + b"\n"
     if form.details:
         places = {"node": line.node_id, "service": form.service_id, "task": line.task_id}
-        places = places if form.service_id else {}  # lines of a container have none
         details = ",".join(f"com.docker.swarm.{kind}.id={id}" for kind, id in places.items())
-        data = f"{details} ".encode() + data
+        data = f"{details if form.service_id else form.attributes} ".encode() + data
     if form.timestamps:
         seconds, rest = divmod(line.at_ns, 1_000_000_000)
         data = f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{rest:09d}Z ".encode() + data

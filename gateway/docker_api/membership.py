@@ -80,6 +80,7 @@ async def info(host: Host, facts: HostFacts, now_ns: int, problem: str) -> docke
         kernel=facts.kernel,
         system=facts.system,
         log_driver=facts.log_driver,
+        state_dir=facts.state_dir,
     )
     return replace(about, Swarm=docker_json.swarm_info_of_host(found, problem))
 

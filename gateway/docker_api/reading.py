@@ -43,6 +43,7 @@ def _info(request: DockerRequest, _: str) -> object:
         now_ns=request.now_ns,
         kernel=request.host.kernel,
         log_driver=request.host.log_driver,
+        state_dir=request.host.state_dir,
         system=request.host.system,
     )
 

@@ -24,7 +24,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 
 from ..follower import Follower
 from .event_order import EventSource, in_order
-from .events import FILTERS, KINDS, NODE_KINDS, asks_for, events_of, node_event, revisions_in, time_ns
+from .events import FILTERS, KINDS, NODE_KINDS, asks_for, events_of, node_event, revisions_in, time_range
 from .filters import DockerFilters, parse_filters
 from .log_frames import LogFormat, encode_line, log_options
 
@@ -37,7 +37,7 @@ async def events(
     First yields nothing, once the request is known to be valid.
     """
     filters = parse_filters(query.get("filters", ""), FILTERS)
-    since_ns, until_ns = (time_ns(query.get(name, "")) for name in ("since", "until"))
+    since_ns, until_ns = time_range(query)
     yield b""
     sources = list[EventSource]()
     if manages and asks_for(filters, "swarm", KINDS):  # the others come while no manager answers, too

@@ -243,10 +243,11 @@ class Tables:
         taken: set[tuple[ObjectKind, Hashable]] = set()
         for obj in put:
             kind = type(obj)
-            for name in map(BY_NAME.value, KEYS[kind][BY_NAME](obj)):
+            for given in KEYS[kind][BY_NAME](obj):
+                name = BY_NAME.value(given)
                 held = any((kind, id) not in written for id in self._tables[kind].find(BY_NAME, name))
                 if held or (kind, name) in taken:
-                    return name_taken(kind, name)
+                    return name_taken(kind, given)
                 taken.add((kind, name))
         return None
 

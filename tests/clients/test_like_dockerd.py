@@ -5,6 +5,7 @@
 
 import os
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import partial
@@ -86,6 +87,7 @@ def both(hosts: list[Host], tmp_path: Path) -> Iterator[Comparison]:
         for daemon in (docker, covey):
             stack.callback(daemon.clear)
             daemon.prepare()
+            stack.callback(daemon.events.close)
         yield Comparison(docker, covey, [excuse for each in meant_differences() for excuse in each.excuses])
 
 
@@ -112,6 +114,18 @@ LIMITS = execute(
     "memory/memory.limit_in_bytes cpu/cpu.cfs_quota_us pids/pids.max 2>/dev/null",
     awaited="0",
 )
+SHARES_AND_SWAP = execute(
+    "a",
+    "grep Cpus_allowed_list /proc/1/status; cd /sys/fs/cgroup; "
+    "cat memory.swap.max cpu.weight memory/memory.memsw.limit_in_bytes cpu/cpu.shares 2>/dev/null",
+)
+LOG_OPTIONS = {
+    "tag": "{{.Name}}/x",
+    "labels": "role",
+    "env-regex": "^WO",
+    "compress": "false",
+    "mode": "blocking",
+}
 FIXED = {
     "files": (
         create("a", Image=DATABASE), put("a", "/site", early="1"), put("a", "/site/data", early="2"), CHANGES, START,
@@ -154,6 +168,24 @@ FIXED = {
         create("a", host={"PidsLimit": 50}), START, LIMITS,
         post("update", "a", {"Memory": 1 << 26, "MemorySwap": 1 << 26, "NanoCpus": 500_000_000, "PidsLimit": 80}),
         LIMITS, RESTART, LIMITS,
+    ),
+    "shares-and-swap": (
+        create("a", host={"Memory": 1 << 26, "MemorySwap": 1 << 27, "CpuShares": 512, "CpusetCpus": "0"}), START,
+        SHARES_AND_SWAP, post("update", "a", {"Memory": 3 << 25, "CpuShares": 2048, "CpusetCpus": "1"}),
+        SHARES_AND_SWAP, post("update", "a", {"Memory": 1 << 28, "MemorySwap": 1 << 29}), SHARES_AND_SWAP, RESTART,
+        SHARES_AND_SWAP, create("b", host={"MemorySwap": 1 << 27}), create("b", host={"CpusetCpus": "x"}),
+        STOP, post("update", "a", {"MemorySwap": -1}), START, SHARES_AND_SWAP,
+    ),
+    "owners": (
+        create("a", User="nobody"), put("a", "/site", True, early="1"), START, put("a", "/site", True, own="2"),
+        put("a", "/site", roots="3"), STOP, put("a", "/site", True, late="4"),
+    ),
+    "log-options": (
+        create("a", host={"LogConfig": {"Type": "json-file", "Config": LOG_OPTIONS}}, Labels={"role": "a b,c"}), START,
+        read("logs", "a", stdout=1, details=1),
+    ),
+    "host-network": (
+        create("a", host={"NetworkMode": "host"}, Cmd=["grep", "-vw", "m1", "/etc/hosts"]), START,
     ),
     "defaults": (
         create(
@@ -207,12 +239,19 @@ def test_what_only_covey_refuses(both: Comparison) -> None:
     both.run(create("a", host={"NetworkMode": "front"}), START, STOP)
     for call in (
         create("b", "BOX-A"),
-        post("update", "a", {"CpusetCpus": "0"}),
+        post("update", "a", {"CpusetMems": "0"}),
         Call("commit", "a", "POST", "/commit?container=<a>", {}),
         Call("rm-network", "", "DELETE", "/networks/front"),
     ):
         both.compare_answers(call)
         assert both.covey.message, f"the list of differences is out of date: {call}"
+
+
+@pytest.mark.parametrize("since", ["", "since=0&", "since=1&"])
+def test_past_events(both: Comparison, hosts: list[Host], since: str) -> None:
+    both.run(create("a"))
+    for daemon, (_, socket) in zip((both.docker, both.covey), hosts, strict=True):
+        assert daemon.ids["a"].encode() in ask(socket, f"/events?{since}until={time.time():.9f}")[1]
 
 
 def test_a_difference_is_noticed(both: Comparison) -> None:

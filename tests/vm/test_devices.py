@@ -51,6 +51,20 @@ def test_a_device_and_its_limits_outlive_a_reload_of_systemd(vm: Vm, disk: str) 
     assert "Operation not permitted" in said
 
 
+@pytest.mark.usefixtures("disk")
+def test_cpu_shares_cpu_sets_and_swap_with_cgroup_v2(vm: Vm) -> None:
+    read = "covey exec limited sh -c 'cd /sys/fs/cgroup; cat cpuset.cpus cpu.weight memory.swap.max'"
+    vm.run(
+        f"covey run -d --name limited -m 64m --memory-swap 96m --cpu-shares 2 --cpuset-cpus 0 {TOOLS} idle"
+    )
+    try:
+        assert vm.run(read).split() == ["0", "1", str(32 << 20)]
+        vm.run("covey update --memory-swap -1 --cpu-shares 262144 limited && systemctl daemon-reload")
+        assert vm.run(read).split() == ["0", "10000", "max"]
+    finally:
+        vm.run("covey rm --force limited")
+
+
 def test_what_other_kernels_skip_or_refuse(vm: Vm) -> None:
     """AppArmor, containers that manage their cgroups, ipvlan, and macvlan over `eth0`; and all else with crun."""
     vm.run("modprobe ipvlan")

@@ -77,6 +77,7 @@ LIMITS = {
     "memory": _LimitFiles("memory"),
     "swap": _LimitFiles("memory", "memory.memsw.limit_in_bytes", "memory.swap.max", "memory.max"),
     "cpu": _LimitFiles("cpu", "cpu.cfs_quota_us", "cpu.max", "cpu.weight"),
+    "cpuset": _LimitFiles("cpuset"),
     "pids": _LimitFiles("pids"),
     "io": _LimitFiles("io", "blkio.throttle.read_bps_device", "io.max", "io.stat", "blkio"),
     # On v1 only the scheduler BFQ has weights, and the root cgroup has only its counters.

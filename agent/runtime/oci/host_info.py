@@ -29,7 +29,7 @@ class HostInfo(Struct, frozen=True):
 
     `limits` are those of `cgroups.LIMITS` that the kernel can set. `rlimit_hard` has the highest value that each ulimit
     can have; one that is not there has none. `thermal_throttles` are the directories that count how often each CPU got
-    too hot. `lacking_capabilities` are those that we cannot give to containers.
+    too hot. `lacking_capabilities` are those that we cannot give to containers. `cpus` are online, as in `0-3`.
     """
 
     trees: tuple[CgroupHierarchy, ...]
@@ -42,6 +42,7 @@ class HostInfo(Struct, frozen=True):
     rlimit_hard: dict[str, int] = {}
     thermal_throttles: tuple[str, ...] = ()
     lacking_capabilities: frozenset[str] = frozenset()
+    cpus: str = ""
 
     def missing_limits(self) -> tuple[str, ...]:
         """For each limit that this kernel cannot set for containers: what follows, and what to do."""
@@ -67,6 +68,7 @@ def probe_host() -> HostInfo:
         kernel=(int(major), int("".join(c for c in minor if c.isdigit()) or 0)),
         boot_id=Path("/proc/sys/kernel/random/boot_id").read_text().strip(),
         limits=settable_limits(trees),
+        cpus=Path("/sys/devices/system/cpu/online").read_text().strip(),
         rlimit_hard=_rlimits_hard(),
         lacking_capabilities=frozenset(f"CAP_{name}" for name in CAPABILITIES - _capabilities("CapBnd")),
         thermal_throttles=tuple(

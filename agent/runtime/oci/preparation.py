@@ -32,6 +32,7 @@ from .io.programs import find_init
 from .io.volume_mounts import VolumeMounts
 from .memory_files import MemoryFiles
 from .mounts import LAYERS_MAX, mount_of, mount_overlay
+from .node_hosts import with_node_hosts
 from .open_in_root import directory_in_root, link_in_root, read_in_root
 from .seccomp import PROFILE, compile_profile, profile_compiler
 from .secret_variables import write_specification
@@ -198,6 +199,8 @@ class Preparation:
             "resolv.conf": container.resolv_conf,
             "hosts": container.hosts,
         }
+        if container.netns == HOST_NETNS and not container.network_files_of:
+            files["hosts"] = with_node_hosts(container.hosts, container.fallback_hosts)
         out: list[BoundMount] = []
         for name, content in files.items():
             target = f"/etc/{name}"

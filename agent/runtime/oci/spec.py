@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from agent.runtime.runtime import HOST_NETNS, Container
+from covey.derived.container_limits import cpu_mask, memory_and_swap
 from covey.errors import InvalidArgument
 from covey.model.node_access import HOST
 from covey.model.specs import Resources, Ulimit
@@ -264,13 +265,33 @@ def _resources(container: Container, host: HostInfo) -> dict[str, object]:
     if asked.memory_bytes and "memory" in limits:
         memory = {"limit": asked.memory_bytes}
         if "swap" in limits:
-            memory["swap"] = asked.memory_bytes  # memory and swap together: the limit is of both
+            memory["swap"] = memory_and_swap(asked)  # on cgroup v2, the runtime subtracts the memory
         out["memory"] = memory
+    cpu = dict[str, object]()
     if asked.nano_cpus and "cpu" in limits:
-        out["cpu"] = {"quota": _quota_us(asked), "period": CPU_PERIOD_US}
+        cpu |= {"quota": _quota_us(asked), "period": CPU_PERIOD_US}
+    if asked.cpu_shares and "cpu" in limits:
+        cpu["shares"] = asked.cpu_shares  # on cgroup v2, the runtime converts them to a weight
+    if asked.cpuset_cpus:
+        cpu["cpus"] = _available_cpus(asked.cpuset_cpus, host)
+    if cpu:
+        out["cpu"] = cpu
     if asked.pids and "pids" in limits:
         out["pids"] = {"limit": asked.pids}
     return out
+
+
+def _available_cpus(cpus: str, host: HostInfo) -> str:
+    """Refuse CPUs that the node lacks. On cgroup v2, the container might otherwise run on all of them."""
+    if "cpuset" not in host.limits:
+        raise InvalidArgument(
+            f"--cpuset-cpus {cpus}: this node has no cpuset cgroup controller; leave it out"
+        )
+    if cpu_mask(cpus) & ~cpu_mask(host.cpus):
+        raise InvalidArgument(
+            f"--cpuset-cpus {cpus}: requested CPUs are not available; choose from {host.cpus}"
+        )
+    return cpus
 
 
 def _quota_us(asked: Resources) -> int:
@@ -278,14 +299,16 @@ def _quota_us(asked: Resources) -> int:
 
 
 def update_flags(asked: Resources, host: HostInfo) -> list[str]:
-    """The flags of the OCI runtime's `update` that set these limits, and lift the others."""
+    """The flags of the OCI runtime's `update` that set these limits, and lift the others but CPU shares and sets."""
     flags = {
         "memory": [f"--memory={asked.memory_bytes or -1}"],
-        "swap": [f"--memory-swap={asked.memory_bytes or -1}"],
+        "swap": [f"--memory-swap={memory_and_swap(asked) or -1}"],
         "cpu": [
             f"--cpu-quota={_quota_us(asked) if asked.nano_cpus else -1}",
             f"--cpu-period={CPU_PERIOD_US}",
+            *([f"--cpu-share={asked.cpu_shares}"] if asked.cpu_shares else []),
         ],
+        "cpuset": [f"--cpuset-cpus={_available_cpus(asked.cpuset_cpus, host)}"] if asked.cpuset_cpus else [],
         "pids": [f"--pids-limit={asked.pids or -1}"],
     }
     return [flag for limit, each in flags.items() if limit in host.limits for flag in each]

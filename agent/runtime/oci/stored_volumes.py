@@ -77,6 +77,7 @@ class StoredVolumes:
         self._unresumed: set[str] | None = None  # see `_resume`; None until the volumes could be listed
         self._resuming = asyncio.Lock()
         self.changed = asyncio.Event()
+        self.on_event: Callable[[str, str], None] = lambda _action, _name: None
 
     async def open(self, in_use: Collection[str] = ()) -> None:
         """Complete the previous agent's restores now, and its removals later. Its containers have `in_use`."""
@@ -158,6 +159,8 @@ class StoredVolumes:
             finally:
                 if self._records.changes != before:
                     self.changed.set()
+                while self._records.events:
+                    self.on_event(*self._records.events.popleft())
 
         return await _uncancelled(change())
 

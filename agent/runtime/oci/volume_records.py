@@ -19,7 +19,7 @@ import os
 import shutil
 import threading
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -77,6 +77,9 @@ class VolumeRecords:
         self._closed = set[str]()
         self._warned = set[str]()
         self.changes = 0
+        self.events = deque[
+            tuple[str, str]
+        ]()  # `create` or `destroy`, and a name; `StoredVolumes` takes them
 
     def open(self) -> None:
         """Create the directory of the volumes."""
@@ -500,7 +503,9 @@ class VolumeRecords:
             directory.mkdir(mode=0o711, parents=True, exist_ok=True)  # that of a lost volume may be gone
             self._used.forget(name)
             self.changes += 1
-            return rename(volume, directory)
+            renamed = rename(volume, directory)
+            self.events.append(("destroy", name))
+            return renamed
 
     def leftovers(self) -> Sequence[Path]:
         """The directories of volumes that were being made or deleted when the agent ended."""
@@ -520,6 +525,7 @@ class VolumeRecords:
             (fresh / UNFILLED).touch()
         self._write(fresh, made)
         os.rename(fresh, self._directory_of(made.name))
+        self.events.append(("create", made.name))
         sync_directory(self.directory)
         return made
 

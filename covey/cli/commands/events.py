@@ -73,7 +73,7 @@ def events(
     the kernel has killed a process of a running task for lack of memory.
     `network-repaired` says that a node has restored what another program had removed from its network.
     """
-    times = ParsedType("time", lambda text: amounts.since_ns(text, time.time_ns()))
+    times = ParsedType("time", lambda text: max(1, amounts.since_ns(text, time.time_ns())))  # 0: not given
     since_ns, until_ns = (times.convert(text, None, None) or 0 for text in (since, until))
 
     def show(event: ClusterEvent) -> None:

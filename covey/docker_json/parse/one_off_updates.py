@@ -7,6 +7,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from covey.client.node_containers import NodeContainer
+from covey.derived.container_limits import with_limits
 from covey.errors import InvalidArgument
 from covey.model.objects import Revision
 from covey.model.one_offs import with_restart
@@ -18,7 +19,7 @@ from ..containers import DockerContainerRestarts, DockerHostConfig
 from ..node_containers import host_config
 from .decode import decode
 from .one_offs import DockerWantedHostConfig, attachment_of, policy_of
-from .unsupported import OF_ENDPOINT, OF_RESOURCES, cpu_refusals, refusals, refuse, swap_refusals
+from .unsupported import OF_ENDPOINT, OF_RESOURCES, cpu_refusals, refusals, refuse
 
 _FIXED = (
     *("MemoryReservation", "Ulimits", "Devices", "DeviceRequests", "BlkioWeight"),
@@ -37,6 +38,7 @@ class DockerContainerUpdate(DockerPart, frozen=True):
     CpuQuota: int = 0
     CpuPeriod: int = 0
     CpuShares: int = 0
+    CpusetCpus: str = ""
     PidsLimit: int | None = None
 
 
@@ -59,19 +61,27 @@ def updated(revision: Revision, body: bytes) -> tuple[ServiceSpec, str]:
         *_changed(body, now),
         *cpu_refusals(*cpu),
     ]
-    if wanted.MemorySwap != now.MemorySwap:
-        refused += swap_refusals(wanted.MemorySwap, memory)
     refuse(refused)
-    spec, resources, wording = revision.spec, revision.spec.task.resources, wording_in(revision)
-    pids = resources.limits.pids if wanted.PidsLimit is None else max(wanted.PidsLimit, 0)
-    limits = replace(resources.limits, nano_cpus=nano_cpus_of(*cpu), memory_bytes=memory, pids=pids)
-    spec = replace(spec, task=replace(spec.task, resources=replace(resources, limits=limits)))
+    limits, wording = revision.spec.task.resources.limits, wording_in(revision)
+    # Clients repeat the values that they have read, also when they raise the memory limit above this one.
+    is_outgrown = 0 < wanted.MemorySwap == now.MemorySwap < memory
+    spec = with_limits(
+        revision.spec,
+        0 if is_outgrown else wanted.MemorySwap,
+        nano_cpus=nano_cpus_of(*cpu),
+        memory_bytes=memory,
+        pids=limits.pids if wanted.PidsLimit is None else max(wanted.PidsLimit, 0),
+        cpu_shares=wanted.CpuShares or limits.cpu_shares,
+        cpuset_cpus=wanted.CpusetCpus or limits.cpuset_cpus,
+    )
     host: dict[str, Any] = {
         **wording.host,
         **dict(zip(CPU_FIELDS, cpu, strict=True)),
         "MemorySwap": wanted.MemorySwap or now.MemorySwap,
         "CpuShares": wanted.CpuShares or now.CpuShares,
     }
+    if spec.task.resources.limits.swap_bytes:
+        del host["MemorySwap"]  # the spec has it
     if wanted.RestartPolicy.Name:
         spec = with_restart(spec, policy_of(wanted.RestartPolicy))
         host["RestartPolicy"] = wanted.RestartPolicy

@@ -20,7 +20,7 @@ _OF_CONFIG = ("AttachStdin", "AttachStdout", "AttachStderr", "StdinOnce", "Netwo
 _OF_HOST_CONFIG = (
     *("Binds", "Tmpfs", "VolumeDriver", "PublishAllPorts", "Dns", "DnsOptions", "DnsSearch", "ExtraHosts"),
     *("CapAdd", "CapDrop", "GroupAdd", "SecurityOpt", "UsernsMode", "PidMode", "Devices", "DeviceRequests"),
-    *("ContainerIDFile", "ConsoleSize", "Init", "Isolation", "Runtime", "CpuShares", "MemorySwap"),
+    *("ContainerIDFile", "ConsoleSize", "Init", "Isolation", "Runtime", "CpuShares"),
     *CPU_FIELDS,
 )
 """Fields that Docker returns as they were sent, and that the spec has in another spelling or not at all."""
@@ -100,7 +100,7 @@ def _host_config(sent: Mapping[str, Any], wanted: DockerWantedHostConfig) -> dic
     return {
         "Init": None,
         "Isolation": "",
-        "MemorySwap": 0,
+        **({} if wanted.Memory and wanted.MemorySwap else {"MemorySwap": wanted.MemorySwap}),
         **_stated(sent, DockerHostConfig, _OF_HOST_CONFIG),
         **{name: value for name, value in others.items() if value not in ("", -1)},
         "NetworkMode": wanted.NetworkMode or "default",

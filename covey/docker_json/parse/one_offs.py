@@ -1,12 +1,13 @@
 """The body of `POST /containers/create`, which `docker run` sends, as the spec of a one-off task."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.container_limits import with_limits
 from covey.errors import InvalidArgument
 from covey.model import predefined
 from covey.model.expansion import variable_fault
@@ -53,9 +54,9 @@ from ..devices import CDI_DRIVER, DockerDevice, DockerDeviceRate, DockerDeviceRe
 from ..plain_fields import from_docker, with_plain_fields
 from .containers import container_spec
 from .decode import decode, decode_part
-from .unsupported import OF_CONFIG, OF_ENDPOINT, OF_HOST_CONFIG, cpu_refusals, refusals, refuse, swap_refusals
+from .unsupported import OF_CONFIG, OF_ENDPOINT, OF_HOST_CONFIG, cpu_refusals, refusals, refuse
 
-_DEFAULT_NETWORK = ("", "default", predefined.BRIDGE)
+DEFAULT_NETWORKS = ("", "default", predefined.BRIDGE)
 
 
 @with_plain_fields(DockerHostConfig)
@@ -73,6 +74,8 @@ class DockerWantedHostConfig(DockerPart, frozen=True):
     ConsoleSize: tuple[int, ...] = ()
     CpuPeriod: int = 0
     CpuQuota: int = 0
+    CpuShares: int | Literal[""] = 0
+    CpusetCpus: str = ""
     DeviceRequests: tuple[DockerDeviceRequest, ...] = ()
     Devices: tuple[DockerDevice, ...] = ()
     Dns: tuple[str, ...] = ()
@@ -151,7 +154,6 @@ def check_honoured(body: bytes, wanted: DockerContainerCreate) -> None:
     for settings in wanted.NetworkingConfig.EndpointsConfig.values():
         refused += refusals(decode_part(settings, dict[str, Any]), OF_ENDPOINT)
     config = wanted.HostConfig
-    refused += swap_refusals(config.MemorySwap, config.Memory)
     refused += cpu_refusals(config.NanoCpus, config.CpuQuota, config.CpuPeriod)
     refuse(refused)
 
@@ -176,6 +178,9 @@ def one_off_spec(
             container=_without_templates(_container(wanted)), resources=resources, networks=networks
         ),
         endpoint=EndpointSpec(ports=_ports(wanted, exposed)),
+    )
+    spec = with_limits(
+        spec, config.MemorySwap, cpu_shares=config.CpuShares or 0, cpuset_cpus=config.CpusetCpus
     )
     restart = policy_of(config.RestartPolicy)
     spec = as_one_off(
@@ -335,9 +340,9 @@ def _networks(wanted: DockerContainerCreate, *, with_bridge: bool) -> tuple[Netw
     found = tuple(
         attachment_of(name, each)
         for name, each in {wanted.HostConfig.NetworkMode: None, **endpoints}.items()
-        if name not in _DEFAULT_NETWORK
+        if name not in DEFAULT_NETWORKS
     )
-    for name in (each for each in _DEFAULT_NETWORK if each in endpoints):
+    for name in (each for each in DEFAULT_NETWORKS if each in endpoints):
         bridge = replace(attachment_of(predefined.BRIDGE, endpoints[name]), aliases=())
         # Managers say why it can have no fixed address.
         if fixed_address(bridge) or (with_bridge and found and not predefined.kind_of(found)):

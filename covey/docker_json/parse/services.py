@@ -120,14 +120,6 @@ def is_pinned(spec: DockerServiceSpec) -> bool:
     return container is not None and "@" in container.Image
 
 
-def without_effect(spec: DockerServiceSpec) -> tuple[str, ...]:
-    """Return warnings about settings that do nothing."""
-    container = spec.TaskTemplate.ContainerSpec
-    if container and container.OpenStdin and not container.TTY:
-        return ("OpenStdin has no effect: services have no input; use TTY if the program needs a terminal",)
-    return ()
-
-
 def network_names(spec: DockerServiceSpec) -> tuple[str, ...]:
     """Return what the spec has for its networks: their ids, or their names."""
     return tuple(each.Target for each in spec.TaskTemplate.Networks or spec.Networks)

@@ -2,6 +2,7 @@
 
 Clients send every field, most of them without a value. One of these is refused if it asks for more than the default.
 Fields that Docker does not know, or that it ignores on Linux, are in no list: they are ignored here, too.
+A zero or empty value that asks for something gets a warning from `no_effect`.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -9,11 +10,9 @@ from typing import Any
 
 from covey.errors import InvalidArgument
 
-from ..container_wording import is_default_swap
-
 OF_CONFIG = ("domainname", "macaddress", "onbuild", "shell")
 OF_RESOURCES = (
-    *("cpushares", "cpurealtimeperiod", "cpurealtimeruntime", "cpusetcpus", "cpusetmems", "cgroupparent"),
+    *("cpurealtimeperiod", "cpurealtimeruntime", "cpusetmems", "cgroupparent"),
     *("blkioweightdevice", "devicecgrouprules", "kernelmemorytcp", "memoryswappiness", "oomkilldisable"),
 )
 OF_HOST_CONFIG = (
@@ -24,7 +23,6 @@ OF_HOST_CONFIG = (
 OF_ENDPOINT = ("links", "macaddress", "driveropts")
 
 _AS_IT_IS: Mapping[str, object] = {
-    "cpushares": 1024,
     "memoryswappiness": -1,
     "cgroupnsmode": "private",
     "usernsmode": "host",
@@ -34,17 +32,19 @@ _AS_IT_IS: Mapping[str, object] = {
 }
 """Values that ask for what every container has."""
 
-_OUT, _CPUS = "leave it out", "limit the processor with --cpus"
+_OUT = "leave it out"
 _REFUSED = {
     "blkioweightdevice": ("--blkio-weight-device", "use --blkio-weight, which counts for all disks"),
     "devicecgrouprules": ("--device-cgroup-rule", "name the devices themselves, with --device"),
-    "links": ("--link", "containers on one network (--network) reach each other by name"),
+    "links": (
+        "--link",
+        "run `docker network create NET`, and start both containers with --network NET; they then reach each other by "
+        "name, or by a --network-alias",
+    ),
     "volumesfrom": ("--volumes-from", "name the volumes with -v"),
     "utsmode": ("--uts", "set the name with --hostname"),
     "cgroupnsmode": ("--cgroupns", _OUT),
     "domainname": ("--domainname", "write the whole name with --hostname"),
-    "cpushares": ("--cpu-shares", _CPUS),
-    "cpusetcpus": ("--cpuset-cpus", _CPUS),
     "linklocalips": ("--link-local-ip", _OUT),
     "macaddress": ("--mac-address", "it follows from the IP address, so --ip gives one that stays"),
     "maskedpaths": ("--security-opt systempaths=unconfined", _OUT),
@@ -73,12 +73,6 @@ def refusals(sent: Mapping[str, Any], unsupported: Collection[str]) -> Iterator[
 
 def _has_value(value: Any) -> bool:
     return any(map(_has_value, value.values())) if isinstance(value, dict) else bool(value)  # pyright: ignore
-
-
-def swap_refusals(swap_bytes: int, memory_bytes: int) -> Iterator[str]:
-    """Yield a message if swap is to have a limit of its own."""
-    if not is_default_swap(swap_bytes, memory_bytes):
-        yield "MemorySwap (--memory-swap) is not supported: --memory limits memory and swap together"
 
 
 def cpu_refusals(nano_cpus: int, quota_us: int, period_us: int) -> Iterator[str]:

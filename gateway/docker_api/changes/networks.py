@@ -42,12 +42,16 @@ async def _create_after_removal(cluster: ClusterClient, spec: NetworkSpec) -> st
     while True:
         try:
             return await cluster.create_network(spec)
-        except AlreadyExists:
+        except AlreadyExists as error:
             exists = any(
                 not each.pending_delete and each.spec.name.casefold() == spec.name.casefold()
                 for each in await cluster.networks()
             )
-            if exists or not await poll.again():
+            if exists:  # programs look for Docker's words
+                raise AlreadyExists(
+                    f"network with name {spec.name} already exists (names ignore case); use another name"
+                ) from error
+            if not await poll.again():
                 raise
 
 

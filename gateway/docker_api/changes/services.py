@@ -11,13 +11,13 @@ from covey.client.retry import retry_on_conflict, under_free_name
 from covey.client.views import ServiceDetail
 from covey.client.volume_owners import check_of_no_project, stack_volumes
 from covey.docker_json import DockerServiceSpec, revision_spec, wording_of
+from covey.docker_json.parse import no_effect
 from covey.docker_json.parse.registry import registry_auth
 from covey.docker_json.parse.services import (
     is_pinned,
     network_names,
     new_service,
     updated_service,
-    without_effect,
 )
 from covey.errors import FailedPrecondition, NotFound, Refused
 from covey.ids import abbreviates, short_id_text
@@ -76,7 +76,7 @@ async def _create_on(
     else:
         name = default_name(spec.task.container.image)
         id, warnings = await under_free_name(name, request.cluster.service_names, create)
-    return DockerAnswer(201, Created(id, (*without_effect(asked), *warnings) or None))
+    return DockerAnswer(201, Created(id, (*no_effect.of_service(request.body), *warnings) or None))
 
 
 async def _update(request: ChangeRequest, wanted: str) -> DockerAnswer:
@@ -112,7 +112,7 @@ async def _replace_spec(
         resolve_image=new_tasks and not is_pinned(asked),
         docker_wording=wording_of(asked, spec),
     )
-    return (*without_effect(asked), *warnings)
+    return (*no_effect.of_service(request.body), *warnings)
 
 
 async def _roll_back(request: ChangeRequest, found: ServiceDetail) -> Sequence[str]:

@@ -55,10 +55,14 @@ async def export(request: LocalRequest) -> web.StreamResponse:
 
 
 async def write_path(request: LocalRequest) -> web.StreamResponse:
-    """Answer `PUT /containers/{id}/archive`. As with Docker, files keep the owners that the archive names."""
-    asked = WriteArchive(path=_path(request), keep_owners=True)
-    asked.keep_kinds = is_set(request.query, "noOverwriteDirNonDir")
+    """Answer `PUT /containers/{id}/archive`.
+
+    As with Docker, files keep the owners that the archive names, unless `copyUIDGID` is set and the container has a user.
+    """
+    asked = WriteArchive(path=_path(request), keep_kinds=is_set(request.query, "noOverwriteDirNonDir"))
     container = await request.find_container()
+    asked.as_user = is_set(request.query, "copyUIDGID") and bool(container.user)
+    asked.keep_owners = not asked.as_user
     async with request.call(NodeCallRequest(task_id=container.id, write_archive=asked)) as call:
         await send_archive(call, _body(request.http))
     return web.Response(headers=HEADERS)

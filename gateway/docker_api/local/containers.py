@@ -33,6 +33,7 @@ from covey.v1.containers_pb2 import (
     ContainerPhase,
     ListContainers,
     RemoveContainer,
+    ReportRestart,
     SignalContainer,
     StopContainer,
     WaitContainer,
@@ -45,7 +46,7 @@ from ..errors import NotServed, WrongState
 from ..events import time_ns
 from ..filters import DockerFilters, labelled, parse_filters
 from ..http_answers import HEADERS, json_answer, stream_answer
-from ..log_frames import LogFormat, encode_line, log_format, log_options
+from ..log_frames import LogFormat, encode_line, log_attributes, log_format, log_options
 from ..membership import why_no_manager
 from ..reading import shown_task
 from . import one_offs
@@ -172,6 +173,7 @@ async def _restart(request: LocalRequest) -> web.StreamResponse:
         async with OneOffs(cluster).holding(id_of(container)) if auto_remove else nullcontext():
             await _stop_container(request, container)
         await one_offs.start(request, container)
+    await request.perform(NodeCallRequest(report_restart=ReportRestart(one_off_id=id_of(container))))
     return _done(204)
 
 
@@ -341,6 +343,8 @@ async def _logs(request: LocalRequest) -> web.StreamResponse:
         )
     options, until_ns = log_options(query), time_ns(query.get("until", ""))
     form = log_format(query, "", container.revision.spec.task.container.tty)
+    if form.details:
+        form = replace(form, attributes=log_attributes(node_containers([container])[0], request.config))
     lines = _lines(request, log_request(container.id, options, until_ns), form)
     kind = "multiplexed" if form.frames else "raw"
     return await stream_answer(request.http, f"application/vnd.docker.{kind}-stream", lines)

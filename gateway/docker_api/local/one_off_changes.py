@@ -9,8 +9,12 @@ from dataclasses import replace
 from aiohttp import web
 
 from covey.client.one_off_changes import OneOffChanges
+from covey.docker_json.parse import no_effect
 from covey.docker_json.parse.one_off_updates import connection, updated
 from covey.errors import AlreadyExists, PermissionDenied
+from covey.feature_level import cluster_level
+from covey.model.objects import Revision
+from covey.model.specs import ServiceSpec
 from covey.v1.containers_pb2 import ContainerDetails, PauseContainer
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
@@ -57,10 +61,18 @@ async def _rename(request: LocalRequest) -> web.StreamResponse:
 
 
 async def _update(request: LocalRequest) -> web.StreamResponse:
-    body = await request.body()
+    body, dropped = await request.body(), tuple[str, ...]()
+
+    def edit(revision: Revision) -> tuple[ServiceSpec, str]:
+        nonlocal dropped
+        spec, wording = updated(revision, body)
+        spec, dropped = no_effect.without_newer_limits(spec, cluster_level(tables.cluster.values()))
+        return spec, wording
+
     async with _changing(request, "update") as changes:
-        await changes.change(lambda revision: updated(revision, body))
-    return json_answer(200, {"Warnings": None})
+        tables, _ = await request.follower.read()
+        await changes.change(edit)
+    return json_answer(200, {"Warnings": (*no_effect.of_update(body), *dropped) or None})
 
 
 async def _pause(request: LocalRequest) -> web.StreamResponse:

@@ -14,7 +14,7 @@ from covey.client.cluster_images import ClusterImages
 from covey.client.image_lists import find_anywhere
 from covey.client.one_offs import NotStarted, OneOffs
 from covey.docker_json.containers import DockerContainerConfig
-from covey.docker_json.parse import decode
+from covey.docker_json.parse import decode, no_effect
 from covey.docker_json.parse.one_off_wording import image_defaults, one_off_wording
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
@@ -70,9 +70,10 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         image = await _find_image(request, cluster, wanted.Image)
         name = name or generated_name(default_name(image.name), SystemRandom())
         tables, status = await request.follower.read()
-        as_docker = cluster_level(tables.cluster.values()) >= SINGLE_CONTAINERS.level
+        level = cluster_level(tables.cluster.values())
+        as_docker = level >= SINGLE_CONTAINERS.level
         spec = one_off_spec(wanted, name, list(image.defaults.ExposedPorts), as_docker=as_docker)
-        spec = on_node(spec, status.answered_by)
+        spec, dropped = no_effect.without_newer_limits(on_node(spec, status.answered_by), level)
         if project:
             check_project(tables, project)
             volumes = {each.name: each.labels for each in await find_volumes(request)}
@@ -86,7 +87,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
         container = replace(spec.task.container, image=image.name, image_digest=image.digest)
         spec = replace(spec, task=replace(spec.task, container=container))
         id, warnings = await _prepare(request, OneOffs(cluster), spec, wording, wanted.HostConfig.ConsoleSize)
-    warnings = (*image.warnings, *warnings)
+    warnings = (*image.warnings, *no_effect.of_container(body), *dropped, *warnings)
     return json_answer(201, {"Id": id, "Warnings": warnings if as_docker else (*warnings, _NOT_UPGRADED)})
 
 

@@ -22,6 +22,7 @@ from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.services.changes import remove_service
 from manager.control.services.details import author_of
+from manager.control.services.older_clients import with_unknown_one_off_fields
 from manager.control.services.spec_checker import SpecChecker
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -87,6 +88,7 @@ class OneOffServer:
     async def _change(self, request: pb.ChangeOneOffRequest, caller: Caller) -> pb.ChangeOneOffResponse:
         require(self._store, SINGLE_CONTAINERS)
         spec = from_message(request.spec, ServiceSpec)
+        spec = with_unknown_one_off_fields(self._store, request.service_id, spec, request.feature_level)
         self._specs.check(replace(spec, mode=mode_for(spec.task.restart)))
         await self._store.update(
             lambda draft: updates.change(

@@ -6,7 +6,7 @@ Its revisions, one for each start, are changed in place. The allocator and its a
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument
-from covey.feature_level import SINGLE_CONTAINERS
+from covey.feature_level import CONTAINER_LIMITS, SINGLE_CONTAINERS, needed_by_agents
 from covey.model import predefined
 from covey.model.objects import Node, Revision, Task, VolumeLocation
 from covey.model.one_offs import deciding_task, is_over, starts_once
@@ -52,7 +52,9 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
             f"{service.name} cannot join or leave the network host; run it again with another --network"
         )
     last = deciding_task(tasks)
-    require(draft, SINGLE_CONTAINERS, draft.get(Node, last.node_id) if last else None)
+    has_new_limits = needed_by_agents(spec.task.resources).level >= CONTAINER_LIMITS.level
+    feature = CONTAINER_LIMITS if has_new_limits else SINGLE_CONTAINERS
+    require(draft, feature, draft.get(Node, last.node_id) if last else None)
     if (
         starts_once(before)
         and not starts_once(spec)

@@ -11,8 +11,9 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from covey.derived.container_limits import with_limits
 from covey.derived.stable_revision import current_revision
-from covey.feature_level import DRAIN_TIME_LABEL, FEATURE_LEVEL
+from covey.feature_level import DRAIN_TIME_LABEL, FEATURE_LEVEL, SINGLE_CONTAINERS
 from covey.model.objects import Network, Service
 from covey.model.secret_variables import follow_secret_label
 from covey.model.specs import FileReference, HttpRoute, NetworkAttachmentSpec, ServiceSpec
@@ -74,6 +75,19 @@ def with_unknown_fields(view: View, sent: ServiceSpec, client_level: int) -> Ser
         if option.label in sent.labels and sent.labels[option.label] != present.labels.get(option.label):
             spec = option.put(spec, option.labelled(sent.labels))
     return follow_secret_label(spec, present.labels) if known < _FIRST_TOLD_LEVEL else spec
+
+
+def with_unknown_one_off_fields(
+    view: View, service_id: str, sent: ServiceSpec, client_level: int
+) -> ServiceSpec:
+    """The same for a change of a one-off task, which may be a new name."""
+    if (service := view.get(Service, service_id)) is None:
+        return sent
+    known = max(client_level, SINGLE_CONTAINERS.level)
+    spec = _restored(
+        sent, current_revision(view, service).spec, fields_of(ServiceSpec, _newer_than(known)), known
+    )
+    return with_limits(spec) if spec != sent else spec  # swap goes with the memory limit
 
 
 def _with_network_names(view: View, spec: ServiceSpec) -> ServiceSpec:

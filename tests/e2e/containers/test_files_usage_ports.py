@@ -62,7 +62,10 @@ def test_files(dev: DevCluster, task: TaskLine, tmp_path: Path) -> None:
     assert (tmp_path / "again").read_bytes() == big.read_bytes()
     refusal = docker(api, "cp", f"{task.id}:/nothing", str(tmp_path)).stderr
     # Older clients, such as Debian 12's, have words of their own for a 404.
-    assert "there is no /nothing" in refusal or f"No such container:path: {task.id}:/nothing" in refusal
+    assert (
+        "Could not find the file /nothing" in refusal
+        or f"No such container:path: {task.id}:/nothing" in refusal
+    )
 
 
 def test_usage(dev: DevCluster, task: TaskLine) -> None:

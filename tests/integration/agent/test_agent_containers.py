@@ -73,7 +73,7 @@ def test_a_stop_by_hand_ends_the_task_for_its_managers(tmp_path: Path) -> None:
             assert agent.tasks.has_ended("t1"), "who asks now is told that it has ended"
             await manager.until(lambda: manager.state("t1") is S.FAILED)
             events = [each.action async for each in past(agent)]
-            assert events == ["create", "start", "kill", "die", "stop"]
+            assert events == ["create", "connect", "start", "kill", "disconnect", "die", "stop"]
             for request in (
                 NodeCallRequest(task_id="t1", stop_container=StopContainer()),
                 NodeCallRequest(task_id="t1", signal_container=SignalContainer(signal=9)),

@@ -10,6 +10,7 @@ from typing import Any
 
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of
 from tests.support.docker_api import container_calls as calls
+from tests.support.docker_api.compared_events import EventRecorder
 from tests.support.docker_api.compared_fields import Fields, fields_of
 from tests.support.docker_api.container_calls import Call
 from tests.support.docker_api.unix_http import ask, get
@@ -25,6 +26,7 @@ class ComparedDaemon:
     def __init__(self, paths: ClusterPaths, socket: Path, folder: Path) -> None:
         self._paths, self._socket, self._folder = paths, socket, folder
         self.ids: dict[str, str] = {}
+        self.events: EventRecorder
         self.message = ""
         """Why the last call was refused. A failure shows it, but it is not compared."""
         self._placeholders = {str(folder): calls.FOLDER}
@@ -40,6 +42,7 @@ class ComparedDaemon:
             if network["Name"] in calls.NETWORKS:
                 self._placeholders[network["Id"]] = f"<{network['Name']}>"
         self._ask("POST", "/volumes/create", {"Name": calls.VOLUME, "Labels": {calls.VOLUME_LABEL: "yes"}})
+        self.events = EventRecorder(self._socket)
 
     def clear(self) -> None:
         """Remove all containers, volumes and networks."""
@@ -114,7 +117,7 @@ class ComparedDaemon:
         return run in self._waiting - self._signalled
 
     def view(self, container: str) -> Fields:
-        """All containers, volumes and networks, with the log and the files of one container."""
+        """All containers, volumes, networks and new events, with the log and the files of one container."""
         inspected = self.inspect_all()
         for letter, found in inspected.items():
             for mount in found["Mounts"]:
@@ -122,6 +125,7 @@ class ComparedDaemon:
                     self._placeholders.setdefault(mount["Name"], f"<volume {letter}:{mount['Destination']}>")
         listed = get(self._socket, "/containers/json?all=1")
         seen = {
+            "events": self.events.show({each["Id"] for each in listed if each["State"] == "running"}),
             "inspect": {f"<{letter}>": found for letter, found in inspected.items()},
             "list": {each["Id"]: each for each in listed},
             "order": [each["Id"] for each in listed],

@@ -16,7 +16,7 @@ _LEFT_OUT = re.compile(r".*\.(ExecIDs|Health\.Log|Health\.FailingStreak)")
 # Of these, it only counts whether they have a value.
 _ARBITRARY = re.compile(
     r".*\.(Pid|State\.Error|Error\.Message|EndpointID|Sandbox(ID|Key)|MacAddress|IP(Address|PrefixLen)|Gateway|Mountpoint"
-    r"|(ResolvConf|Hostname|Hosts|Log)Path|GraphDriver\.Data|(bridge|none)\.NetworkID)|list\.[^.]*\.Created"
+    r"|(ResolvConf|Hostname|Hosts|Log)Path|GraphDriver\.Data|(bridge|host|none)\.NetworkID)|list\.[^.]*\.Created"
 )
 _PATTERNS = (
     (r"2\d{3}-\d\d-\d\dT[\d:.]+(Z|[+-][\d:]+)", "<time>"),

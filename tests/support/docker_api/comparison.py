@@ -54,6 +54,8 @@ class Comparison:
 
         self._until("dockerd's container to come to rest", lambda: self.docker.is_at_rest(container))
         self._until("Covey's container to come to rest, and be like dockerd's", is_alike)
+        for daemon in (self.docker, self.covey):
+            daemon.events.forget_shown()
 
     def _until(self, what: str, check: Callable[[], bool]) -> None:
         wait_until(what, check, details=self._report)

@@ -113,8 +113,9 @@ def execute(container: str, script: str, awaited: str = "") -> Call:
     return Call("exec", container, "POST", f"/containers/<{container}>/exec", body, awaited)
 
 
-def put(container: str, path: str, **files: str) -> Call:
-    return Call("put", container, "PUT", _url(f"/containers/<{container}>/archive", path=path), files)
+def put(container: str, path: str, as_user: bool = False, /, **files: str) -> Call:
+    url = _url(f"/containers/<{container}>/archive", path=path, copyUIDGID=int(as_user))
+    return Call("put", container, "PUT", url, files)
 
 
 def connect(container: str, network: str, *aliases: str) -> Call:

@@ -23,6 +23,8 @@ _LIMITS = (
     {"Memory": 96 * _MIB, "MemorySwap": 96 * _MIB},
     {"NanoCpus": 500_000_000},
     {"PidsLimit": 100},
+    {"Memory": 64 * _MIB, "MemorySwap": 160 * _MIB},
+    {"CpuShares": 512, "CpusetCpus": "0"},
 )
 _BINDINGS = (
     [{"HostPort": "8081"}],
@@ -60,6 +62,12 @@ _HOST: tuple[tuple[Mapping[str, Any], ...], ...] = (
         {"Tmpfs": {"/tmp": "size=1m"}},
         {"ExtraHosts": ["other:192.0.2.1"]},
         {"AutoRemove": True},
+        {
+            "LogConfig": {
+                "Type": "json-file",
+                "Config": {"tag": "a {{.ID}}", "labels": "role,from", "env": "WORD"},
+            }
+        },
     ),
 )
 _SUITED = {
@@ -129,6 +137,7 @@ def _choices(random: Random, container: str, inspected: Mapping[str, Any]) -> di
         f"mkdir -p /site/deep/{word}; ln -s first /site/link",
         'echo "$(hostname) $(id -u) $PWD ${WORD-unset}"; exit 4',
     )
+    updates = [each for each in (*_POLICIES, *_LIMITS) if not each.items() <= inspected["HostConfig"].items()]
     filters = (
         {},
         {"volume": VOLUME},
@@ -145,14 +154,16 @@ def _choices(random: Random, container: str, inspected: Mapping[str, Any]) -> di
         "pause": lambda: calls.post("pause", container),
         "unpause": lambda: calls.post("unpause", container),
         "rename": lambda: calls.post("rename", container, name=pick(_NAMES)),
-        "update": lambda: calls.post("update", container, pick((*_POLICIES, *_LIMITS))),
+        "update": lambda: calls.post("update", container, pick(updates)),
         "connect": lambda: _connect(container, inspected, pick(NETWORKS), *pick(((), (word,)))),
         "disconnect": lambda: _disconnect(container, inspected, pick((*NETWORKS, "bridge"))),
         "exec": lambda: calls.execute(container, pick(scripts)),
-        "put": lambda: calls.put(container, pick(_FOLDERS), **{pick(("first", "copied")): word}),
+        "put": lambda: calls.put(
+            container, pick(_FOLDERS), pick((False, True)), **{pick(("first", "copied")): word}
+        ),
         "get": lambda: calls.read("archive", container, path=pick(_FOLDERS) + pick(("", "/first"))),
         "changes": lambda: calls.read("changes", container),
-        "logs": lambda: calls.read("logs", container, stdout=1, tail=pick((0, 1, 3))),
+        "logs": lambda: calls.read("logs", container, stdout=1, tail=pick((0, 1, 3)), details=pick((0, 1))),
         "rm": lambda: calls.remove(container, v=pick((0, 1)), force=pick((0, 1))),
         "ps": lambda: calls.listing(**pick(filters)),
         "prune": calls.prune_volumes,

@@ -28,15 +28,20 @@ def running(**container: object) -> TaskHost:
 
 
 def test_a_container_without_memory() -> None:
-    oom, die = told(running(labels={"team": "blue"}), ContainerExited("t1", Exit(137, oom_killed=True)))
+    oom, left, die = told(running(labels={"team": "blue"}), ContainerExited("t1", Exit(137, oom_killed=True)))
     assert (oom.action, die.action) == ("oom", "die")
+    assert (left.action, left.attributes["name"], left.attributes["container"]) == (
+        "disconnect",
+        "front",
+        "t1",
+    )
     about = dict(die.attributes)
     assert (about["exitCode"], about["image"], about["team"]) == ("137", "demo/web:1", "blue")
     assert about["com.docker.swarm.task.id"] == "t1"
 
 
 def test_an_exit_with_an_unknown_code() -> None:
-    (die,) = told(running(), ContainerExited("t1", Exit(None)))
+    _, die = told(running(), ContainerExited("t1", Exit(None)))
     assert die.attributes["exitCode"] == "255"
 
 

@@ -15,6 +15,7 @@ from covey.errors import CoveyError
 from covey.v1.archives_pb2 import ArchiveWritten, PathStatus, ReadArchive, ReadPathStatus, WriteArchive
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from tests.fakes.fake_runtime import FakeRuntime
+from tests.support.agents.task_host import TaskHost
 from tests.support.data import odd_tree
 
 END = NodeCallRequest(end_of_input=EndOfInput())
@@ -26,7 +27,9 @@ class Node:
     def __init__(self, root: Path) -> None:
         self.runtime = FakeRuntime()
         self.runtime.host.files["a"] = root
-        parts: Any = type("Parts", (), {"runtime": self.runtime, "owner_of": lambda _task_id: ""})
+        parts: Any = type(
+            "Parts", (), {"runtime": self.runtime, "tasks": TaskHost().tasks, "owner_of": lambda _task_id: ""}
+        )
         self.operations = ArchiveOperations(parts).operations()
 
     async def call(self, *requests: NodeCallRequest) -> list[NodeCallResponse]:
@@ -79,11 +82,11 @@ def test_where_links_lead(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("requests", "words"),
     [
-        ((NodeCallRequest(read_archive=ReadArchive(path="/no")),), "there is no /no in task a"),
+        ((NodeCallRequest(read_archive=ReadArchive(path="/no")),), "find the file /no in container a"),
         ((NodeCallRequest(read_archive=ReadArchive(path="")),), "'' is no path"),
-        ((NodeCallRequest(read_path_status=ReadPathStatus(path="/file/x")),), "there is no /file/x"),
-        ((NodeCallRequest(write_archive=WriteArchive(path="/no")), END), "there is no /no in task a"),
-        ((NodeCallRequest(write_archive=WriteArchive(path="/file")), END), "/file is no folder"),
+        ((NodeCallRequest(read_path_status=ReadPathStatus(path="/file/x")),), "find the file /file/x"),
+        ((NodeCallRequest(write_archive=WriteArchive(path="/no")), END), "find the file /no in container a"),
+        ((NodeCallRequest(write_archive=WriteArchive(path="/file")), END), "/file is not a directory"),
         ((NodeCallRequest(write_archive=WriteArchive(path="/")),), "no data"),
         (
             (NodeCallRequest(write_archive=WriteArchive(path="/")), NodeCallRequest(data=b"x")),

@@ -116,6 +116,11 @@ NOT_SET_BY_PEOPLE = (
     "task.placement.platforms",
     "task.resources.limits.generic",  # managers refuse these
     "task.resources.reservations.pids",
+    *(
+        f"task.resources.{kind}.{name}"
+        for kind in ("limits", "reservations")
+        for name in ("cpu_shares", "cpuset_cpus", "swap_bytes")
+    ),
     "task.resources.reservations.generic.value",
 )
 SAMPLES: dict[Any, Any] = {

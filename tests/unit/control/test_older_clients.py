@@ -12,6 +12,8 @@ from covey.model.specs import (
     JoinedTask,
     NetworkAttachmentSpec,
     OneOff,
+    ResourceRequirements,
+    Resources,
     ServiceSpec,
     TaskSpec,
 )
@@ -28,6 +30,7 @@ SPEC = ServiceSpec(
     name="web",
     task=TaskSpec(
         network_of="vpn",
+        resources=ResourceRequirements(*[Resources(cpu_shares=2, cpuset_cpus="0", swap_bytes=1)] * 2),
         unhealthy_action=UnhealthyAction.KEEP,
         networks=(NetworkAttachmentSpec("lan", (), "10.0.0.9", "fd00::a00:9", 1),),
         container=ContainerSpec(

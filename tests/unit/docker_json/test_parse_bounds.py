@@ -31,8 +31,8 @@ def test_a_number_with_very_many_digits_is_refused(body: Any) -> None:
 
 
 def test_of_a_field_that_is_given_twice_the_first_may_be_of_any_type() -> None:
-    body = b'{"hostconfig": 1, "HostConfig": {"CpuShares": 2}}'
-    with pytest.raises(InvalidArgument, match="CpuShares"):
+    body = b'{"hostconfig": 1, "HostConfig": {"CpuRealtimePeriod": 2}}'
+    with pytest.raises(InvalidArgument, match="CpuRealtimePeriod"):
         check_honoured(body, decode(body, DockerContainerCreate))
 
 

@@ -35,15 +35,15 @@ def test_what_clients_always_send_asks_for_nothing() -> None:
 @pytest.mark.parametrize(
     ("fields", "says"),
     [
-        ({"hostconfig": {"links": ["db"]}}, r"links \(--link\)"),
+        ({"hostconfig": {"links": ["db"]}}, r"links \(--link\).*docker network create"),
         ({"HostConfig": {"PidMode": "container:db"}}, "only together with --network container:db"),
         ({"HostConfig": {"DeviceRequests": [{"Count": -1}]}}, "--gpus.* can only be a number"),
         ({"HostConfig": {"Cgroup": "a", "UTSMode": "host"}}, "Cgroup is not .*; UTSMode"),
-        ({"HostConfig": {"CpuShares": 512}}, "--cpu-shares"),
+        ({"HostConfig": {"MemorySwap": 512}}, "needs a memory limit"),
         ({"HostConfig": {"CpuPeriod": 5}}, "CpuPeriod .* out of range"),
         ({"HostConfig": {"CpuQuota": 5000, "NanoCpus": 10**9}}, "cannot be combined"),
         ({"HostConfig": {"MaskedPaths": []}}, "systempaths"),
-        ({"HostConfig": {"Memory": 5, "MemorySwap": -1}}, "MemorySwap"),
+        ({"HostConfig": {"Memory": 5, "MemorySwap": 4}}, "--memory-swap 4 is less than --memory 5"),
         ({"HostConfig": {"NetworkMode": "container:"}}, "container:NAME"),
         ({"HostConfig": {"RestartPolicy": {"Name": "often"}}}, "'often' is not a restart policy"),
         ({"HostConfig": {"PortBindings": {"80/tcp": [{"HostPort": "x"}]}}}, "'x' is not a port"),
@@ -137,7 +137,7 @@ def test_an_address_of_ipv6_needs_no_brackets(address: str) -> None:
 
 
 def test_defaults_and_what_docker_ignores_ask_for_nothing() -> None:
-    host = {"CpuShares": 1024, "CpuPeriod": 100_000, "CpuQuota": -1, "MemorySwap": -1, "Newer": 1}
+    host = {"CpuShares": "", "CpuPeriod": 100_000, "CpuQuota": -1, "MemorySwap": -1, "Newer": 1}
     assert spec_of(name="job", HostConfig=host) == spec_of()
 
 

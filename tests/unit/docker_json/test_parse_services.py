@@ -9,7 +9,8 @@ from msgspec.structs import replace
 from covey import docker_json
 from covey.docker_json import DockerServiceSpec
 from covey.docker_json.parse import decode
-from covey.docker_json.parse.services import new_service, updated_service, without_effect
+from covey.docker_json.parse.no_effect import of_service
+from covey.docker_json.parse.services import new_service, updated_service
 from covey.errors import InvalidArgument
 from covey.model.specs import (
     ContainerSpec,
@@ -114,8 +115,8 @@ def test_an_open_input_does_nothing_and_is_only_missed_without_a_terminal() -> N
         decode((CONTAINER % terminal).encode(), DockerServiceSpec) for terminal in ("true", "false")
     )
     assert new_service(with_terminal, {}).task.container.tty
-    assert not without_effect(with_terminal)
-    assert "services have no input; use TTY" in without_effect(without)[0]
+    assert not list(of_service(docker_json.encode(with_terminal)))
+    assert "services have no input; use TTY" in next(of_service(docker_json.encode(without)))
 
 
 def test_what_docker_completes_or_takes_in_any_case() -> None:

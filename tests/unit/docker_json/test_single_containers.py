@@ -17,6 +17,7 @@ from covey.model import predefined
 from covey.model.objects import Endpoint, Network, Revision, Subnet, Task
 from covey.model.one_offs import disconnected
 from covey.model.specs import NetworkAttachmentSpec, NetworkSpec, OneOff, Resources
+from covey.validation.one_offs import check_one_off
 from covey.validation.validate import check_service
 from gateway.docker_api.local.node_state import bridge_network
 
@@ -116,11 +117,48 @@ def test_an_update_changes_only_what_it_names() -> None:
     assert inspected(after(before, **inspected(before)["HostConfig"])) == inspected(before)
     change = {"CpuQuota": 100_000, "RestartPolicy": {"Name": "always", "MaximumRetryCount": 0}}
     changed = after(before, Memory=0, **change)
-    assert changed.revision.spec.task.resources.limits == Resources(2 * 10**9, 2**26, 50)
+    kept = Resources(0, 2**26, cpu_shares=1024, swap_bytes=2**26)
+    assert changed.revision.spec.task.resources.limits == replace(kept, nano_cpus=2 * 10**9, pids=50)
     assert inspected(changed)["HostConfig"] == inspected(before)["HostConfig"] | change
-    assert after(before, CpuQuota=-1, PidsLimit=0).revision.spec.task.resources.limits == Resources(0, 2**26)
-    with pytest.raises(InvalidArgument, match=r"CpusetCpus .*; BlkioWeight .*; MemorySwap"):
-        after(before, CpusetCpus="0", BlkioWeight=50, MemorySwap=-1)
+    assert after(before, CpuQuota=-1, PidsLimit=0).revision.spec.task.resources.limits == kept
+    with pytest.raises(InvalidArgument, match=r"CpusetMems .*; BlkioWeight"):
+        after(before, CpusetMems="0", BlkioWeight=50)
+
+
+@pytest.mark.parametrize(
+    ("before", "change", "swap", "shown"),
+    [
+        (128, {"Memory": 96}, 32, 128),
+        (128, {"Memory": 256}, 0, 256),
+        (128, {"Memory": 256, "MemorySwap": 128}, 0, 256),
+        (128, {"MemorySwap": 64}, 0, 64),
+        (64, {"Memory": 32, "MemorySwap": 64}, 32, 64),
+        (0, {"MemorySwap": -1}, -1, -1),
+        (-1, {"Memory": 96}, -1, -1),
+    ],
+)
+def test_swap_after_an_update(before: int, change: dict[str, int], swap: int, shown: int) -> None:
+    def mib(number: int) -> int:
+        return max(number << 20, -1)
+
+    container = created(HostConfig={"Memory": mib(64), "MemorySwap": mib(before)})
+    container = after(container, **{name: mib(each) for name, each in change.items()})
+    assert container.revision.spec.task.resources.limits.swap_bytes == mib(swap)
+    assert inspected(container)["HostConfig"]["MemorySwap"] == mib(shown)
+
+
+@pytest.mark.parametrize(
+    "host",
+    [{"CpuShares": 1}, {"CpuShares": -5}, *({"CpusetCpus": each} for each in ("a", "2-1", "0,", "1-99999"))],
+)
+def test_invalid_cpu_limits(host: dict[str, object]) -> None:
+    with pytest.raises(InvalidArgument, match=r"cpu-shares.*out of range|invalid value .* --cpuset-cpus"):
+        created(HostConfig=host)
+
+
+def test_services_have_no_cpu_set() -> None:
+    with pytest.raises(InvalidArgument, match="only be a limit of a single container"):
+        check_one_off(replace(created(HostConfig={"CpusetCpus": "0"}).revision.spec, one_off=None))
 
 
 def test_an_update_without_wording_shows_through() -> None:

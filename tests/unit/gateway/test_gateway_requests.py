@@ -19,7 +19,7 @@ from covey.model.objects import Meta, Network, Revision, Service, Task, UpdateSt
 from covey.model.specs import ContainerSpec, NetworkSpec, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import UpdateState
 from gateway.docker_api.errors import NotServed, http_status, message
-from gateway.docker_api.events import DockerActor, DockerEvent, events_of, time_ns
+from gateway.docker_api.events import DockerActor, DockerEvent, events_of, time_ns, time_range
 from gateway.docker_api.log_frames import LogFormat, encode_line, log_format, log_options
 from gateway.docker_api.read_only import check_read_only
 from gateway.docker_api.refusals import check_served
@@ -128,6 +128,8 @@ def test_what_begins_to_be_removed_is_an_event_and_its_end_is_none() -> None:
 
 
 def test_times() -> None:
+    assert time_range({"since": "0", "until": "1"}) == time_range({"until": "1"}) == (1, 10**9)
+    assert time_range({"since": "-62135596800.000000000"}) == time_range({}) == (0, 0)
     assert time_ns("") == 0
     assert time_ns("1795217021") == 1_795_217_021_000_000_000
     assert time_ns("1795217021.000000005") == 1_795_217_021_000_000_005

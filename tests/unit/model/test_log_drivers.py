@@ -9,7 +9,7 @@ from covey.errors import InvalidArgument
 from covey.feature_level import Feature, needed_by_agents, needed_by_managers
 from covey.model.log_drivers import check_log, collector_address, with_node_default
 from covey.model.specs import ContainerSpec, LogConfig
-from covey.validation.containers import log_doubts
+from covey.validation.containers import log_doubts, log_file_doubts
 from tests.support.agents.forwarded_log import TASK, origin
 
 
@@ -70,7 +70,7 @@ def test_addresses(driver: str, written: str, meant: str) -> None:
         ("journald", {"env-regex": "(?a)(?u)x"}, "is not a regular expression"),
         ("journald", {"cache-disabled": "true"}, "use cache-max-size to keep less"),
         ("journald", {"cache-max-file": "0"}, "not a number from 1 to 100"),
-        ("", {"tag": "x"}, "leave it out, or name the driver that has it"),
+        ("", {"gelf-address": "udp://a:1"}, "leave it out, or name the driver that has it"),
     ],
 )
 def test_bad_options_are_refused_with_the_remedy(driver: str, options: dict[str, str], says: str) -> None:
@@ -154,3 +154,16 @@ def test_a_pattern_that_needs_more_stays_valid_and_chooses_nothing_with_a_warnin
 def test_more_files_than_the_maximum_are_warned_of() -> None:
     (doubt,) = log_doubts(LogConfig(options={"max-file": "0000000019999"}))
     assert "so 100 files are kept" in doubt
+
+
+@pytest.mark.parametrize("driver", ["", "json-file", "local"])
+def test_dockers_options_of_log_files(driver: str) -> None:
+    log = LogConfig(
+        driver, {"tag": "{{.Name}}", "labels": "a", "env": "B", "compress": "true", "mode": "non-blocking"}
+    )
+    check_log(log)
+    assert len(list(log_file_doubts(log))) == 3
+    assert not list(log_file_doubts(LogConfig(driver, {"compress": "false", "mode": "blocking"})))
+    for option in ("tag", "compress", "mode"):
+        with pytest.raises(InvalidArgument, match=f"log-opt {option}"):
+            check_log(LogConfig(driver, {option: "{{"}))

@@ -30,7 +30,10 @@ def test_log_limits(log: LogConfig | None, meant: LogLimits) -> None:
             "'splunk' is not supported; use one of json-file, .*, or let a log collector read",
         ),
         (LogConfig("none", {"max-size": "1m"}), "'max-size' is not supported: none has no options"),
-        (LogConfig("local", {"tag": "x"}), "'tag' is not supported: local has only max-size and max-file"),
+        (
+            LogConfig("local", {"tags": "x"}),
+            "'tags' is not supported: local has only max-size, max-file, tag",
+        ),
         (LogConfig("", {"max-size": "-1"}), "log-opt max-size: '-1' is not a size"),
         (LogConfig("", {"max-size": "1k"}), "'1k' is below the minimum of 64k"),
         (LogConfig("", {"max-file": "0"}), "'0' is not a number from 1 to 100"),

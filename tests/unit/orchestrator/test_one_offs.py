@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.container_limits import with_limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Cluster, Endpoint, Service, Task
@@ -25,6 +26,7 @@ from covey.model.states import Availability, NodeState, RestartCondition, Silenc
 from manager.control.one_offs import changes, updates
 from manager.control.one_offs.leases import Leases
 from manager.control.services import changes as service_changes
+from manager.control.services.older_clients import with_unknown_one_off_fields
 from manager.control.stacks.deploy import WantedStack, deploy_stack
 from manager.dispatcher.assignments import assignment_set
 from manager.store.draft import Draft
@@ -327,6 +329,23 @@ def test_other_changes_and_those_on_an_older_node_are_refused() -> None:
     world.describe("a", feature_level=4)
     with pytest.raises(FailedPrecondition, match="upgrade a first"):
         change(world, task, lambda spec: replace(spec, name="other"))
+
+
+def test_an_older_node_gets_no_cpu_set() -> None:
+    world = cluster_of("a")
+    task = start(world, create(world, as_one_off(PLAIN)))
+    world.describe("a", feature_level=5)
+    change(world, task, lambda spec: with_limits(spec, pids=9))
+    with pytest.raises(FailedPrecondition, match=r"--cpuset-cpus .* upgrade a first"):
+        change(world, task, lambda spec: with_limits(spec, cpuset_cpus="0"))
+
+
+def test_an_older_client_keeps_the_limits_that_it_does_not_know() -> None:
+    world, known = cluster_of("a"), with_limits(as_one_off(PLAIN), memory_bytes=1 << 26)
+    whole, sent = with_limits(known, -1, cpu_shares=2), replace(known, name="other")
+    id = create(world, whole).service_id
+    assert with_unknown_one_off_fields(world.tables, id, sent, 0) == replace(whole, name="other")
+    assert with_unknown_one_off_fields(world.tables, id, sent, FEATURE_LEVEL) == sent
 
 
 def test_a_silent_node_gets_no_new_policy_and_its_task_does_not_count_as_ended() -> None:

@@ -42,8 +42,8 @@ def test_which_limits_the_kernel_can_set(tmp_path: Path) -> None:
     tree = cgroups.CgroupHierarchy(str(tmp_path), v2=True)
     offered, slice = tmp_path / "cgroup.controllers", tmp_path / "system.slice"
     offered.write_text("cpuset cpu pids\n")
-    assert cgroups.settable_limits((tree,)) == {"cpu", "pids"}
-    offered.write_text("cpuset cpu memory pids\n")
+    assert cgroups.settable_limits((tree,)) == {"cpuset", "cpu", "pids"}
+    offered.write_text("cpu memory pids\n")
     assert cgroups.settable_limits((tree,)) == {"cpu", "pids", "memory", "swap"}, "assumed: no cgroup tells"
     slice.mkdir()
     for file in ("memory.max", "cpu.weight"):

@@ -10,7 +10,7 @@ from agent.runtime.capabilities import DEFAULT_CAPABILITIES, resolve_capabilitie
 from agent.runtime.oci.cgroups import CgroupHierarchy, CgroupLayout
 from agent.runtime.oci.host_info import HostInfo
 from agent.runtime.oci.seccomp import SeccompProfile, SeccompRule, compile_profile
-from agent.runtime.oci.spec import BoundMount, clamped, environment, rlimits, specification
+from agent.runtime.oci.spec import BoundMount, clamped, environment, rlimits, specification, update_flags
 from agent.runtime.oci.users import ContainerUser
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey.errors import InvalidArgument
@@ -64,6 +64,21 @@ def test_resources_in_the_kernels_units() -> None:
     tiny = spec(made(resources=Resources(nano_cpus=1_000_000)))["linux"]["resources"]["cpu"]
     assert tiny["quota"] == 1_000, "the kernel takes no less"
     assert set(spec(made())["linux"]["resources"]) == {"devices"}
+
+
+@pytest.mark.parametrize(("swap", "total"), [(5, 12), (-1, -1)])
+def test_shares_cpus_and_swap(swap: int, total: int) -> None:
+    asked = Resources(memory_bytes=7, cpu_shares=512, cpuset_cpus="0,2-3", swap_bytes=swap)
+    host = msgspec.structs.replace(HOST, cpus="0-3")
+    out = spec(made(resources=asked), host)["linux"]["resources"]
+    assert (out["cpu"], out["memory"]) == ({"shares": 512, "cpus": "0,2-3"}, {"limit": 7, "swap": total})
+    assert {"--cpu-share=512", "--cpuset-cpus=0,2-3", f"--memory-swap={total}"} < set(
+        update_flags(asked, host)
+    )
+    with pytest.raises(InvalidArgument, match="not available; choose from 0-2"):
+        update_flags(asked, msgspec.structs.replace(host, cpus="0-2"))
+    with pytest.raises(InvalidArgument, match="no cpuset cgroup controller"):
+        spec(made(resources=asked), msgspec.structs.replace(host, limits=frozenset()))
 
 
 def test_limits_that_the_kernel_cannot_set_are_left_out_and_reported() -> None:

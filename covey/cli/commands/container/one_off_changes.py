@@ -1,13 +1,14 @@
 """`covey rename`, `update`, `pause`, `unpause`, `network connect` and `disconnect`: changes of one-off tasks."""
 
 from collections.abc import Awaitable, Callable, Sequence
+from typing import Any
 
 import click
-from msgspec.structs import replace
 
 from covey.cli.options import BoundedInt, ParsedType, example
 from covey.client.host import Host
 from covey.client.one_off_changes import OneOffChanges
+from covey.derived.container_limits import with_limits
 from covey.model.objects import Revision
 from covey.model.one_offs import with_restart
 from covey.model.quantity import size_bytes
@@ -16,6 +17,7 @@ from covey.parse.addresses import address, gateway_priority
 from covey.parse.amounts import nano_cpus
 from covey.parse.container import restart_policy
 
+from .limit_options import cpu_shares_option, cpuset_option, memory_swap_option
 from .one_offs import NAMES, for_each_one_off
 
 
@@ -66,9 +68,12 @@ def rename(host: Host, name: str, new_name: str) -> None:
     type=BoundedInt(0, 1_000_000_000),
     help="Limit its processes; 0: no limit.",
 )
+@cpu_shares_option
+@cpuset_option
+@memory_swap_option
 @click.pass_context
 def update(
-    ctx: click.Context, /, names: tuple[str, ...], restart: RestartPolicy | None, **given: int | None
+    ctx: click.Context, /, names: tuple[str, ...], restart: RestartPolicy | None, **given: Any
 ) -> None:
     """Change the restart policy or the limits of one-off tasks, without restarting them."""
     limits = {name: value for name, value in given.items() if value is not None}
@@ -80,8 +85,7 @@ def update(
 
     def edit(revision: Revision) -> tuple[ServiceSpec, str]:
         spec = with_restart(revision.spec, restart) if has_policy else revision.spec
-        resources = replace(spec.task.resources, limits=replace(spec.task.resources.limits, **limits))
-        return replace(spec, task=replace(spec.task, resources=resources)), ""
+        return with_limits(spec, **limits), ""
 
     _change(ctx.obj, names, "update", lambda it: it.change(edit))
 

@@ -28,6 +28,7 @@ from covey.cli.spec.apply_options import create_spec
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.views import ServiceDetail
+from covey.derived.container_limits import with_limits
 from covey.errors import CoveyError, InvalidArgument
 from covey.model import predefined
 from covey.model.access import access_of, without_loosening
@@ -38,6 +39,8 @@ from covey.model.sidecars import CONTAINER, with_named_owner, with_owner
 from covey.model.specs import NetworkAttachmentSpec, ServiceSpec
 from covey.parse import addresses, container, mounts
 from covey.parse.labelled_options import ALLOW_FROM
+
+from .limit_options import LIMITS, cpu_shares_option, cpuset_option, memory_swap_option
 
 _FIRST = (
     *("--env", "--publish", "--network --net", "--secret", "--config", "--mount", "--constraint"),
@@ -115,6 +118,9 @@ volume_option = click.option(
 )
 @env_file_option
 @some_options(_OF_SERVICES)
+@cpu_shares_option
+@cpuset_option
+@memory_swap_option
 @shared_options
 @click.pass_obj
 def run(host: Host, /, **options: Any) -> int:
@@ -190,7 +196,8 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
         chosen["network"] = _with_addresses(
             chosen.get("network", ()), options["ip"] or "", options["ip6"] or ""
         )
-    spec = create_spec(chosen, base)
+    limits = {name: chosen.pop(name) for name in LIMITS if name in chosen}
+    spec = with_limits(create_spec(chosen, base), **limits)
     if model and (access := _access_taken(spec, create_spec(chosen))):
         app.print_warnings([f"the task takes access to its node from {model.service.name}: {access}"])
     if (aliases := options["network_alias"]) and not spec.task.networks:

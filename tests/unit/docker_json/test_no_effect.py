@@ -1,0 +1,74 @@
+"""No part of a request is dropped: it changes the spec, is refused, or gets a warning."""
+
+import json
+from typing import Any
+
+import pytest
+
+from covey.docker_json.parse import decode, no_effect
+from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
+from covey.errors import InvalidArgument
+from covey.feature_level import needed_by_managers
+from covey.model.specs import ServiceSpec
+
+BIND = {"Type": "bind", "Source": "/a", "Target": "/a", "ReadOnly": True}
+BASE = {"Memory": 1 << 26, "Mounts": [BIND], "DeviceRequests": [{"Count": 1, "Capabilities": [["gpu"]]}]}
+# Fields of `HostConfig` that the spec of a container lacks, with the emptiest values that ask for something.
+ASKING: list[dict[str, Any]] = [
+    *(
+        {name: 2}
+        for name in "CpuShares CpuRealtimePeriod CpuRealtimeRuntime KernelMemory KernelMemoryTCP".split()
+    ),
+    *({name: "0"} for name in "CpusetCpus CpusetMems CgroupParent Cgroup Runtime VolumeDriver".split()),
+    *({name: {"a": ""}} for name in ("Annotations", "StorageOpt")),
+    *({name: []} for name in ("MaskedPaths", "ReadonlyPaths")),
+    *({name: [""]} for name in ("Links", "VolumesFrom", "DeviceCgroupRules")),
+    *({"MemorySwap": each} for each in (-1, 1 << 27)),
+    *({name: 0} for name in ("MemorySwappiness", "memoryswappiness")),
+    {"Mounts": [BIND | {"BindOptions": {"ReadOnlyForceRecursive": True}}]},
+    {"Mounts": [BIND | {"TmpfsOptions": {"SizeBytes": 1}}]},
+    {"DeviceRequests": [{"Count": 1, "Capabilities": [["gpu", "video"]]}]},
+]
+
+
+def outcome(host: dict[str, Any], **fields: object) -> tuple[ServiceSpec, list[str]]:
+    body = json.dumps({"Image": "app", "HostConfig": BASE | host, **fields}).encode()
+    check_honoured(body, wanted := decode(body, DockerContainerCreate))
+    return one_off_spec(wanted, "a", as_docker=True), list(no_effect.of_container(body))
+
+
+@pytest.mark.parametrize("host", ASKING, ids=str)
+def test_no_field_is_dropped(host: dict[str, Any]) -> None:
+    plain = outcome({})
+    try:
+        is_noticed = outcome(host) != plain
+    except InvalidArgument as error:
+        is_noticed = min(host) in str(error)
+    assert is_noticed
+
+
+def test_defaults_get_no_warning() -> None:
+    assert not outcome({"MemorySwappiness": -1, "ReadonlyPaths": None, "KernelMemory": 0, "StorageOpt": {}})[
+        1
+    ]
+
+
+def test_what_a_release_took_only_gets_a_warning() -> None:
+    assert "--memory-swappiness) has no effect" in outcome({"MemorySwappiness": 0})[1][0]
+    assert "MemorySwappiness" in next(no_effect.of_update(b'{"MemorySwappiness": 0}'))
+    assert "network front" in outcome({"NetworkMode": "front"}, NetworkDisabled=True)[1][0]
+    assert "alias" in outcome({}, NetworkingConfig={"EndpointsConfig": {"bridge": {"Aliases": ["a"]}}})[1][0]
+    task = {"ContainerSpec": {"Mounts": [BIND | {"BindOptions": {"CreateMountpoint": True}}]}}
+    assert "mount /a: CreateMountpoint" in next(
+        no_effect.of_service(json.dumps({"TaskTemplate": task}).encode())
+    )
+
+
+def test_older_managers_get_what_they_took_before() -> None:
+    spec, _ = outcome({"CpuShares": 1024, "MemorySwap": 1 << 27})
+    assert no_effect.without_newer_limits(spec, 6) == (spec, ())
+    older, (warning,) = no_effect.without_newer_limits(spec, 5)
+    assert older == outcome({})[0]
+    assert "upgrade all managers" in warning
+    for new in ({"CpuShares": 2}, {"CpusetCpus": "0"}, {"LogConfig": {"Config": {"tag": "a"}}}):
+        assert needed_by_managers(no_effect.without_newer_limits(outcome(new)[0], 5)[0]).level == 6
