@@ -35,7 +35,7 @@ def test_networks(dev: DevCluster) -> None:
     api = dev.paths.docker_socket("m1")
     subnet = ("--subnet", "10.8.0.0/24", "--gateway", "10.8.0.5", "--aux-address", "router=10.8.0.9")
     shown(api, "network", "create", "-d", "overlay", "--attachable", *subnet, "--label", "tier=1", "front")
-    assert "network front already exists" in refused(api, "network", "create", "-d", "overlay", "front")
+    assert "name front already exists" in refused(api, "network", "create", "-d", "overlay", "front")
     assert get(api, "/networks/front")["IPAM"]["Config"][0]["AuxiliaryAddresses"] == {"router": "10.8.0.9"}
     shown(api, "network", "create", "--config-only", "-o", "parent=eth0", "--subnet", "10.9.0.0/24", "lan")
     shown(api, "network", "create", "-d", "macvlan", "--scope", "swarm", "--config-from", "lan", "direct")

@@ -122,7 +122,7 @@ def test_an_object_that_something_began_to_refer_to_is_not_deleted() -> None:
 
 def test_names_are_unique_without_regard_to_case_and_free_once_pending_delete() -> None:
     tables = with_objects(Service(id="s1", name="Web"))
-    with pytest.raises(errors.AlreadyExists, match="service web already exists"):
+    with pytest.raises(errors.AlreadyExists, match="service wEB already exists"):
         tables.commit(_put(tables, Service(id="s2", name="wEB")))
     tables.commit(_put(tables, Network(id="n1", spec=NetworkSpec(name="web"))))
     old = tables.find(Service, BY_NAME, "WEB")[0]
