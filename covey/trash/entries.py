@@ -56,5 +56,10 @@ class TrashedFiles(Struct, frozen=True):
 
     @property
     def id(self) -> str:
-        """The id that users see. Numbers are times, so they all begin with the same digits."""
-        return sha256(str(self.number).encode()).hexdigest()[:12]
+        """The id that users see."""
+        return entry_id(self.number)
+
+
+def entry_id(number: int) -> str:
+    """Return the id of an entry. Numbers are times, so they all begin with the same digits."""
+    return sha256(str(number).encode()).hexdigest()[:12]

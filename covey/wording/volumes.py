@@ -103,7 +103,9 @@ def not_kept_warnings(item: NodeVolume, node: Node) -> list[str]:
         why = f"node {node_name(node)} runs an earlier release"
     else:
         return []
-    return [f"the files that volume {item.name} has now will be deleted, not set aside: {why}"]
+    return [
+        f"the files that volume {item.name} has now will be deleted, not set aside: {why}; this cannot be undone"
+    ]
 
 
 def where(item: NodeVolume) -> str:

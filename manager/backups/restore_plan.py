@@ -510,7 +510,8 @@ def note_loaded(draft: Draft, plan: RestorePlan) -> None:
 def failed_loads(view: View, plan: RestorePlan) -> set[str]:
     """Name the volumes that contain only what the failed load of a dump has left.
 
-    Their files are not set aside, since they would displace the real files that were set aside before that load.
+    Their files are not set aside, so that `volume revert` still finds the real files from before that load, and a
+    full disk does not cost those first.
     """
     service = view.get(Service, plan.service_id)
     if service is None or plan.place not in service.unloaded:

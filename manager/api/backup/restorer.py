@@ -14,7 +14,7 @@ from covey.backups.selection import ChosenBackup
 from covey.client.volumes import NodeVolume, volume_from
 from covey.derived.serving import is_healthy
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
-from covey.feature_level import GUARDED_RESTORES
+from covey.feature_level import GUARDED_RESTORES, TRASH
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
 from covey.model.missing_data import awaited_data, awaits_lost_data
@@ -22,6 +22,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Service, Task, UnfinishedRestore, VolumeLocation, location_id
 from covey.model.quantity import counted, duration_text
 from covey.model.states import TaskState
+from covey.trash.entries import entry_id
 from covey.v1 import backups_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
@@ -341,17 +342,59 @@ class Restorer:
                 partial(mark_unfinished, node_id=self._plan.node.id, name=name, mark=mark)
             )
 
-    def _undo_command(self, name: str) -> str:
-        """Return the command that will bring back a volume's files after the write; empty if they will not be kept."""
-        before = self._before.get(name)
-        if before is None or not_kept_warnings(before, self._plan.node):
+    def _earlier_undo(self, name: str) -> str:
+        """Return the command that brings back the files which an earlier, unsuccessful attempt has set aside."""
+        undo = (self._copy(name).unfinished_restore or UnfinishedRestore()).undo
+        if name not in self._before or not (aside := self._before[name].set_aside):
             return ""
-        is_kept = name in self._to_set_aside and has_data(self._copy(name))
-        was_kept = name in self._failed_loads and before.set_aside
-        return f"covey volume revert --node {before.node} --newest {name}" if is_kept or was_kept else ""
+        if not undo and name in self._failed_loads:
+            return self._revert_command(name)
+        if undo != self._revert_command(name) or name not in self._to_set_aside:
+            return undo
+        # This attempt sets files aside too, so the real ones will no longer be the newest.
+        if self._plan.node.description.feature_level < TRASH.level:
+            return self._revert_command(name, "--oldest") if len(aside) == 1 else ""
+        return f"covey trash restore {entry_id(int(aside[-1].id))}"
+
+    def _revert_command(self, name: str, choice: str = "--newest") -> str:
+        return f"covey volume revert --node {node_name(self._plan.node)} {choice} {name}"
+
+    def _will_keep(self, name: str) -> bool:
+        before = self._before.get(name)
+        can_keep = before is not None and not not_kept_warnings(before, self._plan.node)
+        return can_keep and name in self._to_set_aside and has_data(self._copy(name))
 
     async def _write(self, volume: RestoredVolume) -> list[pb.BackupProgress]:
         """Have the node restore or empty a volume, note that in the store, and return the progress to show."""
+        name = volume.name
+        restored_ns, undo = self._copy(name).restored_ns, self._earlier_undo(name)
+        await self._mark(name, undo, undo or (self._revert_command(name) if self._will_keep(name) else ""))
+        steps = _warnings_of(await self._replace_files(volume))
+        # Wait for the node to report the restored volume, since that report decides whether a task goes there.
+        poll = Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
+        note = partial(note_written, plan=self._plan, volume=volume, is_whole=volume.is_whole)
+        await self._store.update(note)
+        if self._copy(name).restored_ns == restored_ns:
+            while self._copy(name).restored_ns == restored_ns and await poll.again():
+                pass
+            await self._store.update(note)  # again, because the report has cleared `awaits_dump`
+        if undo:
+            steps.append(
+                pb.BackupProgress(note=f"to get back the files from before the first attempt: {undo}")
+            )
+        elif name in self._before and (after := await self._find_volume(name)) is not None:
+            notes = set_aside_notes(self._before[name], after)
+            steps += [pb.BackupProgress(note=each) for each in notes]
+            undo = self._revert_command(name) if notes else ""
+        if undo:
+            self._undo[name] = undo
+        else:
+            await self._mark(name, "")  # the volume was empty, or the node keeps no files
+        if volume.chosen is not None:
+            steps.append(pb.BackupProgress(result=f"{volume.chosen.series.name}:{volume.chosen.backup.id}"))
+        return steps
+
+    async def _replace_files(self, volume: RestoredVolume) -> NodeCallResponse:
         node_id, mount = self._plan.node.id, volume.mount
         chosen = volume.chosen or self._plan.dump
         assert chosen is not None, "a volume is emptied only for a dump"
@@ -360,15 +403,8 @@ class Restorer:
         load.volume, load.overwrite = volume.name, self._force
         if volume.dump_file and self._plan.dump is not None:
             dump = await self._load_request(self._plan.dump)
-            load.dump_file.CopyFrom(
-                pb.DumpFile(
-                    repository=dump.repository, snapshot_id=dump.snapshot_id, database=volume.dump_file
-                )
-            )
-        restored_ns = self._copy(volume.name).restored_ns
-        earlier = (self._copy(volume.name).unfinished_restore or UnfinishedRestore()).undo
-        undo = self._undo_command(volume.name)
-        await self._mark(volume.name, earlier, undo)
+            load.dump_file.repository.CopyFrom(dump.repository)
+            load.dump_file.snapshot_id, load.dump_file.database = dump.snapshot_id, volume.dump_file
         try:
             if mount is not None:  # create the volume with the labels and options that its task would give it
                 create = CreateVolume(name=volume.name, labels=mount.labels, options=mount.volume_options)
@@ -380,24 +416,7 @@ class Restorer:
             raise type(error)(f"on {self._there}: {error}") from None
         self._is_changed = True
         self._is_placed |= answer.HasField("loaded_dump")
-        # Wait for the node to report the restored volume, since that report decides whether a task goes there.
-        poll = Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
-        note = partial(note_written, plan=self._plan, volume=volume, is_whole=volume.is_whole)
-        await self._store.update(note)
-        if self._copy(volume.name).restored_ns == restored_ns:
-            while self._copy(volume.name).restored_ns == restored_ns and await poll.again():
-                pass
-            await self._store.update(note)  # again, because the report has cleared `awaits_dump`
-        steps = _warnings_of(answer)
-        if undo:
-            self._undo[volume.name] = undo
-        if volume.name in self._before and (after := await self._find_volume(volume.name)) is not None:
-            steps += [
-                pb.BackupProgress(note=each) for each in set_aside_notes(self._before[volume.name], after)
-            ]
-        if volume.chosen is not None:
-            steps.append(pb.BackupProgress(result=f"{chosen.series.name}:{chosen.backup.id}"))
-        return steps
+        return answer
 
     def _copy(self, name: str) -> VolumeLocation:
         return self._store.get(VolumeLocation, location_id(self._plan.node.id, name)) or VolumeLocation()

@@ -207,14 +207,14 @@ GATE = """CREATE FUNCTION gate() RETURNS int LANGUAGE plpgsql AS $$ BEGIN
         WHILE coalesce(pg_read_file('divisor', 0, 9, true), '') = '' LOOP PERFORM pg_sleep(0.2); END LOOP;
         RETURN 1 / pg_read_file('divisor')::int; END $$;
     CREATE MATERIALIZED VIEW gated AS SELECT gate(); CREATE TABLE hits (way text);"""
-WAYS = ("db 5544", "10.55.0.2 5544", "fd00:55::2 5544", f"{address_of('w1')} 8463")
+WAYS = ("db 8544", "10.55.0.2 8544", "fd00:55::a37:2 8544", f"{address_of('w1')} 8463")
 
 
 def create_postgres(dev: DevCluster, *options: str) -> str:
     image = database_image.push(dev.paths, "test/postgres", POSTGRES.image())
     dev.create(
         *("db", *SAVED, f"--mount=source=db,target={POSTGRES.data}", "--backup-database=postgres", *options),
-        *(f"--env={key}={value}" for key, value in POSTGRES.env.items()),
+        *(f"--env={key}={value}" for key, value in {**POSTGRES.env, "PGPORT": "8544"}.items()),
         image,
     )
     dev.until("the server", lambda: shell(dev, "db", POSTGRES.health), 180)
@@ -229,8 +229,8 @@ def create_postgres(dev: DevCluster, *options: str) -> str:
 @pytest.mark.parametrize(
     ("option", "way"),
     [
-        ("--publish=mode=host,published=8462,target=5544", f"{address_of('w1')} 8462"),
-        ("--network=name=lan,ip=10.77.201.54", "10.77.201.54 5544"),
+        ("--publish=mode=host,published=8462,target=8544", f"{address_of('w1')} 8462"),
+        ("--network=name=lan,ip=10.77.201.54", "10.77.201.54 8544"),
     ],
     ids=["host port", "LAN"],  # no service can have both
 )
@@ -239,7 +239,7 @@ def test_no_way_leads_to_postgresql_while_it_loads(dev: DevCluster, option: str,
     lan = ("--subnet=10.77.0.0/16", "--ip-range=10.77.200.0/24", "--internal")
     dev.covey("network", "create", "-d", "macvlan", "-o", "parent=eth0", *lan, "lan")
     dev.covey("network", "create", "--ipv6", "--subnet=10.55.0.0/24", "--subnet=fd00:55::/64", "back")
-    image = create_postgres(dev, "--network=name=back,ip=10.55.0.2", "--publish=8463:5544", option)
+    image = create_postgres(dev, "--network=name=back,ip=10.55.0.2", "--publish=8463:8544", option)
     dev.create(
         *(
             "client",
@@ -302,7 +302,7 @@ def test_no_way_leads_to_postgresql_while_it_loads(dev: DevCluster, option: str,
 @pytest.mark.campaign
 @pytest.mark.parametrize(("purpose", "hits"), [("To accept", "0"), ("To go back", "1")])
 def test_after_a_failed_statement_the_server_stays_closed(dev: DevCluster, purpose: str, hits: str) -> None:
-    create_postgres(dev, "--publish=mode=host,published=8462,target=5544")
+    create_postgres(dev, "--publish=mode=host,published=8462,target=8544")
     shell(dev, "db", POSTGRES.asking("INSERT INTO hits VALUES ('after the backup')"))
     ask = (OUTSIDE, "pg_isready", "-h", address_of("w1"), "-p", "8462")
     dev.covey("service", "stop", "db")
