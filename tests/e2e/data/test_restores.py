@@ -14,7 +14,7 @@ from devcluster import nodes
 from devcluster.paths import OUTSIDE, address_of
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data import database_image
-from tests.support.data.backups import PASSWORD
+from tests.support.data.backups import PASSWORD, is_reading_backup
 from tests.support.data.sample_databases import POSTGRES, SQLITE
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900), pytest.mark.usefixtures("quick_commands")]
@@ -185,6 +185,7 @@ def test_an_interrupted_restore_keeps_the_service_stopped(
     for fault in faults:
         with stalled(next(root.glob("app.1.bb.*"))), restoring(dev, "app") as running:
             assert any("restoring volume bb" in line for line in running.stdout)
+            dev.until("the node to read it", lambda: is_reading_backup(dev, "w1"))
             if fault == "command":
                 running.send_signal(signal.SIGINT)
             elif fault == "power":

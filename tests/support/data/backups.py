@@ -36,6 +36,16 @@ def saving_restic(dev: DevCluster, node: str) -> int:
     return 0
 
 
+def is_reading_backup(dev: DevCluster, node: str) -> bool:
+    """Whether a node's agent runs a restic that reads a backup."""
+    agents = members.processes_of_module(dev.paths, node, "agent")
+    for each in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if parent_of(int(each.name)) in agents and b"\0dump\0" in (each / "cmdline").read_bytes():
+                return True
+    return False
+
+
 @contextmanager
 def restic_frozen(dev: DevCluster, node: str) -> Iterator[int]:
     """Wait until a node is in the middle of a backup, and keep it there for the block. Yields the pid of its restic."""
