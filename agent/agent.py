@@ -125,7 +125,9 @@ def _cluster_blobs(parts: Parts, fetcher: FileFetcher, node: NodeFacts) -> Clust
     if parts.blobs is None:
         return None
     managers = partial(fetcher.managers_for_blobs, node.address)
-    return ClusterBlobs(parts.blobs, parts.images, parts.connect, managers, node.node_id)
+    return ClusterBlobs(
+        parts.blobs, parts.images, parts.connect, managers, node.node_id, parts.collection.policy.high_percent
+    )
 
 
 class Agent:

@@ -16,7 +16,15 @@ from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.collection import all_layers, count_unused, used_images
 from agent.images.image_collector import disk_space
 from agent.images.images import ImageLayer, PresentImage, StoreContents
-from agent.images.selection import FoundImage, all_names, find_image, has_labels, is_tagged, other_names
+from agent.images.selection import (
+    FoundImage,
+    all_names,
+    find_image,
+    has_labels,
+    is_tagged,
+    other_names,
+    registry_digests,
+)
 from agent.runtime.runtime import ContainerState
 from covey import limits
 from covey.errors import FailedPrecondition, NotFound
@@ -190,6 +198,9 @@ class ImageOperations:
             id=image.id,
             tags=[name for name in names if "@" not in name],
             digests=[name for name in names if "@" in name],
+            cluster_digests=sorted(
+                {name for name in names if "@" in name}.difference(registry_digests(image))
+            ),
             created_ns=image.created_ns,
             size_bytes=image.bytes,
             labels=read.labels,

@@ -23,6 +23,7 @@ from .blob_operations import BlobOperations
 from .containers import ContainerOperations
 from .exec_operations import ExecOperations
 from .image_operations import ImageOperations
+from .layer_operations import LayerOperations
 from .node_parts import NodeParts
 from .port_operations import PortOperations
 from .received_call import Operations, ReceivedCall
@@ -91,6 +92,7 @@ def all_operations(node: NodeParts) -> Operations:
         **(BlobOperations(node.blobs, node.registries).operations() if node.blobs else {}),
         **ContainerOperations(node).operations(),
         **ImageOperations(node).operations(),
+        **LayerOperations(node).operations(),
         **ExecOperations(node).operations(),
         **PathOperations().operations(),
         **PortOperations(node).operations(),

@@ -34,6 +34,7 @@ from covey.wire.codec import from_message
 from covey.wire.services import ClusterImagesService
 
 from .blobs import BlobStore
+from .image_collector import disk_space
 from .images import Images, LocalImage
 
 BLOB_FETCHES_AT_ONCE = 3  # for one image
@@ -61,7 +62,9 @@ class ClusterBlobs:
         connect: Callable[[str], Channel],
         managers: Callable[[], Sequence[str]],
         node_id: str,
+        high_percent: int = limits.image_disk_high_percent,
     ) -> None:
+        self._high_percent = high_percent
         self._store = store
         self._images = images
         self._connect = connect
@@ -189,12 +192,19 @@ class ClusterBlobs:
         held = [image for image in images if self._node_id in image.holders]
         lost = [image.id for image in held if any(blob.digest not in present for blob in image.blobs)]
         spare = present - {blob.digest for image in images for blob in image.blobs}
-        if not lost and not spare:
+        is_short = any(each.untagged_ns for each in images) and await asyncio.to_thread(self._is_disk_short)
+        if not lost and not spare and not is_short:
             return ()
         answer = await channel.call(
-            ClusterImagesService.report_blobs, pb.ReportBlobsRequest(lost=lost, present=present)
+            ClusterImagesService.report_blobs,
+            pb.ReportBlobsRequest(lost=lost, present=present, disk_short=is_short),
         )
         return () if answer.holds_more else spare
+
+    def _is_disk_short(self) -> bool:
+        """Tell whether the disk is past the threshold for images, or soon too full for builds."""
+        disk = disk_space(self._store.root)
+        return disk.used_percent > self._high_percent or disk.free < 2 * limits.build_disk_free_bytes
 
     # --- reading ---
 

@@ -1,6 +1,6 @@
 """The interface of image stores, and what an image is once it is on this host."""
 
-from collections.abc import Awaitable, Callable, Container
+from collections.abc import AsyncGenerator, Awaitable, Callable, Container
 from pathlib import Path
 from typing import Protocol
 
@@ -71,7 +71,8 @@ class PresentImage(Struct, frozen=True):
     """An image on this host, as lists show it.
 
     `names` are references with a registry, and a tag or a digest. `digest` is that of its manifest. `layers` are as in
-    `LocalImage`; other images may have some of them, too.
+    `LocalImage`; other images may have some of them, too. `pulls` has a `repository_key` and a digest for each pull from
+    a registry, the latest first; earlier releases recorded none.
     """
 
     id: str
@@ -80,6 +81,7 @@ class PresentImage(Struct, frozen=True):
     created_ns: int = 0
     layers: tuple[ImageLayer, ...] = ()
     from_cluster: bool = False
+    pulls: tuple[tuple[str, str], ...] = ()
 
     @property
     def bytes(self) -> int:
@@ -132,6 +134,10 @@ class Images(Protocol):
 
     async def configuration(self, image_id: str) -> bytes:
         """The image's configuration, as JSON of OCI. Raises `NotFound` if there is no such image."""
+        ...
+
+    def read_layer(self, layer: ImageLayer) -> AsyncGenerator[bytes, None]:
+        """Yield the uncompressed archive from which a layer was unpacked, byte for byte."""
         ...
 
     async def remove(self, image: PresentImage, name: str = "") -> bool:

@@ -1,5 +1,6 @@
 """Finds the images that people mean, by name, id or label. Pure."""
 
+import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
@@ -42,10 +43,24 @@ def find_image(images: Iterable[PresentImage], wanted: str) -> FoundImage:
 
 
 def all_names(image: PresentImage) -> Sequence[str]:
-    """Return the names of an image, and those that it has by its digest."""
-    repositories = {repository_of(name) for name in image.names if name}
-    digests = (f"{each}@{image.digest}" for each in repositories) if image.digest else ()
-    return sorted({*image.names, *digests})
+    """Return the names of an image, and those that it has by its digests. Those of registries come first."""
+    return list(dict.fromkeys((*registry_digests(image), *sorted(image.names))))
+
+
+def registry_digests(image: PresentImage) -> Sequence[str]:
+    """Return the names by digest under which registries have an image. Each may have another manifest for it."""
+    found = list[str]()
+    for repository in sorted({repository_of(name) for name in image.names if name}):
+        digests = [digest for key, digest in image.pulls if key == repository_key(repository)]
+        if not digests and image.digest and not image.from_cluster:
+            digests = [image.digest]
+        found += (f"{repository}@{digest}" for digest in digests)
+    return [*found, *(name for name in image.names if "@" in name and not image.from_cluster)]
+
+
+def repository_key(repository: str) -> str:
+    """Return a hash of a repository's name, which itself may be too long for the name of a file."""
+    return hashlib.sha256(repository.encode()).hexdigest()[:16]
 
 
 def repository_of(name: str) -> str:

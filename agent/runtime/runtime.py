@@ -347,6 +347,10 @@ class KeptFiles(Protocol):
         """As `Runtime.open_files`, whether it has a container or not. Write only within `exclusive`."""
         ...
 
+    def writable_layer(self, owner_id: str) -> Path:
+        """As `Runtime.writable_layer`."""
+        ...
+
     async def changes(self, owner_id: str) -> Sequence[FileChange]:
         """As `Runtime.changes`."""
         ...
@@ -422,6 +426,10 @@ class Runtime(Protocol):
 
     async def update(self, container_id: str, limits: Resources | None, files: Mapping[str, str]) -> None:
         """Give a container that has not ended other limits, and other texts for `hosts` and `resolv.conf`."""
+        ...
+
+    def writable_layer(self, container_id: str) -> Path:
+        """The directory with the files that the container has written."""
         ...
 
     async def changes(self, container_id: str) -> Sequence[FileChange]:

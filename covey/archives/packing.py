@@ -96,11 +96,11 @@ class Packing:
                 f"{shown(self._shrunk)} became shorter while it was copied, so its copy ends with zeros; copy it again"
             )
 
-    def own_entry(self) -> Iterator[bytes]:
-        """Yield only the entry of `place`: of a folder not its content, and no end marker."""
+    def entry(self, place: FilePlace, name: bytes) -> Iterator[bytes]:
+        """Yield only one entry: of a folder not its content, and no end marker. Hard links to earlier ones are kept."""
         stack = list[_OpenFolder]()
         try:
-            yield from self._item(self.place, self.name, stack)
+            yield from self._item(place, name, stack)
         finally:
             for each in stack:
                 _close(each)
@@ -229,7 +229,7 @@ def pack_listed(files: Iterable[tuple[str, str]]) -> Generator[bytes, None, None
             except (FileNotFoundError, NotADirectoryError):
                 continue
         try:
-            yield from Packing(place, os.fsencode(name), exact=True).own_entry()
+            yield from Packing(place, b"", exact=True).entry(place, os.fsencode(name))
         finally:
             close_place(place)
     yield END

@@ -3,12 +3,14 @@
 import json
 import os
 import re
+import resource
 import shutil
 import sys
 import tarfile
 import tempfile
 import tomllib
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -18,13 +20,14 @@ from covey.model.names import listed
 from covey.parse.build_options import familiar_name, is_remote
 
 from .buildah_steps import BuildahSteps, StageBase
-from .buildah_syntax import REMEDIES
+from .buildah_syntax import REMEDIES, REMEDIES_ON_MANAGER
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell
 from .cache_generations import CacheGenerations
 from .contexts import ContextCopy, ignore_rules
 from .dockerfile import BuildStep, Dockerfile, parse
 
 SETTINGS_VARIABLE = "CONTAINERS_REGISTRIES_CONF"
+_OPEN_FILES = 1_048_576
 _SEARCH = "unqualified-search-registries"
 
 
@@ -58,7 +61,8 @@ class Buildah:
     ) -> None:
         self._bases = bases
         self._build, self._what, self._folder, self._quiet = build, what, folder, quiet
-        self._environment = dict(environment)
+        self._environment = with_auth_file(environment, folder)
+        self._remedies = REMEDIES_ON_MANAGER if build.for_docker_client else REMEDIES
         if settings := registry_settings(environment, forwards):
             self._environment[SETTINGS_VARIABLE] = self._write("registries.conf", settings)
         self._images, self._stage_ids = dict[tuple[str, str], StageBase](), dict[str, str]()
@@ -93,6 +97,7 @@ class Buildah:
                 self,
                 version,
                 generations,
+                self._remedies,
             )
             target = steps.add(index)
         except OSError as error:
@@ -129,6 +134,11 @@ class Buildah:
             )
         return self._images[name, platform]
 
+    @property
+    def base_ids(self) -> set[str]:
+        """The ids of the images that the Dockerfile has named so far."""
+        return {f"sha256:{each.id}" for each in self._images.values()}
+
     def has(self, image_id: str) -> bool:
         """Return whether an image is in buildah's store."""
         return image_id in self._ask("images", "--all", "--quiet", "--no-trunc")
@@ -153,7 +163,11 @@ class Buildah:
             f"--file={self._write('Dockerfile', steps.text())}",
             f"--ignorefile={self._write('ignore', '')}",  # the copies have only what is not ignored
         ]
-        lacks = f"buildah {self._version} lacks {listed(steps.lacks, 20)}; {REMEDIES}" if steps.lacks else ""
+        lacks = (
+            f"buildah {self._version} lacks {listed(steps.lacks, 20)}; {self._remedies}"
+            if steps.lacks
+            else ""
+        )
         return self._run_build([*build.arguments(), *options, contexts[""]], lacks)
 
     def _build_remote(self) -> str:
@@ -166,15 +180,38 @@ class Buildah:
             "files that .dockerignore names; to avoid both, build from a folder"
         )
         options = [*([f"--file={path}"] if path else []), *(["--pull=always"] if build.pull else [])]
-        remedy = f"mend what the builder says above; if it does not know the syntax, {REMEDIES}"
+        remedy = f"fix what the builder says above; if it does not know the syntax, {REMEDIES}"
         return self._run_build([*build.arguments(), *options, build.context], remedy)
 
     def _run_build(self, arguments: Sequence[str], remedy: str) -> str:
         # As Docker: a cache of layers, and the format that has HEALTHCHECK and SHELL.
         argv = ["buildah", "build", "--layers", "--format=docker", f"--iidfile={self._folder / 'id'}"]
+        argv += ["--identity-label=false", *self._step_options()]
         if code := run_builder([*argv, *arguments], self._environment, quiet=self._quiet):
             raise build_failed(self._what, "buildah", code, remedy)
         return (self._folder / "id").read_text().strip()
+
+    def _step_options(self) -> list[str]:
+        """Return the options that let RUN steps do what they can in Docker."""
+        network = "".join(self._build.values("network")) or "default"
+        options = ["--cap-add=AUDIT_WRITE,MKNOD", f"--ulimit=nofile={_open_files_max()}"]
+        if (
+            network != "default"
+        ):  # by default a step may be in the host's network, whose traffic it must not read
+            options.append("--cap-add=NET_RAW")
+        elif self._build.for_docker_client:
+            options.append("--network=host")  # ADR 53
+        if network in ("default", "host"):
+            options.append("--uts=host")  # steps get the host's /etc/hosts, which has only the host's name
+        if network == "none":  # buildah 1.28 then writes no /etc/hosts
+            pairs = (
+                re.split("[:=]", each, maxsplit=1)
+                for each in ("localhost:127.0.0.1", *self._build.values("add_host"))
+            )
+            hosts = self._write("hosts", "".join(f"{each[-1]} {each[0]}\n" for each in pairs))
+            os.chmod(hosts, 0o644)
+            options.append(f"--volume={hosts}:/etc/hosts")
+        return options
 
     def _unpacked(self) -> Build:
         """Return the build with a folder for standard input, which is an archive or a Dockerfile."""
@@ -200,6 +237,14 @@ class Buildah:
     def _write(self, name: str, text: str) -> str:
         (self._folder / name).write_bytes(os.fsencode(text))
         return str(self._folder / name)
+
+
+def _open_files_max() -> int:
+    """Return how many files a step may open. If buildah cannot have `_OPEN_FILES`, it would allow only 1,024."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(ValueError):  # only with CAP_SYS_RESOURCE
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, max(hard, _OPEN_FILES)))
+    return min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], _OPEN_FILES)
 
 
 def _with_labels_as_steps(build: Build, dockerfile: Dockerfile, target: int) -> tuple[Build, Dockerfile]:
@@ -233,6 +278,16 @@ def _target(dockerfile: Dockerfile, name: str) -> int:
         known = listed([each for each in names if each], 20) or "none with a name"
         raise InvalidArgument(f"the Dockerfile has no stage {name!r}; it has {known}")
     return names.index(name.lower())
+
+
+def with_auth_file(environment: Mapping[str, str], folder: Path) -> dict[str, str]:
+    """Replace a missing file of logins by an empty one in `folder`. To Docker it means no logins; buildah would fail."""
+    of_docker = environment.get("DOCKER_CONFIG")
+    path = environment.get("REGISTRY_AUTH_FILE") or (of_docker and os.path.join(of_docker, "config.json"))
+    if not path or os.path.exists(path):
+        return dict(environment)
+    (folder / "auth.json").write_text("{}")
+    return {**environment, "REGISTRY_AUTH_FILE": str(folder / "auth.json")}
 
 
 def registry_settings(environment: Mapping[str, str], forwards: LocalhostForwards | None) -> str | None:

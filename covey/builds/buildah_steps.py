@@ -100,7 +100,9 @@ class BuildahSteps:
         store: BuilderStore,
         version: Version,
         generations: CacheGenerations | None = None,
+        remedies: str = REMEDIES,
     ) -> None:
+        self._remedies = remedies
         self._file, self._store, self._version, self._platform = dockerfile, store, version, platform
         self._named, self._given, self._generations = contexts, arguments, generations
         automatic = _platform_arguments(platform)
@@ -231,7 +233,8 @@ class BuildahSteps:
             flags = [f"--from={alias}" if each.startswith("--from=") else each for each in flags]
         if step.instruction == "ADD" and self._version < ADDS_GIT and re.search(GIT_SOURCE, str(step)):
             self.warnings.append(
-                f"line {step.line}: this buildah downloads the address, where Docker clones the repository; {REMEDIES}"
+                f"line {step.line}: this buildah downloads the address, where Docker clones the repository; "
+                f"{self._remedies}"
             )
         return replace(step, flags=tuple(flags))
 
@@ -291,7 +294,7 @@ class BuildahSteps:
         if state.has.volumes and self._version < _KEEPS_VOLUMES:
             self.warnings.append(
                 f"line {step.line}: this buildah drops what RUN steps change in the VOLUME {listed(state.has.volumes)}, "
-                f"and Docker keeps it; if they change something there, {REMEDIES}"
+                f"and Docker keeps it; if they change something there, {self._remedies}"
             )
             state.has = replace(state.has, volumes=())  # once is enough
 

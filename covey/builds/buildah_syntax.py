@@ -8,6 +8,7 @@ from .dockerfile import BuildStep
 Version = tuple[int, int]
 
 REMEDIES = "install a newer buildah, or build with Docker: COVEY_BUILDER=docker"
+REMEDIES_ON_MANAGER = "install a newer buildah on the manager, or build elsewhere and use `docker load`"
 GIT_SOURCE = r"\s(git@|git://|ssh://|https?://\S+\.git[#\s])"
 ADDS_GIT: Version = (1, 38)
 

@@ -1,21 +1,22 @@
 """Builds images with the builder of this machine, buildah or Docker.
 
-Covey builds nothing itself. Both builders take the same flags, keep their own cache, and write the same archive.
+Covey builds nothing itself. Both builders take the same flags, and keep their own cache.
 """
 
 import os
 import shutil
 import subprocess
+import tempfile
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NamedTuple
 
 from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.linux import is_linux
 from covey.model.names import listed
 
-from .buildah import BaseSource, Buildah
+from .buildah import BaseSource, Buildah, with_auth_file
 from .builder_process import STANDARD_INPUT, Build, build_failed, run_builder, tell, work_folder
 
 _CHOICE = "COVEY_BUILDER"
@@ -23,11 +24,16 @@ _ENGINE_TIMEOUT_S = 10.0
 _IS_COVEY = "docker talks to Covey (`DOCKER_BUILDKIT=0 docker build` builds on that manager)"
 
 
-class Builder(NamedTuple):
-    """A builder: `buildah` or `docker`, and the environment in which it works."""
+@dataclass(frozen=True, slots=True)
+class Builder:
+    """A builder: `buildah` or `docker`, and the environment in which it works.
+
+    `base_ids` collects the images that buildah has built on.
+    """
 
     program: str
     environment: Mapping[str, str]
+    base_ids: set[str] = field(default_factory=set[str])
 
     def build(
         self,
@@ -46,30 +52,27 @@ class Builder(NamedTuple):
         environment = {**self.environment, **build.variables}
         with work_folder() as folder:
             if self.program == "buildah":
-                return Buildah(build, what, environment, forwards, folder, quiet=quiet, bases=bases).build()
+                buildah = Buildah(build, what, environment, forwards, folder, quiet=quiet, bases=bases)
+                image_id = buildah.build()
+                self.base_ids.update(buildah.base_ids)
+                return image_id
             argv = ["docker", "build", f"--iidfile={folder / 'id'}", *_docker_arguments(build, folder)]
             reads_input = STANDARD_INPUT in (build.context, build.dockerfile)
             if code := run_builder(argv, environment, quiet=quiet, reads_input=reads_input):
                 raise build_failed(what, "docker", code)
             return (folder / "id").read_text().strip()
 
-    def save(self, image_id: str, archive: Path) -> None:
-        """Write an image of the builder's store as an archive. The same image gives the same layers each time."""
-        if self.program == "docker":
-            argv = ["docker", "save", f"--output={archive}", image_id]
-        else:
-            argv = [
-                "buildah",
-                "push",
-                "--quiet",
-                image_id.removeprefix("sha256:"),
-                f"docker-archive:{archive}",
-            ]
-        if run_builder(argv, self.environment, quiet=True):
-            raise FailedPrecondition(
-                f"{self.program} cannot write the image to {archive.parent.parent}, as it says above; if that disk is "
-                "full, set TMPDIR to a folder on another one"
-            )
+    def export(self, folder: Path, *words: str) -> bytes:
+        """Run a command that writes an image, or a part of it, to `folder`. Returns its output."""
+        with tempfile.TemporaryFile(dir=folder) as answer:
+            if run_builder(
+                [self.program, *words], with_auth_file(self.environment, folder), quiet=True, answer=answer
+            ):
+                raise FailedPrecondition(
+                    f"{self.program} failed to export the image to {folder.parent} ($TMPDIR); see its message above"
+                )
+            answer.seek(0)
+            return answer.read()
 
 
 def _docker_arguments(build: Build, folder: Path) -> list[str]:

@@ -113,7 +113,7 @@ def build_failed(what: str, program: str, code: int, remedy: str = "") -> Failed
     """Return the error for a build that the builder has ended."""
     return FailedPrecondition(
         f"the build of {what} failed ({program} ended with exit code {code}), so nothing was changed in the cluster; "
-        + (remedy or "mend what the builder says above, and try again")
+        + (remedy or "fix what the builder says above, and try again")
     )
 
 

@@ -1,22 +1,26 @@
 """Brings the cluster's images into buildah's store, as bases, and built images into the cluster."""
 
 import asyncio
-from collections.abc import Sequence
-from contextlib import aclosing
+from collections.abc import Container, Sequence
+from contextlib import AsyncExitStack, aclosing
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
+from covey.client.image_contents import kept_layers
 from covey.client.image_exports import save_images
-from covey.client.image_loads import LoadedImage, OnProgress, load_images
+from covey.client.image_loads import LoadedImage, OnProgress, load_image, load_images
 from covey.client.manager_connection import open_manager
 from covey.errors import NotFound
 from covey.ids import SHORT_LENGTH
+from covey.images.archives.reading import SourcedLayer, plain_layer, read_configuration
 from covey.model.cluster_images import ClusterImage, ListedImage, find_image, is_pinned_name
 
 from .buildah import BaseRequest, Buildah
+from .buildah_export import export_image
 from .builder import Builder
 from .builder_process import work_folder
 
@@ -67,15 +71,48 @@ def send_built(
     host: Host, builder: Builder, built_id: str, names: Sequence[str], progress: OnProgress = lambda _: None
 ) -> LoadedImage:
     """Bring an image from the builder's store into the cluster, under these names."""
-    usable = (each.image for each in cluster_images(host) if not each.problem)
+    kept = cluster_images(host)
+    usable = (each.image for each in kept if not each.problem)
     there = next((image for image in usable if image.config.digest == built_id), None)
     if there and (names or there.names or there.nameless):  # else it would go with the last revision
         asyncio.run(_tag(host, there.id, [name for name in names if name not in there.names]))
         return LoadedImage(tuple(names), there.id, built_id.removeprefix("sha256:"), there.size_bytes, 0)
     with work_folder() as folder:
-        builder.save(built_id, folder / "image.tar")
-        (loaded,) = asyncio.run(load_images(host, folder / "image.tar", names=names, progress=progress))
-    return loaded
+        if builder.program == "docker":
+            builder.export(folder, "save", f"--output={folder / 'image.tar'}", built_id)
+            return asyncio.run(load_images(host, folder / "image.tar", names=names, progress=progress))[0]
+        # buildah runs outside the event loop, so that Ctrl-C ends it at once.
+        with asyncio.Runner() as loop:
+            stack = AsyncExitStack()
+            try:
+                channel = loop.run(stack.enter_async_context(open_manager(host)))
+                known = loop.run(_known_layers(ClusterImages(channel), kept, builder.base_ids))
+                return loop.run(
+                    load_image(channel, export_image(builder, built_id, known, folder), names, progress)
+                )
+            finally:
+                loop.run(stack.aclose())
+
+
+async def _known_layers(
+    images: ClusterImages, kept: Sequence[ListedImage], base_ids: Container[str]
+) -> dict[str, SourcedLayer]:
+    """Return the layers that the cluster can supply, by diff id.
+
+    That is the digest of an uncompressed layer. For compressed ones it is looked up, but only in the bases.
+    """
+    available = [each.image for each in kept if any(holder.available for holder in each.holders)]
+    found = {
+        layer.digest: plain_layer(
+            layer.digest, layer.size_bytes, partial(images.read_blob, image.id, layer.digest)
+        )
+        for image in available
+        for layer in image.layers
+    }
+    for base in (each for each in available if each.config.digest in base_ids):
+        diff_ids = read_configuration(await images.configuration(base.id)).diff_ids
+        found.update(zip(diff_ids, await kept_layers(images, base), strict=True))
+    return found
 
 
 async def _tag(host: Host, digest: str, names: Sequence[str]) -> None:

@@ -36,7 +36,7 @@ OF_CONTAINERS = {**{name: name for name in _SAME.split()}, "ls": "ps", "list": "
 
 _HOSTS = "choose a cluster with -H or COVEY_HOST, such as ssh://HOST, tcp://HOST or the socket of a coveyd"
 _HISTORY = "use docker history on a node that has the image, or skopeo inspect --config docker://IMAGE"
-_IMPORT = "write a Dockerfile with the lines FROM scratch and ADD ARCHIVE /, and use covey build"
+_IMPORT = "use docker import, or covey build with a Dockerfile of the lines FROM scratch and ADD ARCHIVE /"
 
 INSTEAD = {
     "swarm": "use covey init, join, leave, join-token and cluster",
@@ -55,7 +55,7 @@ INSTEAD = {
     "image history": _HISTORY,
     "import": _IMPORT,
     "image import": _IMPORT,
-    "commit": "Covey makes no images of containers; write the changes in a Dockerfile, and use covey build",
+    "commit": "use docker commit on a manager's Docker socket, or write the changes in a Dockerfile, and use covey build",
     "export": "use covey cp TASK:/ - for a tar archive of its files",
     "port": "use covey service ls, which shows published ports, or covey port-forward TASK PORT for any other",
     "wait": "covey run without -d waits, and exits with the task's code; covey logs -f NAME waits for one that runs",

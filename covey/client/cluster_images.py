@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 
 from covey import limits
 from covey.errors import CoveyError, NotFound, Unsupported
@@ -113,13 +113,24 @@ class ClusterImages:
         request = pb.TagImageRequest(image=image, name=name)
         await retry_unavailable(lambda: self._channel.call(ClusterImagesService.tag_image, request))
 
-    async def remove(self, image: str, force: bool = False) -> RemovedNames:
-        """Remove a name or, for a digest, all names; several only with `force`. What services refer to stays."""
-        request = pb.UntagImageRequest(image=image, force=force)
+    async def remove(self, image: str, force: bool = False, *, if_unused: bool = False) -> RemovedNames:
+        """Remove a name or, for a digest, all names; several only with `force`. What services refer to stays.
+
+        With `if_unused`, raises `NotFound` if the image has a name, or a service refers to it.
+        """
+        request = pb.UntagImageRequest(image=image, force=force, if_unused=if_unused)
         answer = await retry_unavailable(
             lambda: self._channel.call(ClusterImagesService.untag_image, request), NOT_DONE
         )
         return from_message(answer, RemovedNames)
+
+    async def record_push(self, digest: str, repo_digest: str) -> None:
+        """Record an image's REPOSITORY@DIGEST in a registry. Managers before release 0.6.0 record none."""
+        request = pb.RecordImagePushRequest(digest=digest, repo_digest=repo_digest)
+        with suppress(Unsupported):
+            await retry_unavailable(
+                lambda: self._channel.call(ClusterImagesService.record_image_push, request)
+            )
 
     async def read_blob(
         self, image_digest: str, blob_digest: str, offset: int = 0

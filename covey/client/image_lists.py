@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from covey.docker_json.images import repo_digests
 from covey.errors import InvalidArgument, NotFound
 from covey.model.cluster_images import ClusterImage, ListedImage, find_image
 from covey.model.reference import parse
@@ -11,10 +12,12 @@ from covey.v1.images_pb2 import Image
 def as_node_image(image: ClusterImage, configuration: bytes = b"") -> Image:
     """Describe an image of the cluster. Its sizes are those of the blobs, which may be compressed."""
     names = [parse(name) for name in image.names]
+    own = dict.fromkeys(f"{each.name}@{image.id}" for each in names)
     return Image(
         id=image.config.digest.removeprefix("sha256:"),
         tags=[str(each) for each in names],
-        digests=dict.fromkeys(f"{each.name}@{image.id}" for each in names),
+        digests=dict.fromkeys((*image.repo_digests, *own)),
+        cluster_digests=[each for each in own if each not in image.repo_digests],
         created_ns=image.created_ns,
         size_bytes=image.size_bytes,
         labels=image.labels,
@@ -31,9 +34,11 @@ def with_cluster_images(of_node: Iterable[Image], kept: Iterable[ClusterImage]) 
         each = found.setdefault(image.id, Image())
         tags = [*each.tags, *(tag for tag in image.tags if tag not in taken)]
         digests = dict.fromkeys((*each.digests, *image.digests))
+        published = {*repo_digests(each), *repo_digests(image)}
         taken.update(tags)
         each.CopyFrom(image)
         each.tags[:], each.digests[:] = tags, list(digests)
+        each.cluster_digests[:] = [name for name in digests if name not in published]
     return list(found.values())
 
 

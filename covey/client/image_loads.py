@@ -3,14 +3,12 @@
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, contextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, ResourceExhausted, Unavailable
-from covey.images.archives.contents import Extent
-from covey.images.archives.reading import ArchivedImage, NamedImages, read_images
+from covey.images.archives.reading import ArchivedImage, BlobSource, NamedImages, read_images
 from covey.images.archives.spool import ArchiveSource, open_contents
 from covey.io.own_thread import run_to_end
 from covey.io.waiting import cancel_and_wait
@@ -26,6 +24,7 @@ from .blobs import missing_blobs, write_blob
 from .cluster import ClusterClient
 from .cluster_images import ClusterImages, ImageLoad
 from .host import Host
+from .image_contents import blob_pieces
 from .manager_connection import open_manager
 
 _BLOBS_AT_ONCE = 3
@@ -97,6 +96,30 @@ async def load_images(
                 "name, and use `covey image tag`"
             )
         wanted[0].names = list(dict.fromkeys(given)) or wanted[0].names
+        return await _load(channel, nodes, wanted, progress)
+
+
+async def load_image(
+    channel: Channel, image: ArchivedImage, names: Sequence[str], progress: OnProgress = lambda _: None
+) -> LoadedImage:
+    """Load one image under these names. Only the blobs that the receiving node lacks are read."""
+    wanted = _Wanted(image, list(dict.fromkeys(map(image_name, names))))
+    return (await _load(channel, await ClusterClient(channel).nodes(), [wanted], progress))[0]
+
+
+@asynccontextmanager
+async def staged_image(channel: Channel, image: ArchivedImage) -> AsyncIterator[str]:
+    """Yield the id of a node that has an image's blobs during the block. The cluster does not keep the image."""
+    names = {each.id: node_name(each) for each in await ClusterClient(channel).nodes()}
+    async with AsyncExitStack() as stack:
+        (load,) = await _Upload(channel, [_Wanted(image, [])], lambda _: None).run(stack, names)
+        yield load.node_id
+
+
+async def _load(
+    channel: Channel, nodes: Sequence[Node], wanted: Sequence[_Wanted], progress: OnProgress
+) -> list[LoadedImage]:
+    async with AsyncExitStack() as stack:
         loads = await _Upload(channel, wanted, progress).run(
             stack, {each.id: node_name(each) for each in nodes}
         )
@@ -206,16 +229,12 @@ class _Upload:
         finally:
             await cancel_and_wait(*senders)
 
-    async def _pieces(self, blob: Extent | bytes) -> AsyncIterator[bytes]:
-        most = limits.archive_message_bytes
-        for start in range(0, blob.size if isinstance(blob, Extent) else len(blob), most):
-            if isinstance(blob, Extent):
-                piece = await run_to_end(partial(blob.read, start, most))
-            else:
-                piece = blob[start : start + most]
-            yield piece
-            self._done_bytes += len(piece)
-            self._progress(BlobProgress(SENDING, self._done_bytes, self._total_bytes))
+    async def _pieces(self, blob: BlobSource) -> AsyncIterator[bytes]:
+        async with aclosing(blob_pieces(blob)) as pieces:
+            async for piece in pieces:
+                yield piece
+                self._done_bytes += len(piece)
+                self._progress(BlobProgress(SENDING, self._done_bytes, self._total_bytes))
 
     @contextmanager
     def _blaming(self, node_id: str) -> Iterator[None]:

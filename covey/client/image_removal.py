@@ -1,6 +1,7 @@
 """Removes a name of one of the cluster's images and, after its last one, what nodes have unpacked of it."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from covey import limits
@@ -9,6 +10,7 @@ from covey.model.cluster_images import ClusterImage, ListedImage
 from covey.model.states import NodeState
 from covey.v1.images_pb2 import ListImages, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.volumes_pb2 import Removed
 from covey.wire.channel import Channel
 
 from .all_nodes import NodeAnswer, ask_nodes
@@ -38,6 +40,24 @@ async def remove_cluster_image(
         return ImageRemoval(removed.names, services=() if removed.other_names else removed.services)
     return ImageRemoval(
         removed.names, is_deleted=True, problems=await _remove_unpacked(channel, listed.image)
+    )
+
+
+async def prune_cluster_images(channel: Channel, is_wanted: Callable[[ClusterImage], bool]) -> Removed:
+    """Remove the wanted ones of the images without a name or a service. Blobs that others share are not counted."""
+    images, gone = ClusterImages(channel), dict[str, ClusterImage]()
+    kept = await images.list()
+    for image in (each.image for each in kept if not each.services):
+        with suppress(NotFound):  # it was removed, or came into use, since it was listed
+            # Managers before release 0.6.0 ignore `if_unused`, so look again.
+            if not image.names and is_wanted(image) and not (await images.find(image.id)).image.names:
+                await images.remove(image.id, if_unused=True)
+                await _remove_unpacked(channel, image)
+                gone[image.id] = image
+    shared = {blob for each in kept if each.image.id not in gone for blob in each.image.blobs}
+    freed = {blob for each in gone.values() for blob in each.blobs} - shared
+    return Removed(
+        names=[each.config.digest for each in gone.values()], bytes=sum(b.size_bytes for b in freed)
     )
 
 

@@ -88,6 +88,7 @@ class _ImageConfiguration(msgspec.Struct, frozen=True):
 
     created: str = ""
     author: str = ""
+    comment: str = ""
     architecture: str = ""
     variant: str = ""
     os: str = "linux"
@@ -109,10 +110,21 @@ def is_called(names: Iterable[str], pattern: str) -> bool:
     """Return whether an image has a name that fits a pattern of the filter `reference`, with or without its tag."""
     wanted = familiar_name(pattern)
     return any(
-        fnmatchcase(each, wanted)
+        _matches(each, wanted)
         for name in map(familiar_name, names)
         for each in (name, name.partition("@")[0], _without_tag(name))
     )
+
+
+def _matches(name: str, pattern: str) -> bool:
+    """Match as Go's `path.Match` does: no wildcard matches a slash, and only ^ negates a class."""
+    parts, patterns = name.split("/"), pattern.replace("[!", "[ !").replace("[^", "[!").split("/")
+    return len(parts) == len(patterns) and all(map(fnmatchcase, parts, patterns))
+
+
+def repo_digests(image: Image) -> list[str]:
+    """Return the names by digest under which registries have an image."""
+    return [each for each in image.digests if each not in image.cluster_digests]
 
 
 def with_matching_names(image: Image, patterns: Sequence[str]) -> Image:
@@ -136,7 +148,7 @@ def image_summary(image: Image, *, shared: bool = False, containers: bool = Fals
     return DockerImageSummary(
         Id=f"sha256:{image.id}",
         RepoTags=[familiar_name(each) for each in image.tags],
-        RepoDigests=[familiar_name(each) for each in image.digests],
+        RepoDigests=[familiar_name(each) for each in repo_digests(image)],
         Created=image.created_ns // 1_000_000_000,
         Size=image.size_bytes,
         VirtualSize=image.size_bytes,
@@ -152,8 +164,9 @@ def image_details(image: Image) -> DockerImage:
     return DockerImage(
         Id=f"sha256:{image.id}",
         RepoTags=[familiar_name(each) for each in image.tags],
-        RepoDigests=[familiar_name(each) for each in image.digests],
+        RepoDigests=[familiar_name(each) for each in repo_digests(image)],
         Created=read.created or date(image.created_ns),
+        Comment=read.comment or (read.history[-1].comment if read.history else ""),
         Author=read.author,
         Config=read.config or {},
         Architecture=read.architecture,

@@ -86,6 +86,8 @@ def find_image(images: Iterable[ClusterImage], wanted: str) -> tuple[ClusterImag
     ]
     if not found:
         raise NotFound(f"No such image: {wanted}")
+    if len({each.config for each in found}) == 1:  # one image, loaded with different compressions
+        found = [each for each in found if not each.untagged_ns] or found[:1]
     if len(found) > 1:
         digests = ", ".join(each.id for each in found[:3])
         raise InvalidArgument(f"image {wanted} is ambiguous; use a name, or a whole digest: {digests}")

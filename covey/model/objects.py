@@ -854,7 +854,8 @@ class ClusterImage(Part, frozen=True):
     """An image of one platform that the cluster keeps. Its id is the digest of its manifest.
 
     `holders` are the nodes that have all of its blobs, and `receivers` those that are getting them.
-    A `nameless` one was loaded without a name, and stays until it gets one or is removed.
+    A `nameless` one was loaded without a name, and stays until it gets one or is removed. One whose last name went to
+    another image stays for a day from `untagged_ns`, which is then reset.
     """
 
     id: str = ""
@@ -870,6 +871,8 @@ class ClusterImage(Part, frozen=True):
     holders: tuple[str, ...] = ()
     receivers: tuple[str, ...] = ()
     nameless: bool = False
+    repo_digests: Annotated[tuple[str, ...], Option(since=6)] = ()  # REPOSITORY@DIGEST, of its pushes
+    untagged_ns: Annotated[int, Option(since=6)] = 0
 
     @property
     def blobs(self) -> tuple[ImageBlob, ...]:

@@ -86,12 +86,14 @@ class TagImageResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class UntagImageRequest(_message.Message):
-    __slots__ = ("image", "force")
+    __slots__ = ("image", "force", "if_unused")
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    IF_UNUSED_FIELD_NUMBER: _ClassVar[int]
     image: str
     force: bool
-    def __init__(self, image: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
+    if_unused: bool
+    def __init__(self, image: _Optional[str] = ..., force: _Optional[bool] = ..., if_unused: _Optional[bool] = ...) -> None: ...
 
 class UntagImageResponse(_message.Message):
     __slots__ = ("names", "digest", "services", "other_names")
@@ -104,6 +106,18 @@ class UntagImageResponse(_message.Message):
     services: _containers.RepeatedScalarFieldContainer[str]
     other_names: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, names: _Optional[_Iterable[str]] = ..., digest: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., other_names: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RecordImagePushRequest(_message.Message):
+    __slots__ = ("digest", "repo_digest")
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    REPO_DIGEST_FIELD_NUMBER: _ClassVar[int]
+    digest: str
+    repo_digest: str
+    def __init__(self, digest: _Optional[str] = ..., repo_digest: _Optional[str] = ...) -> None: ...
+
+class RecordImagePushResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class ReadImageBlobRequest(_message.Message):
     __slots__ = ("image_digest", "blob_digest", "offset")
@@ -132,12 +146,14 @@ class ListHeldImagesResponse(_message.Message):
     def __init__(self, image: _Optional[_Union[_objects_pb2.ClusterImage, _Mapping]] = ...) -> None: ...
 
 class ReportBlobsRequest(_message.Message):
-    __slots__ = ("lost", "present")
+    __slots__ = ("lost", "present", "disk_short")
     LOST_FIELD_NUMBER: _ClassVar[int]
     PRESENT_FIELD_NUMBER: _ClassVar[int]
+    DISK_SHORT_FIELD_NUMBER: _ClassVar[int]
     lost: _containers.RepeatedScalarFieldContainer[str]
     present: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, lost: _Optional[_Iterable[str]] = ..., present: _Optional[_Iterable[str]] = ...) -> None: ...
+    disk_short: bool
+    def __init__(self, lost: _Optional[_Iterable[str]] = ..., present: _Optional[_Iterable[str]] = ..., disk_short: _Optional[bool] = ...) -> None: ...
 
 class ReportBlobsResponse(_message.Message):
     __slots__ = ("holds_more",)

@@ -21,7 +21,7 @@ class ImageList(_message.Message):
     def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., bytes: _Optional[int] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "tags", "digests", "created_ns", "size_bytes", "labels", "task_ids", "last_used_ns", "configuration", "shared_bytes", "layer_bytes", "from_cluster")
+    __slots__ = ("id", "tags", "digests", "created_ns", "size_bytes", "labels", "task_ids", "last_used_ns", "configuration", "shared_bytes", "layer_bytes", "from_cluster", "cluster_digests")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -41,6 +41,7 @@ class Image(_message.Message):
     SHARED_BYTES_FIELD_NUMBER: _ClassVar[int]
     LAYER_BYTES_FIELD_NUMBER: _ClassVar[int]
     FROM_CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_DIGESTS_FIELD_NUMBER: _ClassVar[int]
     id: str
     tags: _containers.RepeatedScalarFieldContainer[str]
     digests: _containers.RepeatedScalarFieldContainer[str]
@@ -53,7 +54,22 @@ class Image(_message.Message):
     shared_bytes: int
     layer_bytes: _containers.RepeatedScalarFieldContainer[int]
     from_cluster: bool
-    def __init__(self, id: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., digests: _Optional[_Iterable[str]] = ..., created_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_ids: _Optional[_Iterable[str]] = ..., last_used_ns: _Optional[int] = ..., configuration: _Optional[bytes] = ..., shared_bytes: _Optional[int] = ..., layer_bytes: _Optional[_Iterable[int]] = ..., from_cluster: _Optional[bool] = ...) -> None: ...
+    cluster_digests: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., digests: _Optional[_Iterable[str]] = ..., created_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_ids: _Optional[_Iterable[str]] = ..., last_used_ns: _Optional[int] = ..., configuration: _Optional[bytes] = ..., shared_bytes: _Optional[int] = ..., layer_bytes: _Optional[_Iterable[int]] = ..., from_cluster: _Optional[bool] = ..., cluster_digests: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ReadImageLayer(_message.Message):
+    __slots__ = ("image_id", "index")
+    IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    image_id: str
+    index: int
+    def __init__(self, image_id: _Optional[str] = ..., index: _Optional[int] = ...) -> None: ...
+
+class ReadContainerLayer(_message.Message):
+    __slots__ = ("pause",)
+    PAUSE_FIELD_NUMBER: _ClassVar[int]
+    pause: bool
+    def __init__(self, pause: _Optional[bool] = ...) -> None: ...
 
 class PullImage(_message.Message):
     __slots__ = ("reference", "auth", "from_cluster")

@@ -927,7 +927,7 @@ class ImageBlob(_message.Message):
     def __init__(self, digest: _Optional[str] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class ClusterImage(_message.Message):
-    __slots__ = ("id", "meta", "names", "media_type", "manifest", "config", "layers", "platform", "created_ns", "labels", "holders", "receivers", "nameless")
+    __slots__ = ("id", "meta", "names", "media_type", "manifest", "config", "layers", "platform", "created_ns", "labels", "holders", "receivers", "nameless", "repo_digests", "untagged_ns")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -948,6 +948,8 @@ class ClusterImage(_message.Message):
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
     RECEIVERS_FIELD_NUMBER: _ClassVar[int]
     NAMELESS_FIELD_NUMBER: _ClassVar[int]
+    REPO_DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    UNTAGGED_NS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     names: _containers.RepeatedScalarFieldContainer[str]
@@ -961,7 +963,9 @@ class ClusterImage(_message.Message):
     holders: _containers.RepeatedScalarFieldContainer[str]
     receivers: _containers.RepeatedScalarFieldContainer[str]
     nameless: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., media_type: _Optional[str] = ..., manifest: _Optional[_Union[ImageBlob, _Mapping]] = ..., config: _Optional[_Union[ImageBlob, _Mapping]] = ..., layers: _Optional[_Iterable[_Union[ImageBlob, _Mapping]]] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., created_ns: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., holders: _Optional[_Iterable[str]] = ..., receivers: _Optional[_Iterable[str]] = ..., nameless: _Optional[bool] = ...) -> None: ...
+    repo_digests: _containers.RepeatedScalarFieldContainer[str]
+    untagged_ns: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., names: _Optional[_Iterable[str]] = ..., media_type: _Optional[str] = ..., manifest: _Optional[_Union[ImageBlob, _Mapping]] = ..., config: _Optional[_Union[ImageBlob, _Mapping]] = ..., layers: _Optional[_Iterable[_Union[ImageBlob, _Mapping]]] = ..., platform: _Optional[_Union[_specs_pb2.Platform, _Mapping]] = ..., created_ns: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., holders: _Optional[_Iterable[str]] = ..., receivers: _Optional[_Iterable[str]] = ..., nameless: _Optional[bool] = ..., repo_digests: _Optional[_Iterable[str]] = ..., untagged_ns: _Optional[int] = ...) -> None: ...
 
 class AcmeSettings(_message.Message):
     __slots__ = ("directory_url", "ca_pem", "email", "terms_url", "agreed_by", "agreed_at_ns")

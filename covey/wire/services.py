@@ -138,6 +138,9 @@ class ClusterImagesService:
     untag_image = Unary(
         cluster_images_pb2.UntagImageRequest, cluster_images_pb2.UntagImageResponse, OPERATORS
     )
+    record_image_push = Unary(
+        cluster_images_pb2.RecordImagePushRequest, cluster_images_pb2.RecordImagePushResponse, OPERATORS
+    )
     read_image_blob = ServerStream(
         cluster_images_pb2.ReadImageBlobRequest,
         cluster_images_pb2.ReadImageBlobResponse,

@@ -19,10 +19,6 @@ _REFUSALS = (
     ("GET /containers/[^/]+/attach/ws", "Covey does not attach by WebSocket; use POST /containers/ID/attach"),
     ("POST /(session|grpc)", BUILD),
     (
-        "POST /commit",
-        "Covey makes no images of containers; write the changes in a Dockerfile, and use `docker build` or `covey build`",
-    ),
-    (
         "GET /images/search",
         "Covey does not search registries; use the registry's web site, such as hub.docker.com, "
         "and `skopeo list-tags docker://IMAGE` for the tags of an image",

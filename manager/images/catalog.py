@@ -17,13 +17,23 @@ def is_in_use(view: View, image: ClusterImage) -> bool:
 
 
 def images_in_use(view: View) -> list[ClusterImage]:
-    """List the images in use. Users see only these."""
+    """List the images in use."""
     return [image for image in view.all(ClusterImage) if is_in_use(view, image)]
 
 
-def find_in_use(view: View, wanted: str) -> tuple[ClusterImage, str]:
-    """Find an image among those in use, as `find_image` does."""
-    return find_image(images_in_use(view), wanted)
+def is_listed(view: View, image: ClusterImage) -> bool:
+    """Tell whether users see an image: it is in use, or has recently lost its last name."""
+    return bool(image.untagged_ns) or is_in_use(view, image)
+
+
+def listed_images(view: View) -> list[ClusterImage]:
+    """List the images that users see."""
+    return [image for image in view.all(ClusterImage) if is_listed(view, image)]
+
+
+def find_listed(view: View, wanted: str) -> tuple[ClusterImage, str]:
+    """Find an image among those that users see, as `find_image` does."""
+    return find_image(listed_images(view), wanted)
 
 
 def image_with_name(view: View, text: str) -> ClusterImage | None:

@@ -11,12 +11,12 @@ from covey.model.cluster_images import RemovedNames, cluster_image_of, image_nam
 from covey.model.names import listed
 from covey.model.objects import ClusterImage, Meta, Node
 from covey.model.platforms import made_for
-from covey.model.reference import is_digest
+from covey.model.reference import is_digest, parse
 from covey.model.specs import ServiceSpec
 from manager.store.draft import Draft
 from manager.store.view import BY_IMAGE, View
 
-from .catalog import find_in_use, is_in_use, services_with
+from .catalog import find_listed, is_in_use, services_with
 from .holders import HolderChoice
 
 
@@ -25,10 +25,15 @@ def begin_load(draft: Draft, sent: ClusterImage, avoid: Collection[str] = (), no
 
     The image is written in any case, which restarts its grace period before garbage collection.
     """
-    wanted = replace(sent, meta=Meta(), names=(), holders=(), receivers=(), nameless=False)
+    wanted = replace(
+        sent, meta=Meta(), names=(), holders=(), receivers=(), nameless=False, repo_digests=(), untagged_ns=0
+    )
     _check_image(draft, wanted)
     image = draft.get(ClusterImage, wanted.id) or wanted
-    if image is wanted and len(list(draft.all(ClusterImage))) >= limits.cluster_images_max:
+    if (
+        image is wanted
+        and sum(not each.untagged_ns for each in draft.all(ClusterImage)) >= limits.cluster_images_max
+    ):
         raise ResourceExhausted(
             f"the cluster keeps {limits.cluster_images_max} images, which is the limit; remove some with `covey image rm`"
         )
@@ -91,19 +96,19 @@ def loaded_image(view: View, digest: str) -> ClusterImage:
     return image
 
 
-def finish_load(draft: Draft, digest: str, names: Sequence[str]) -> None:
+def finish_load(draft: Draft, digest: str, names: Sequence[str], now_ns: int) -> None:
     """Give a loaded image its names, in the form of `image_name`."""
     image = loaded_image(draft, digest)
-    _add_names(draft, replace(image, nameless=not image.names), names)
+    _add_names(draft, replace(image, nameless=not image.names), names, now_ns)
 
 
-def tag_image(draft: Draft, wanted: str, name: str) -> None:
+def tag_image(draft: Draft, wanted: str, name: str, now_ns: int) -> None:
     """Give an image one more name."""
-    _add_names(draft, find_in_use(draft, wanted)[0], (image_name(name),))
+    _add_names(draft, find_listed(draft, wanted)[0], (image_name(name),), now_ns)
 
 
-def _add_names(draft: Draft, image: ClusterImage, names: Sequence[str]) -> None:
-    """Move names to an image. Those that lose their last name stay only while revisions refer to them."""
+def _add_names(draft: Draft, image: ClusterImage, names: Sequence[str], now_ns: int) -> None:
+    """Move names to an image. Those that lose their last name stay for a day, unless they have its id."""
     every = tuple(sorted({*image.names, *names}))
     if len(every) > limits.cluster_image_names_max:
         raise ResourceExhausted(
@@ -113,25 +118,48 @@ def _add_names(draft: Draft, image: ClusterImage, names: Sequence[str]) -> None:
     for name in names:
         others = [each for each in draft.find(ClusterImage, BY_IMAGE, name) if each.id != image.id]
         for other in others:
-            draft.put(replace(other, names=tuple(each for each in other.names if each != name)))
-    draft.put(replace(image, names=every, nameless=image.nameless and not every))
+            left = tuple(each for each in other.names if each != name)
+            untagged_ns = 0 if left or other.config == image.config else now_ns
+            draft.put(replace(other, names=left, untagged_ns=untagged_ns))
+    draft.put(replace(image, names=every, nameless=image.nameless and not every, untagged_ns=0))
 
 
-def untag_image(draft: Draft, wanted: str, *, force: bool = False) -> RemovedNames:
+def release_untagged(draft: Draft, digest: str) -> None:
+    """Stop keeping an image that has lost its last name. It stays while revisions refer to it."""
+    if (image := draft.get(ClusterImage, digest)) is not None:
+        draft.put(replace(image, untagged_ns=0))
+
+
+def record_push(draft: Draft, digest: str, repo_digest: str) -> None:
+    """Record an image's digest in a registry. It replaces that of an earlier push to the same repository."""
+    pushed = parse(repo_digest)
+    if not pushed.digest:
+        raise InvalidArgument(f"{repo_digest!r} has no digest; expected REPOSITORY@sha256:...")
+    if (image := draft.get(ClusterImage, digest)) is not None:
+        others = (each for each in image.repo_digests if parse(each).name != pushed.name)
+        every = (*others, f"{pushed.name}@{pushed.digest}")
+        draft.put(replace(image, repo_digests=every[-limits.cluster_image_names_max :]))
+
+
+def untag_image(draft: Draft, wanted: str, *, force: bool = False, if_unused: bool = False) -> RemovedNames:
     """Remove the name `wanted` or, if that is a digest, all names of the image."""
-    image, name = find_in_use(draft, wanted)
+    image, name = find_listed(draft, wanted)
     services = services_with(draft, image)
+    if if_unused and (image.names or services):
+        raise NotFound(f"image {wanted} is no longer unused")
     if not name and len(image.names) > 1 and not force:
         raise FailedPrecondition(
             f"image {wanted} has several names: {listed(image.names)}; use one of them, or --force"
         )
-    if not image.names and not image.nameless:
+    if not image.names and not image.nameless and services:
         raise FailedPrecondition(
             f"image {wanted} has no name, and is kept for the revisions of {listed(services)}; it goes when they do"
         )
     removed = (name,) if name else image.names
     left = tuple(each for each in image.names if each not in removed)
-    draft.put(replace(image, names=left, nameless=False))
+    gone = {parse(each).name for each in removed} - {parse(each).name for each in left}
+    digests = tuple(each for each in image.repo_digests if parse(each).name not in gone)
+    draft.put(replace(image, names=left, nameless=False, repo_digests=digests, untagged_ns=0))
     return RemovedNames(removed, image.id, services, left)
 
 

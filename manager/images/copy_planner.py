@@ -12,7 +12,8 @@ from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.view import View
 
-from .catalog import is_in_use
+from .catalog import is_in_use, is_listed
+from .changes import release_untagged
 from .holders import HolderChoice
 
 COPY_RETRY_MS = 10_000  # how long a node gets no copy of an image after one has failed; then doubled
@@ -52,7 +53,7 @@ class CopyPlanner:
             if (known := self._unused.get(image.id)) and known[0] == image.meta.version
             else (image.meta.version, now_ms)
             for image in images
-            if not is_in_use(draft, image)
+            if not is_listed(draft, image)
         }
         if not images:
             self._down_since_ms = {}
@@ -105,6 +106,20 @@ class CopyPlanner:
 
     def _failing(self, digest: str, now_ms: int) -> set[str]:
         return {id for id, failure in self.failures(digest).items() if now_ms < failure.until_ms}
+
+
+def expire_untagged(draft: Draft, now_ns: int) -> None:
+    """Stop keeping images that lost their last name a day ago, are too many, or have no holder left."""
+    untagged = sorted((e for e in draft.all(ClusterImage) if e.untagged_ns), key=lambda e: -e.untagged_ns)
+    expired = [
+        image
+        for rank, image in enumerate(untagged)
+        if now_ns - image.untagged_ns >= limits.cluster_image_untagged_s * 10**9
+        or rank >= limits.cluster_images_untagged_max
+        or not image.holders
+    ]
+    for image in expired[:COPY_PLAN_IMAGES_MAX]:
+        release_untagged(draft, image.id)
 
 
 def _with_holders(view: View, image: ClusterImage, chosen: list[str]) -> ClusterImage:

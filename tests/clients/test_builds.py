@@ -1,5 +1,6 @@
 """What Covey builds, from the cache after a change, equals what a current buildah and Docker build without a cache."""
 
+import asyncio
 import hashlib
 import json
 import os
@@ -14,9 +15,12 @@ from typing import Any
 
 import pytest
 
+from covey.builds.buildah_export import export_image
 from covey.builds.builder import Builder, find_builder
-from covey.builds.builder_process import Build
+from covey.builds.builder_process import Build, work_folder
+from covey.client.image_exports import archive_of
 from covey.errors import FailedPrecondition
+from covey.images.archives.reading import ArchivedImage
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench.docker_packages import unpacked
 from tests.bench.docker_swarm import docker_hosts
@@ -89,9 +93,19 @@ def builders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Builders]:
     shutil.rmtree(folder)
 
 
+async def save(image: ArchivedImage, archive: Path) -> None:
+    await asyncio.to_thread(archive.write_bytes, b"".join([piece async for piece in archive_of([image])]))
+
+
 def contents(builder: Builder, image_id: str, archive: Path) -> dict[str, Any]:
     """Return the files and the configuration of an image, without times, history and the builder's label."""
-    builder.save(image_id, archive)
+    with work_folder() as folder:
+        if builder.program == "docker":
+            builder.export(folder, "save", f"--output={archive}", image_id)
+        else:
+            image_of_buildah = export_image(builder, image_id, {}, folder)
+            assert image_of_buildah.image.config.digest.endswith(image_id)
+            asyncio.run(save(image_of_buildah, archive))
     files = dict[str, object]()
     with tarfile.open(archive) as image:
         (manifest,) = json.load(image.extractfile("manifest.json") or pytest.fail("no manifest"))

@@ -240,7 +240,6 @@ def test_what_only_covey_refuses(both: Comparison) -> None:
     for call in (
         create("b", "BOX-A"),
         post("update", "a", {"CpusetMems": "0"}),
-        Call("commit", "a", "POST", "/commit?container=<a>", {}),
         Call("rm-network", "", "DELETE", "/networks/front"),
     ):
         both.compare_answers(call)

@@ -1,7 +1,7 @@
 """An image store in memory, with a registry in memory."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import AsyncGenerator, Mapping
 
 from agent.images.images import (
     FetchImage,
@@ -84,6 +84,10 @@ class FakeImages:
         if all(image.id != image_id for image in self.here.values()):
             raise NotFound(f"there is no image {image_id} on this node")
         return b"{}"
+
+    async def read_layer(self, layer: ImageLayer) -> AsyncGenerator[bytes, None]:
+        """An empty archive."""
+        yield bytes(1024)
 
     async def remove(self, image: PresentImage, name: str = "") -> bool:
         """Forget the image, or one name of it."""

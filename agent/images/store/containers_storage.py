@@ -15,6 +15,8 @@ from covey.model.reference import Reference
 
 FROM_CLUSTER = "covey-from-cluster"
 """The name of a data item that only images from the cluster have."""
+PULLED = "covey-pulled-"
+"""Begins the name of a data item that records a pull. A `repository_key`, @ and the digest follow."""
 
 _OPTION = "overlay.skip_mount_home=true"
 
@@ -172,7 +174,11 @@ def contents(image_list: bytes, layer_list: bytes, root: str) -> StoreContents:
         needed.update(chain)
         own = tuple(_shown_layer(layers[each], root) for each in chain)
         names, from_cluster = tuple(sorted(image.names or ())), FROM_CLUSTER in image.data
-        found.append(PresentImage(image.id, names, image.digest, _ns(image.created), own, from_cluster))
+        marks = (each.removeprefix(PULLED) for each in reversed(image.data) if each.startswith(PULLED))
+        pulls = tuple(each.partition("@")[::2] for each in marks)
+        found.append(
+            PresentImage(image.id, names, image.digest, _ns(image.created), own, from_cluster, pulls)
+        )
     # Those that are based on others come first, so that they can be removed in this order.
     leftovers = sorted((id for id in layers if id not in needed), key=lambda id: -_depth(layers, id))
     return StoreContents(tuple(found), tuple(_shown_layer(layers[id], root) for id in leftovers))

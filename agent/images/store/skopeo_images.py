@@ -7,16 +7,25 @@ import hashlib
 import logging
 import os
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Sequence
 from collections.abc import Set as AbstractSet
 from functools import partial
 from pathlib import Path
-from tempfile import mkdtemp
+from tempfile import NamedTemporaryFile, mkdtemp
 
-from agent.images.images import FetchImage, FindLogin, LocalImage, MakeRoom, PresentImage, StoreContents
+from agent.images.images import (
+    FetchImage,
+    FindLogin,
+    ImageLayer,
+    LocalImage,
+    MakeRoom,
+    PresentImage,
+    StoreContents,
+)
+from agent.images.selection import repository_key
 from agent.images.signature_policy import refusal_remedy
 from covey import limits
-from covey.errors import CoveyError, InvalidArgument, NotFound, Unavailable
+from covey.errors import CoveyError, InvalidArgument, NotFound, ResourceExhausted, Unavailable
 from covey.images.registry import (
     is_disk_full,
     policy_refusal,
@@ -29,15 +38,19 @@ from covey.images.registry import (
 )
 from covey.io.architecture import architecture
 from covey.io.cleanup import clean_up
+from covey.io.files import free_bytes
+from covey.io.own_thread import run_to_end
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.reserved_room import keep_ballast
 from covey.io.waiting import cancel_and_wait
+from covey.model.quantity import data_size
 from covey.model.reference import Reference, parse
 from covey.model.registries import DEFAULTS, RegistrySettings
 from covey.model.specs import RegistryAuth
 
 from .containers_storage import (
     FROM_CLUSTER,
+    PULLED,
     StoreCommands,
     StoredImage,
     configuration,
@@ -52,6 +65,7 @@ from .pull_progress import PullProgress, is_busy_with_store
 
 _log = logging.getLogger(__name__)
 _NOTHING = (b"", b"[]", b"null")
+_EXPORT_POLL_S = 0.05
 
 
 class SkopeoImages:
@@ -181,6 +195,32 @@ class SkopeoImages:
             raise NotFound(f"there is no image {image_id} on this node ({done.reason})")
         return done.stdout
 
+    async def read_layer(self, layer: ImageLayer) -> AsyncGenerator[bytes, None]:
+        """See `Images.read_layer`. It goes through a file: with a pipe, a slow reader would keep the store locked."""
+        if 0 <= free_bytes(self._root) < layer.bytes + limits.blob_disk_free_bytes:
+            raise ResourceExhausted(
+                f"not enough space in {self._root} to export a layer of {data_size(layer.bytes)}; see `covey system df`"
+            )
+        self._downloads.mkdir(exist_ok=True, mode=0o700)
+        with NamedTemporaryFile(dir=self._downloads, buffering=0) as file:
+            program = require_program("containers-storage", "containers-storage")
+            argv = self._store.containers_storage(
+                program, "diff", "--uncompressed", "--file", file.name, layer_id(layer)
+            )
+            export = asyncio.ensure_future(run(argv, timeout_s=limits.image_unpack_timeout_s))
+            try:
+                while True:
+                    has_ended = export.done()
+                    if piece := await run_to_end(partial(file.read, limits.archive_message_bytes)):
+                        yield piece
+                    elif has_ended:
+                        break
+                    else:
+                        await asyncio.wait([export], timeout=_EXPORT_POLL_S)
+                self._checked(export.result())
+            finally:
+                await cancel_and_wait(export)
+
     async def remove(self, image: PresentImage, name: str = "") -> bool:
         """See `Images.remove`. Later requests for the image wait until it is removed, and pull it again."""
         gone = (
@@ -285,6 +325,8 @@ class SkopeoImages:
             raise demand.refusal(f"{said}; {refusal_remedy(said, demand.requirements)}")
         if done.code != 0:
             raise skopeo_error(reference, done)
+        mark = f"{PULLED}{repository_key(reference.name)}@{done.stdout.decode().strip()}"
+        await self._storage("set-image-data", "--file", os.devnull, reference.pull_name, mark)
         self.pulls += 1
 
     async def _import(self, demand: PolicyDemand, fetch: FetchImage) -> None:
@@ -334,22 +376,25 @@ class SkopeoImages:
     async def _copy(
         self, source: Reference, demand: PolicyDemand, auth: RegistryAuth | None, stall_s: float
     ) -> ProcessResult:
-        """Run skopeo. Raises `Unavailable` if it makes no progress for `stall_s`."""
+        """Run skopeo; the output is the manifest's digest. Raises `Unavailable` if it makes no progress for `stall_s`."""
         try:
             self._downloads.mkdir(exist_ok=True, mode=0o700)
             downloads = Path(mkdtemp(dir=self._downloads))
         except OSError as error:  # skopeo would have failed in the same way, on a full disk for example
             return ProcessResult(1, b"", str(error).encode())
-        progress = PullProgress(downloads)
+        progress, digest_file = PullProgress(downloads), downloads / "digest"
         self._copying[demand.reference.pull_name] = source, progress
         try:
             with skopeo_options(source.registry, self._registries, auth, "src-") as (options, fds):
                 try:
-                    argv = self._command(source, demand, downloads, options)
+                    argv = self._command(
+                        source, demand, downloads, [*options, "--digestfile", str(digest_file)]
+                    )
                 except OSError as error:
                     return ProcessResult(1, b"", str(error).encode())
                 done = await run(argv, timeout_s=stall_s, pass_fds=fds, advances=progress.advances)
-                return ProcessResult(done.code, done.stdout, without_debug(done.stderr))
+                digest = b"" if done.code else digest_file.read_bytes()
+                return ProcessResult(done.code, digest, without_debug(done.stderr))
         except ProcessTimeout as error:
             if not progress.is_rate_limited:
                 error.stderr = without_debug(error.stderr)

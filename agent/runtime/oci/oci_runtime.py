@@ -305,6 +305,10 @@ class OciRuntime:
         if limits is not None:
             await set_limits(handle, limits, self._host, self._programs)
 
+    def writable_layer(self, container_id: str) -> Path:
+        """See `Runtime.writable_layer`."""
+        return self._get(container_id).bundle.upper
+
     async def changes(self, container_id: str) -> Sequence[FileChange]:
         """See `Runtime.changes`."""
         bundle = self._get(container_id).bundle

@@ -7,7 +7,7 @@ from typing import Any
 
 from covey.client.all_nodes import NodeAnswer
 from covey.client.image_lists import as_node_image
-from covey.docker_json.images import DockerImage, familiar_name, image_details
+from covey.docker_json.images import DockerImage, familiar_name, image_details, repo_digests
 from covey.gotemplate import Fields
 from covey.model.cluster_images import ListedImage
 from covey.model.quantity import data_size
@@ -52,6 +52,7 @@ class ShownImage:
     tags: set[str] = field(default_factory=set[str])
     digests: set[str] = field(default_factory=set[str])
     kept: list[ListedImage] = field(default_factory=list[ListedImage])
+    repo_digests: set[str] = field(default_factory=set[str])
 
     def origin(self, name: str = "") -> str:
         """Say where the image is from, or one of its tags, which may have been pulled though the image was loaded."""
@@ -75,6 +76,7 @@ def images_of_nodes(answers: Iterable[NodeAnswer], kept: Iterable[ListedImage] =
                 each.tasks += image.task_ids
                 each.tags.update(image.tags)
                 each.digests.update(image.digests)
+                each.repo_digests.update(repo_digests(image))
     for listed in kept:
         image = as_node_image(listed.image)
         each = found.setdefault(image.id, ShownImage(image))
@@ -82,6 +84,7 @@ def images_of_nodes(answers: Iterable[NodeAnswer], kept: Iterable[ListedImage] =
         each.nodes = sorted({*each.nodes, *(holder.name for holder in listed.holders)})
         each.tags.update(image.tags)
         each.digests.update(image.digests)
+        each.repo_digests.update(repo_digests(image))
     return sorted(found.values(), key=lambda each: (-each.image.created_ns, each.image.id))
 
 
@@ -90,7 +93,8 @@ def image_fields(images: Iterable[ShownImage], now_ns: int, *, whole: bool = Fal
     items = list[Fields]()
     for each in images:
         digests = {
-            familiar_name(name).partition("@")[0]: name.partition("@")[2] for name in sorted(each.digests)
+            familiar_name(name).partition("@")[0]: name.partition("@")[2]
+            for name in (*sorted(each.digests), *sorted(each.repo_digests))
         }
         names = [familiar_name(name).rpartition(":")[::2] for name in sorted(each.tags)]
         tagged = {repository for repository, _ in names}
@@ -149,6 +153,7 @@ def docker_image(each: ShownImage) -> DockerImage:
     image = Image()
     image.CopyFrom(each.image)
     image.tags[:], image.digests[:] = sorted(each.tags), sorted(each.digests)
+    image.cluster_digests[:] = sorted(each.digests - each.repo_digests)
     return image_details(image)
 
 

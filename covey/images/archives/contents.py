@@ -18,9 +18,7 @@ _LINKS_MAX = 8  # that lead to each other
 
 _ZIP_HEADS = (b"PK\x03\x04", b"PK\x05\x06")
 
-_EXPORTED = (
-    "If it has a container's files (`docker export`), build an image from it: FROM scratch, then ADD FILE /"
-)
+_EXPORTED = "If it has a container's files (`docker export`), use `docker import`, or build FROM scratch with ADD FILE /"
 NO_IMAGES = (
     "this is no archive of images: it has neither manifest.json nor index.json. Make one with `docker save`. "
     + _EXPORTED
@@ -89,7 +87,7 @@ class TarContents:
     def __init__(self, archive: Extent) -> None:
         self._files = dict[str, Extent | str]()  # a link is the name to which it leads
         _refuse_other_formats(archive.read(0, BLOCK_BYTES))
-        for number, (entry, offset) in enumerate(_entries(archive)):
+        for number, (entry, offset) in enumerate(tar_entries(archive)):
             if number > _FILES_MAX:
                 raise InvalidArgument(
                     f"the archive has more than {_FILES_MAX} files, and no more are read; save fewer images at "
@@ -132,7 +130,7 @@ def _inside(name: str) -> str:
     return path
 
 
-def _entries(archive: Extent) -> Iterator[tuple[ArchiveEntry, int]]:
+def tar_entries(archive: Extent) -> Iterator[tuple[ArchiveEntry, int]]:
     """Yield each entry and where its data begin. Only headers are read."""
     reader, at = TarReader(ArchiveInput(), exact=True), 0
     while True:
@@ -157,4 +155,5 @@ def _entries(archive: Extent) -> Iterator[tuple[ArchiveEntry, int]]:
                 f"the archive ends in the middle of {shown(entry.name)}, so it is incomplete; copy or save it again"
             )
         yield entry, at
+        size = size if entry.pieces is None else sum(length for _, length in entry.pieces)
         at += size + padding(size)

@@ -5,7 +5,7 @@ read. Compressed ones are unpacked once, as their digests do not show that they 
 """
 
 import hashlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -35,13 +35,23 @@ _DEPTH_MAX = 4  # of indexes within indexes
 _COMPRESSIONS = {b"\x1f\x8b\x08": "+gzip", b"\x28\xb5\x2f\xfd": "+zstd"}
 _AGAIN = "save or build the image again"
 
+BlobSource = Extent | bytes | Callable[[], AsyncGenerator[bytes, None]]
+"""The bytes of a blob, or a function that fetches them if they are needed."""
+
 
 @dataclass(frozen=True, slots=True)
 class ArchivedImage:
     """An image of one platform, and the bytes of each of its blobs by digest."""
 
     image: ClusterImage
-    blobs: Mapping[str, Extent | bytes]
+    blobs: Mapping[str, BlobSource]
+
+
+class SourcedLayer(NamedTuple):
+    """A layer as a manifest lists it, and where its bytes are."""
+
+    descriptor: Descriptor
+    source: BlobSource
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +60,30 @@ class NamedImages:
 
     name: str
     variants: Sequence[ArchivedImage]
+
+
+def plain_layer(diff_id: str, size: int, source: BlobSource) -> SourcedLayer:
+    """Describe an uncompressed layer."""
+    return SourcedLayer(Descriptor(media_type=documents.OCI_LAYER, digest=diff_id, size=size), source)
+
+
+def read_configuration(raw: bytes) -> Configuration:
+    """Decode the configuration of an image. Raises `InvalidArgument`."""
+    return _decode(raw, Configuration, "configuration")
+
+
+def assemble_image(configuration: bytes, layers: Sequence[SourcedLayer]) -> ArchivedImage:
+    """Return the image of a configuration and its layers, with the manifest that an archive of Docker would get."""
+    settings = read_configuration(configuration)
+    _check_layer_count(settings, len(layers))
+    config = Descriptor(
+        media_type=documents.OCI_CONFIG, digest=digest_of(configuration), size=len(configuration)
+    )
+    manifest = Manifest(2, documents.OCI_MANIFEST, config, [each.descriptor for each in layers])
+    blobs = {each.descriptor.digest: each.source for each in layers}
+    return _archived(
+        msgspec.json.encode(manifest), manifest, settings, {**blobs, config.digest: configuration}
+    )
 
 
 def read_images(contents: Contents) -> list[NamedImages]:
@@ -220,7 +254,7 @@ class _Reader:
 
 
 def _archived(
-    raw: bytes, manifest: Manifest, settings: Configuration, blobs: Mapping[str, Extent | bytes]
+    raw: bytes, manifest: Manifest, settings: Configuration, blobs: Mapping[str, BlobSource]
 ) -> ArchivedImage:
     assert manifest.config is not None
     digest, created_ns = digest_of(raw), 0

@@ -45,7 +45,7 @@ async def open_contents(
             raise InvalidArgument(f"cannot read {source}: {error.strerror}") from error
     archive = _plain_file(source) if isinstance(source, int) else None
     if archive is None:
-        archive = await _spool(read_pieces(source) if isinstance(source, int) else source, opened, on_read)
+        archive = await spool(read_pieces(source) if isinstance(source, int) else source, opened, on_read)
     return await run_to_end(partial(TarContents, archive))
 
 
@@ -58,7 +58,8 @@ def _plain_file(fd: int) -> Extent | None:
     return None if is_compressed(rest.read(0, BLOCK_BYTES)) else rest
 
 
-async def _spool(pieces: AsyncIterator[bytes], opened: ExitStack, on_read: Callable[[int], None]) -> Extent:
+async def spool(pieces: AsyncIterator[bytes], opened: ExitStack, on_read: Callable[[int], None]) -> Extent:
+    """Write a stream, decompressed, to a file without a name, which lasts until `opened` is closed."""
     folder, decompression, come = Path(os.environ.get("TMPDIR") or _SPOOL_FOLDER), Decompression(), 0
     remedy = "set TMPDIR to another folder, or use `covey image load -i FILE` with an uncompressed file"
 

@@ -42,7 +42,7 @@ def read_build_options(pairs: Sequence[tuple[str, str]], logins: str, memory_byt
         "target": query.get("target", ""),
         "no_cache": is_set(query, "nocache"),
         "label": tuple(f"{key}={value}" for key, value in sorted(labels.items())),
-        "network": "none" if query.get("networkmode") == "none" else "host",
+        "network": query.get("networkmode") or "default",
         "add_host": tuple(value for key, value in pairs if key == "extrahosts" and value),
         "shm_size": str(read_size(query, "shmsize") or ""),
         "memory": str(memory or ""),

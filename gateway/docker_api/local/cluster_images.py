@@ -1,4 +1,4 @@
-"""The images that the cluster keeps: `docker load`, `save`, `tag` and `push`. They need this host's manager."""
+"""`docker load`, `save`, `tag` and `push`, for the cluster's images and this node's. They need this host's manager."""
 
 # shell: passes on archives between clients and the cluster
 
@@ -12,7 +12,11 @@ from aiohttp import web
 
 from covey import limits
 from covey.client.cluster_images import ClusterImages
-from covey.client.image_exports import image_to_push, images_to_save, not_kept, push_image, save_images
+from covey.client.image_exports import (
+    KnownImages,
+    PulledImage,
+    archive_of,
+)
 from covey.client.image_loads import READING, BlobProgress, load_images
 from covey.client.manager_connection import open_manager
 from covey.docker_json.parse.registry import registry_auth
@@ -20,6 +24,8 @@ from covey.errors import Bug, CoveyError, FailedPrecondition, InvalidArgument, N
 from covey.io.waiting import cancel_and_wait
 from covey.model.cluster_images import ListedImage, is_pinned_name
 from covey.model.reference import Reference, parse
+from covey.v1.images_pb2 import ImageList, ListImages
+from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.channel import Channel
 from covey.wire.metadata import stale_reads
 
@@ -47,7 +53,21 @@ async def manager_of(request: LocalRequest) -> AsyncIterator[Channel]:
         yield channel
 
 
-async def kept_images(request: LocalRequest, *, confirmed: bool = False) -> Sequence[ListedImage] | None:
+async def image_list(request: LocalRequest) -> ImageList:
+    """Return the images of this node, and their size on the disk."""
+    async with request.call(NodeCallRequest(list_images=ListImages())) as call:
+        return next(iter([response.images async for response in call.responses]), ImageList())
+
+
+async def known_images(request: LocalRequest, channel: Channel) -> KnownImages:
+    """Return the images of the cluster and of this node."""
+    pulled = [PulledImage(each, request.call) for each in (await image_list(request)).images]
+    return KnownImages(channel, await ClusterImages(channel).list(), pulled)
+
+
+async def kept_images(
+    request: LocalRequest, *, confirmed: bool = False, wait_s: float = LIST_WAIT_S
+) -> Sequence[ListedImage] | None:
     """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's.
 
     `confirmed`: the manager has already confirmed with the others, for this request, that it is up to date.
@@ -57,7 +77,7 @@ async def kept_images(request: LocalRequest, *, confirmed: bool = False) -> Sequ
     except FailedPrecondition:
         return ()
     try:
-        async with asyncio.timeout(LIST_WAIT_S), open_manager(request.host) as channel:
+        async with asyncio.timeout(wait_s), open_manager(request.host) as channel:
             return await ClusterImages(channel.with_metadata(stale_reads()) if confirmed else channel).list()
     except (Unavailable, FailedPrecondition, TimeoutError) as error:
         log.warning(
@@ -72,13 +92,15 @@ async def release_name(request: LocalRequest, pulled: Reference, image_id: str) 
     That may be the only copy, so it gets another name in place of its last. Returns what to tell the client, if anything.
     """
     name = pulled.familiar
-    if pulled.digest or is_pinned_name(name):
+    if pulled.digest:
         return ""
     if (kept := await kept_images(request)) is None:
-        return f"Warning: the managers do not answer; if the cluster has an image {name}, pull again to replace it"
+        return f"Warning: the managers do not answer; if the cluster has an image {name}, it hides the pulled one"
     image = next((each.image for each in kept if name in each.image.names), None)
     if image is None or image.config.digest == f"sha256:{image_id}":
         return ""
+    if is_pinned_name(name):
+        return f"Warning: the cluster's own image {name} hides the pulled one; remove it with `docker rmi {name}`"
     other = next((each for each in image.names if each != name), f"replaced/{pulled.repository}:{pulled.tag}")
     async with manager_of(request) as channel:
         if other not in image.names:
@@ -160,11 +182,11 @@ async def _save(request: LocalRequest) -> web.StreamResponse:
     if not references:
         raise InvalidArgument("the request names no image; add ?names=web:1")
     async with manager_of(request) as channel:
-        images = await images_to_save(channel, references)
+        images = (await known_images(request, channel)).select(references)
         response = web.StreamResponse(headers={**HEADERS, "Content-Type": "application/x-tar"})
         await response.prepare(request.http)
         try:
-            async with aclosing(save_images(channel, images)) as pieces:
+            async with aclosing(archive_of(images)) as pieces:
                 async for piece in pieces:
                     await response.write(piece)
         except CoveyError as error:
@@ -179,10 +201,7 @@ async def _save(request: LocalRequest) -> web.StreamResponse:
 async def _tag(request: LocalRequest) -> web.StreamResponse:
     name, tag = request.query.get("repo", ""), request.query.get("tag", "")
     async with manager_of(request) as channel:
-        try:
-            await ClusterImages(channel).tag(request.wanted[0], f"{name}:{tag}" if tag else name)
-        except NotFound:
-            raise not_kept(request.wanted[0]) from None
+        await (await known_images(request, channel)).tag(request.wanted[0], f"{name}:{tag}" if tag else name)
     return web.Response(status=201, headers=HEADERS)
 
 
@@ -190,21 +209,20 @@ async def _push(request: LocalRequest) -> web.StreamResponse:
     """Push one tag or, as with Docker, all tags of a repository if none is named."""
     name, tag = request.wanted[0], request.query.get("tag", "")
     async with manager_of(request) as channel:
-        found = await images_to_save(channel, [f"{name}:{tag}" if tag else name])
-        names = [each for image in found for each in image.names] or [name]
-        pushes = [await image_to_push(channel, each) for each in names]
-        return await stream_answer(request.http, "application/json", _push_lines(request, channel, pushes))
+        known = await known_images(request, channel)
+        names = [known.push_name(each) for each in known.tags_of(f"{name}:{tag}" if tag else name)]
+        return await stream_answer(request.http, "application/json", _push_lines(request, known, names))
 
 
 async def _push_lines(
-    request: LocalRequest, channel: Channel, pushes: list[tuple[ListedImage, str]]
+    request: LocalRequest, known: KnownImages, names: Sequence[str]
 ) -> AsyncGenerator[bytes, None]:
     auth = registry_auth(request.http.headers.get("X-Registry-Auth", ""))
-    yield json_line({"status": f"The push refers to repository [{parse(pushes[0][1]).name}]"})
+    yield json_line({"status": f"The push refers to repository [{parse(names[0]).name}]"})
     try:
-        for listed, name in pushes:
+        for name in names:
             tag = parse(name).tag
-            async with aclosing(push_image(channel, listed, name, auth)) as steps:
+            async with aclosing(known.push(name, name, auth)) as steps:
                 async for step in steps:
                     if step.digest:
                         yield json_line({"status": f"{tag}: digest: {step.digest}"})

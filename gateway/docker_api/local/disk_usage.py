@@ -13,8 +13,7 @@ from covey.docker_json.images import image_summary
 
 from ..http_answers import json_answer
 from .build_cache import cache_records
-from .cluster_images import kept_images
-from .images import image_list
+from .cluster_images import image_list, kept_images
 from .local_request import LocalRequest, LocalRoute
 from .volumes import find_volumes
 

@@ -1,22 +1,25 @@
 """The images of this node: `docker images`, `pull`, `rmi`, `image inspect` and `image prune`.
 
-On a manager, all but `pull` also see the images that the cluster keeps; `prune` only those built without a name.
+On a manager, all but `pull` also see the images that the cluster keeps; `prune` only those that were built without
+a name, or have lost their last one.
 """
 
 # shell: asks the agent of this node
 
 import asyncio
+import logging
 import time
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import suppress
 from datetime import datetime
+from functools import partial
 
 from aiohttp import web
 from msgspec.structs import replace
 
+from covey import limits
 from covey.client.cluster_images import ClusterImages
 from covey.client.image_lists import find_among, find_anywhere, with_cluster_images
-from covey.client.image_removal import remove_cluster_image
+from covey.client.image_removal import prune_cluster_images, remove_cluster_image
 from covey.docker_json import DockerInfo
 from covey.docker_json import images as shown
 from covey.docker_json.node_containers import DockerListedContainer
@@ -24,11 +27,11 @@ from covey.docker_json.nodes import machine
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.architecture import architecture
-from covey.model.cluster_images import ListedImage
+from covey.model.cluster_images import ClusterImage, ListedImage, find_image
 from covey.model.quantity import duration_ns
 from covey.model.reference import Reference, parse
 from covey.v1 import specs_pb2
-from covey.v1.images_pb2 import Image, ImageList, ListImages, PullImage, RemoveImages
+from covey.v1.images_pb2 import Image, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import Removed
 from covey.wire.codec import to_message
@@ -36,25 +39,17 @@ from covey.wire.codec import to_message
 from ...builds.job import UNNAMED_LABEL
 from ..compose_guard import check_image_removal, is_compose
 from ..docker_request import TRUE, is_set
-from ..errors import NotServed
 from ..filters import DockerFilters, check_values, labelled, parse_filters
 from ..http_answers import error_line, json_answer, json_line, stream_answer
-from .cluster_images import kept_images, manager_of, release_name
-from .local_request import LocalRequest, LocalRoute
+from .cluster_images import LIST_WAIT_S, image_list, kept_images, manager_of, release_name
+from .commits import import_image
+from .local_request import LocalRequest, LocalRoute, id_of, is_one_off
 
-_NO_IMPORT = (
-    "Covey imports no plain archives; use covey build with a Dockerfile of FROM scratch and ADD ARCHIVE /"
-)
+log = logging.getLogger(__name__)
 
 
 async def _images(request: LocalRequest) -> Sequence[Image]:
     return (await image_list(request)).images
-
-
-async def image_list(request: LocalRequest) -> ImageList:
-    """Return the images of this node, and their size on the disk."""
-    async with request.call(NodeCallRequest(list_images=ListImages())) as call:
-        return next(iter([response.images async for response in call.responses]), ImageList())
 
 
 async def _all_images(request: LocalRequest, *, confirmed: bool = False) -> Sequence[Image]:
@@ -153,22 +148,26 @@ def age_ns(text: str, now_ns: int) -> int:
 
 
 async def _find(request: LocalRequest) -> tuple[Image, ListedImage | None]:
-    of_node, kept = await asyncio.gather(_images(request), kept_images(request))
+    """Find the image that the path names. If only the cluster can have it, busy managers get the time of any request."""
+    of_node, wanted = await _images(request), request.wanted[0]
+    wait_s = LIST_WAIT_S if _id_called(of_node, wanted) else limits.rpc_timeout_s
+    kept = await kept_images(request, wait_s=wait_s)
     try:
-        return find_anywhere(of_node, kept or (), request.wanted[0])
+        return find_anywhere(of_node, kept or (), wanted)
     except NotFound:
         if kept is None:
             raise Unavailable(
-                f"this node does not have image {request.wanted[0]}, and the managers do not say whether the cluster "
-                "does; see `covey cluster status`"
+                f"cannot look up image {wanted}: it is not on this node, and the managers do not answer; see "
+                "`covey cluster status`"
             ) from None
         raise
 
 
 async def _described(request: LocalRequest) -> Image:
     image, listed = await _find(request)
-    if listed is not None and not image.configuration:
+    if not image.configuration:
         async with manager_of(request) as channel:
+            listed = listed or await ClusterImages(channel).find(image.id)
             image.configuration = await ClusterImages(channel).configuration(listed.image.id)
     return image
 
@@ -183,9 +182,9 @@ async def _history(request: LocalRequest) -> web.StreamResponse:
 
 async def _create(request: LocalRequest) -> web.StreamResponse:
     """Pull an image. Errors before the first line have a status code; later ones are a line, as with Docker."""
-    if "fromSrc" in request.query:
-        raise NotServed(_NO_IMPORT)
     check_platform(request.query.get("platform", ""))
+    if "fromSrc" in request.query and not request.query.get("fromImage"):
+        return await import_image(request)
     name, tag = request.query.get("fromImage", ""), request.query.get("tag", "")
     if tag:
         name += f"@{tag}" if ":" in tag else f":{tag}"
@@ -219,7 +218,10 @@ async def _pull(
                         yield json_line(beginning)
                     if note := await release_name(request, reference, image.id):
                         yield json_line({"status": note})
-                    digest = next((each.partition("@")[2] for each in image.digests), "")
+                    digests = (
+                        each.digest for each in map(parse, image.digests) if each.name == reference.name
+                    )
+                    digest = reference.digest or next(digests, "")
                     new = "Image is up to date" if image.id in before else "Downloaded newer image"
                     yield json_line({"status": f"Digest: {digest}"})
                     yield json_line({"status": f"Status: {new} for {reference.familiar}"})
@@ -230,21 +232,62 @@ async def _pull(
 
 
 async def _remove(request: LocalRequest) -> web.StreamResponse:
-    wanted = RemoveImages(references=[request.wanted[0]], force=is_set(request.query, "force"))
+    """Remove a name, or an image by its id. The cluster and this node may each have some of its names."""
+    wanted, force = request.wanted[0], is_set(request.query, "force")
     image, listed = await _find(request)
     if listed is not None and is_compose(request.http.headers):
         tables, _ = await request.follower.read()
-        check_image_removal(tables, request.wanted[0], listed.image.id)
+        check_image_removal(tables, wanted, listed.image.id)
     try:
         if listed is None:
-            removed = await _removed(request, NodeCallRequest(remove_images=wanted))
+            gone = await _remove_from_node(request, wanted, force=force)
         else:
-            async with manager_of(request) as channel:
-                gone = await remove_cluster_image(channel, listed, request.wanted[0], force=wanted.force)
-            removed = Removed(names=[*gone.names, *([f"sha256:{image.id}"] if gone.is_deleted else [])])
+            gone = await _remove_from_both(request, image, listed, force=force)
     except FailedPrecondition as error:
         return json_answer(409, {"message": str(error)})
-    return json_answer(200, _removed_items(removed))
+    if not set(image.tags) <= set(gone):  # it stays under another name
+        gone = [each for each in gone if each != f"sha256:{image.id}"]
+    return json_answer(200, _removed_items(Removed(names=dict.fromkeys(gone))))
+
+
+async def _remove_from_node(request: LocalRequest, wanted: str, *, force: bool) -> list[str]:
+    removal = NodeCallRequest(remove_images=RemoveImages(references=[wanted], force=force))
+    return list((await _removed(request, removal)).names)
+
+
+async def _remove_from_both(
+    request: LocalRequest, image: Image, listed: ListedImage, *, force: bool
+) -> list[str]:
+    wanted, gone = request.wanted[0], list[str]()
+    name = find_image([listed.image], wanted)[1]
+    tags = {str(parse(name))} if name else set(image.tags)
+    if len(tags) > 1 and not force:
+        raise FailedPrecondition(
+            f"conflict: image {wanted} has several names: "
+            f"{', '.join(sorted(map(shown.familiar_name, tags)))}; use one of them, or --force"
+        )
+    if tags == set(image.tags) and not force:
+        await _check_unused(request, image)
+    for each in await _images(request):
+        for tag in tags.intersection(each.tags) if each.id == image.id else ():
+            try:
+                gone += await _remove_from_node(request, tag, force=force)
+            except FailedPrecondition:  # a task needs the node's copy, which then goes with a later prune
+                log.info("image %s stays on this node, as a task needs it", tag)
+    async with manager_of(request) as channel:
+        removal = await remove_cluster_image(channel, listed, wanted, force=force)
+    deleted = [f"sha256:{image.id}"] if removal.is_deleted else []
+    return [*(str(parse(each)) for each in removal.names), *gone, *deleted]
+
+
+async def _check_unused(request: LocalRequest, image: Image) -> None:
+    """Refuse to remove the last name of an image that a single container of this node has, even a stopped one."""
+    for each in await request.containers():
+        if is_one_off(each) and each.image_id.removeprefix("sha256:") == image.id:
+            raise FailedPrecondition(
+                f"conflict: cannot remove {request.wanted[0]}: container {id_of(each)[:12]} is using image "
+                f"{image.id[:12]}; remove the container first, or use --force"
+            )
 
 
 async def _prune(request: LocalRequest) -> web.StreamResponse:
@@ -258,34 +301,24 @@ async def _prune(request: LocalRequest) -> web.StreamResponse:
         labels=labels,
     )
     removed = await _removed(request, NodeCallRequest(remove_images=wanted))
-    for each in await kept_images(request) or ():
-        if _is_prunable(each, filters, now_ns - wanted.unused_ns) and await _remove_unnamed(request, each):
-            removed.names[:] = list(dict.fromkeys((*removed.names, each.image.config.digest)))
-            removed.bytes += each.image.size_bytes
+    is_wanted = partial(_is_prunable, filters=filters, before_ns=now_ns - wanted.unused_ns)
+    if any(is_wanted(each.image) for each in await kept_images(request) or ()):
+        async with manager_of(request) as channel:
+            pruned = await prune_cluster_images(channel, is_wanted)
+        removed.names[:] = list(dict.fromkeys((*removed.names, *pruned.names)))
+        removed.bytes += pruned.bytes
     return json_answer(
         200, {"ImagesDeleted": _removed_items(removed) or None, "SpaceReclaimed": removed.bytes}
     )
 
 
-def _is_prunable(listed: ListedImage, filters: DockerFilters, before_ns: int) -> bool:
-    image = listed.image
+def _is_prunable(image: ClusterImage, filters: DockerFilters, before_ns: int) -> bool:
     return (
-        image.nameless
-        and UNNAMED_LABEL in image.labels
-        and not listed.services
+        bool(image.untagged_ns or (image.nameless and UNNAMED_LABEL in image.labels))
         and image.created_ns <= before_ns
         and labelled(filters, "label", image.labels)
         and not any(labelled({"label": [each]}, "label", image.labels) for each in filters.get("label!", ()))
     )
-
-
-async def _remove_unnamed(request: LocalRequest, listed: ListedImage) -> bool:
-    """Remove an image of the cluster, unless it got a name or was removed since it was listed."""
-    async with manager_of(request) as channel:
-        with suppress(NotFound):
-            if (await ClusterImages(channel).find(listed.image.id)).image.nameless:
-                return (await remove_cluster_image(channel, listed, listed.image.id, force=False)).is_deleted
-    return False
 
 
 async def _removed(request: LocalRequest, wanted: NodeCallRequest) -> Removed:

@@ -33,7 +33,8 @@ from ..compose_guard import check_container, check_current_copies, check_project
 from ..errors import NotServed
 from ..http_answers import json_answer
 from ..refusals import BUILD
-from .images import check_platform, image_list
+from .cluster_images import image_list
+from .images import check_platform
 from .local_request import LocalRequest, LocalRoute, id_of
 from .one_off_leases import end_lease, hold_until_started
 from .one_offs import resize_terminal, start_error
@@ -166,7 +167,9 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
                 f"cluster's. For the other, name the image {pulled.id[:12]}",
             )
     if listed is None:
-        return _FoundImage(*_pinned(found, text), image_defaults(found.configuration), warnings)
+        if pulled is None and _is_name(found, text):  # the digest of a push, which this node has not pulled
+            raise NotFound(f"No such image: {text}")
+        return _FoundImage(*_pinned(pulled or found, text), image_defaults(found.configuration), warnings)
     image = listed.image
     name = text if _is_name(found, text) else next(iter(image.names), "unnamed")
     return _FoundImage(name, image.id, image_defaults(await images.configuration(image.id)), warnings)

@@ -4,6 +4,7 @@
 
 import asyncio
 import logging
+import time
 from collections import Counter
 from contextlib import aclosing, suppress
 
@@ -17,7 +18,7 @@ from covey.v1.images_pb2 import Blob, HoldImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from manager.api.node_calls import NodeCallServer
 from manager.images.changes import add_holder, loaded_image
-from manager.images.copy_planner import CopyPlanner, ImageCopy
+from manager.images.copy_planner import CopyPlanner, ImageCopy, expire_untagged
 from manager.store.lookup import name_of_node
 from manager.store.store import Store
 
@@ -63,6 +64,7 @@ class ImageCopier:
             id: ids for id, ids in self._confirmed.items() if self._store.get(ClusterImage, id)
         }
         try:
+            await self._store.update(lambda draft: expire_untagged(draft, time.time_ns()))
             await self._store.update(lambda draft: self._planner.plan(draft, now_ms()))
         except (Refused, Unavailable) as error:
             log.warning("cannot change the holders of images now: %s", error)

@@ -4,6 +4,7 @@
 
 import asyncio
 import logging
+import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from functools import partial
 from random import Random
@@ -58,6 +59,7 @@ class ImageServer:
             bind(ClusterImagesService.finish_image_load, self._finish_load),
             bind(ClusterImagesService.tag_image, self._tag),
             bind(ClusterImagesService.untag_image, self._untag),
+            bind(ClusterImagesService.record_image_push, self._record_push),
             bind(ClusterImagesService.read_image_blob, self.relay.read),
             bind(ClusterImagesService.list_held_images, self._list_held),
             bind(ClusterImagesService.report_blobs, self._report_blobs),
@@ -90,7 +92,7 @@ class ImageServer:
     ) -> AsyncGenerator[pb.ListClusterImagesResponse, None]:
         store = self._store
         images = (
-            [catalog.find_in_use(store, request.image)[0]] if request.image else catalog.images_in_use(store)
+            [catalog.find_listed(store, request.image)[0]] if request.image else catalog.listed_images(store)
         )
         for listed in list(catalog.describe_images(store, images)):
             yield pb.ListClusterImagesResponse(image=to_message(listed, pb.ListedImage))
@@ -115,19 +117,33 @@ class ImageServer:
             request.digest, request.node_id, limits.rpc_timeout_s / 3
         ):
             return pb.FinishImageLoadResponse()
-        await self._change_names(lambda draft: changes.finish_load(draft, request.digest, names))
+        await self._change_names(
+            lambda draft: changes.finish_load(draft, request.digest, names, time.time_ns())
+        )
         (listed,) = catalog.describe_images(self._store, [changes.loaded_image(self._store, request.digest)])
         return pb.FinishImageLoadResponse(image=to_message(listed, pb.ListedImage))
 
     async def _tag(self, request: pb.TagImageRequest, caller: Caller) -> pb.TagImageResponse:
-        await self._change_names(lambda draft: changes.tag_image(draft, request.image, request.name))
+        await self._change_names(
+            lambda draft: changes.tag_image(draft, request.image, request.name, time.time_ns())
+        )
         return pb.TagImageResponse()
 
     async def _untag(self, request: pb.UntagImageRequest, caller: Caller) -> pb.UntagImageResponse:
         removed = await self._change_names(
-            lambda draft: changes.untag_image(draft, request.image, force=request.force)
+            lambda draft: changes.untag_image(
+                draft, request.image, force=request.force, if_unused=request.if_unused
+            )
         )
         return to_message(removed, pb.UntagImageResponse)
+
+    async def _record_push(
+        self, request: pb.RecordImagePushRequest, caller: Caller
+    ) -> pb.RecordImagePushResponse:
+        await self._store.update(
+            lambda draft: changes.record_push(draft, request.digest, request.repo_digest)
+        )
+        return pb.RecordImagePushResponse()
 
     async def _list_held(
         self, request: pb.ListHeldImagesRequest, caller: Caller
@@ -139,6 +155,10 @@ class ImageServer:
         for digest in request.lost:
             await self._store.update(partial(changes.lose_holder, digest=digest, node_id=caller.node_id))
             log.warning("%s has lost blobs of image %s", caller, digest[:80])
+        for image in list(self._store.find(ClusterImage, BY_NODE, caller.node_id)):
+            if request.disk_short and image.untagged_ns:
+                await self._store.update(partial(changes.release_untagged, digest=image.id))
+                log.info("%s is low on disk space; releasing untagged image %s", caller, image.title)
         found = catalog.orphans_among(self._store, set(request.present), caller.node_id)
         for image in found:
             await self._store.update(partial(changes.adopt_image, digest=image.id, node_id=caller.node_id))

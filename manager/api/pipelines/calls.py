@@ -18,7 +18,7 @@ from covey.v1 import control_pb2 as pb
 from covey.v1 import logs_pb2, node_calls_pb2, route_certificates_pb2
 from covey.wire.codec import from_message
 from manager.control.services import changes
-from manager.images.catalog import find_in_use
+from manager.images.catalog import find_listed
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_network, find_node
 
@@ -108,7 +108,7 @@ def affected_services(scope: StackScope, request: Message) -> list[Service]:
 
 def _check_about_images(scope: StackScope, request: Message) -> None:
     def own(text: str) -> str:
-        return _own(scope, "image", text, lambda text: find_in_use(scope.view, text)[0].id)
+        return _own(scope, "image", text, lambda text: find_listed(scope.view, text)[0].id)
 
     match request:
         case images.ListClusterImagesRequest():
@@ -198,6 +198,7 @@ def narrowed(scope: StackScope, response: Message) -> Message | None:
                 shown.image.image.names,
                 scope.shown_names(from_message(shown.image.image, ClusterImage)).__contains__,
             )
+            del shown.image.image.repo_digests[:]  # they may name repositories of others
             _keep(shown.image.services, {spec.name for spec in scope.specs}.__contains__)
         case _:
             raise Bug(f"nothing confines {type(response).__name__} to a stack")

@@ -151,6 +151,8 @@ def test_both_commands_build_on_the_clusters_images(site: Site) -> None:
 def test_a_build_that_fails_says_why(site: Site) -> None:
     site.write("RUN echo $((6*7)) is wrong; false")
     assert "42 is wrong" in site.build("-q", "-t=bad", fails=True)
+    site.write("COPY --parents --nosuch a /")
+    assert "COVEY_BUILDER" not in site.build("-t=bad", fails=True)
     site.write("", f"{site.dev.web}:nosuch")
     assert "nosuch" in site.build("-t=bad", fails=True).splitlines()[-1]
     assert not shown(site.api, "images", "-q", "bad")

@@ -82,7 +82,6 @@ def test_docker_says_what_to_use_instead(dev: DevCluster) -> None:
     dev.create("web", "--constraint=node.role==manager", dev.tools, "idle")
     (id,) = shown(api, "ps", "-q")
     for arguments, instead in (
-        (("commit", id), "docker build"),
         (("network", "connect", "front", id), "docker service update --network-add NETWORK web"),
     ):
         refused = docker(api, *arguments)

@@ -18,7 +18,7 @@ from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.localhost import forwarding, free_port, get
 from tests.support.commands import warm_covey
 from tests.support.images.buildah import private_buildah
-from tests.support.images.loaded_images import listed, remove_name
+from tests.support.images.loaded_images import listed, load, remove_name, until_prints
 from tests.support.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.root
@@ -89,6 +89,33 @@ def test_a_built_image_runs_on_every_node_without_a_registry(shop: Workshop) -> 
     shop.dev.create("site", "--mode", "global", "site")
     pages = {task.node: shop.inside(task.id, "cat", "/www/index.html") for task in shop.dev.running("site")}
     assert pages == dict.fromkeys(shop.dev.config.nodes, "mine")
+
+
+def test_a_build_writes_and_sends_only_the_layers_that_the_cluster_lacks(shop: Workshop) -> None:
+    size = 20_000_000
+    variables = shop.variables | private_buildah(shop.folder / "overlay", overlay=True)
+    variables["DOCKER_CONFIG"] = str(shop.folder)  # which has no config.json
+    base = load(shop.dev, "localhost/base", "0", size)  # with gzip
+    shop.write("app/Dockerfile", "FROM localhost/base\nRUN cp /ballast /more\nCOPY version /\n")
+
+    def written_by_build(version: str) -> int:
+        shop.write("app/version", f"version {version}\n")
+        line = f"{sys.executable} -m covey.cli build -q -t app app && grep wchar /proc/$$/io && true"
+        said = subprocess.check_output(
+            ["sh", "-c", line], cwd=shop.folder, env=variables, timeout=4 * TIMEOUT_S
+        )
+        return int(said.split()[-1])
+
+    assert written_by_build("1") > size
+    assert written_by_build("2") < size / 4
+    images = {digest: each.image for digest, each in listed(shop.dev).items()}
+    (built,) = (each for each in images.values() if "app:latest" in each.names)
+    assert (built.layers[:3], built.labels) == (images[base].layers, {})
+    (older,) = (each for each in images.values() if each.untagged_ns and each.layers[:4] == built.layers[:4])
+    assert older.config.digest not in shop.covey("image", "prune", "-f", "--filter", "until=1h")
+    shop.covey("image", "tag", older.id, "app:old")
+    shop.dev.create("app", "app")
+    until_prints(shop.dev, "app", "2")
 
 
 @pytest.mark.campaign

@@ -7,7 +7,9 @@ from pathlib import Path
 from devcluster.paths import ClusterPaths
 
 
-def private_buildah(folder: Path, hub: str = "127.0.0.1:1", program: str | None = None) -> dict[str, str]:
+def private_buildah(
+    folder: Path, hub: str = "127.0.0.1:1", program: str | None = None, *, overlay: bool = False
+) -> dict[str, str]:
     """Return the variables with which `covey` finds it. What it would pull from Docker Hub, it pulls from `hub`."""
     program = program or shutil.which("buildah")
     assert program, "buildah is not installed; run `make setup`"
@@ -18,7 +20,10 @@ def private_buildah(folder: Path, hub: str = "127.0.0.1:1", program: str | None 
         f'[[registry]]\nprefix = "docker.io"\nlocation = "{hub}"\ninsecure = true\n'
         f'[[registry]]\nlocation = "{ClusterPaths().registry}"\nblocked = true\n'
     )
-    store = f"--root={folder}/store --runroot={folder}/run --storage-driver=vfs"  # vfs leaves no mounts
+    driver = (
+        "overlay --storage-opt=overlay.skip_mount_home=true" if overlay else "vfs"
+    )  # neither leaves mounts
+    store = f"--root={folder}/store --runroot={folder}/run --storage-driver={driver}"
     wrapper.write_text(f'#!/bin/sh\nexec {program} {store} "$@"\n')
     wrapper.chmod(0o755)
     return {

@@ -84,3 +84,11 @@ def test_a_broken_configuration_hides_no_image() -> None:
 )
 def test_images_are_found_by_patterns(pattern: str, found: bool) -> None:
     assert shown.is_called(IMAGE.tags, pattern) is found
+
+
+def test_no_wildcard_matches_a_slash() -> None:
+    patterns = ("app*", "*", "app?live", "app/*", "*/l[^a]ve:*", "app/l[!a]ve")
+    assert [each for each in patterns if shown.is_called(["docker.io/app/live:1"], each)] == [
+        "app/*",
+        "*/l[^a]ve:*",
+    ]

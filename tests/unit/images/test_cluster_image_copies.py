@@ -31,7 +31,7 @@ from manager.control.nodes import remove_node
 from manager.control.services.changes import create_service
 from manager.control.services.spec_checker import SpecChecker
 from manager.images import catalog, changes
-from manager.images.copy_planner import COPY_RETRY_MS, CopyPlanner, ImageCopy
+from manager.images.copy_planner import COPY_RETRY_MS, CopyPlanner, ImageCopy, expire_untagged
 from manager.leader.invariants import validate
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -42,6 +42,7 @@ R = TypeVar("R")
 AMD64 = Platform("linux", "amd64")
 GRACE_MS = int(limits.cluster_image_grace_s * 1000)
 DOWN_MS = int(limits.cluster_image_holder_down_s * 1000)
+NOW_NS, DAY_NS = 10**18, 86_400 * 10**9
 OF_REGISTRY = "sha256:" + "e" * 64
 
 
@@ -63,9 +64,9 @@ def spec_of(container: ContainerSpec) -> ServiceSpec:
 class Bed:
     """A store with nodes, whose names begin with m for managers, and a planner whose copies succeed at once."""
 
-    def __init__(self, names: str) -> None:
+    def __init__(self, names: str, level: int = 3) -> None:
         self.tables, self.planner, self.now_ms = Tables(), CopyPlanner(), 0
-        self.write(lambda draft: draft.put(Cluster(id="c", feature_level=3)))
+        self.write(lambda draft: draft.put(Cluster(id="c", feature_level=level)))
         for name in names.split():
             self.join(name)
 
@@ -99,7 +100,7 @@ class Bed:
     def load(self, version: str, *names: str) -> str:
         node_id, digest = self.begin(version), image(version).id
         self.write(lambda draft: changes.add_holder(draft, digest, node_id))
-        self.write(lambda draft: changes.finish_load(draft, digest, names))
+        self.write(lambda draft: changes.finish_load(draft, digest, names, NOW_NS))
         self.settle()
         return digest
 
@@ -281,6 +282,45 @@ def test_an_image_stays_while_a_name_or_a_revision_refers_to_it() -> None:
     assert [each.id for each in bed.tables.all(ClusterImage)] == [third]
 
 
+def left_after(bed: Bed, passed_ns: int) -> set[str]:
+    bed.write(lambda draft: expire_untagged(draft, NOW_NS + passed_ns))
+    bed.plan()
+    bed.plan(GRACE_MS)
+    return {each.id for each in bed.tables.all(ClusterImage)}
+
+
+def test_an_image_that_lost_its_name_stays_for_a_day_unless_it_is_removed_or_named() -> None:
+    bed = Bed("m1", level=6)
+    forgotten, removed, named, newest = (bed.load(version, "web:latest") for version in "1234")
+    assert [each.id for each in catalog.images_in_use(bed.tables)] == [newest]
+    bed.write(lambda draft: changes.untag_image(draft, removed, if_unused=True))
+    assert left_after(bed, DAY_NS - 1) == {forgotten, named, newest}
+    bed.write(lambda draft: changes.tag_image(draft, named, "web:old", NOW_NS))
+    with pytest.raises(NotFound, match="no longer unused"):
+        bed.write(lambda draft: changes.untag_image(draft, named, if_unused=True))
+    assert left_after(bed, DAY_NS) == {named, newest}
+
+
+def test_untagged_images_are_bounded_and_keep_no_load_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "cluster_images_max", 2)
+    monkeypatch.setattr(limits, "cluster_images_untagged_max", 2)
+    bed = Bed("m1", level=6)
+    for version in "12345":
+        bed.load(version, "web:latest")
+    assert len(left_after(bed, 0)) == 3
+
+
+@pytest.mark.parametrize("level", [5, 6])
+def test_the_digest_of_a_push_goes_with_the_last_name_of_its_repository(level: int) -> None:
+    bed, pushed = Bed("m1", level), f"r.example/web@{OF_REGISTRY}"
+    digest = bed.load("1", "web:1", "r.example/web:1", "r.example/web:2")
+    bed.write(lambda draft: changes.record_push(draft, digest, pushed))
+    bed.write(lambda draft: changes.untag_image(draft, "r.example/web:1"))
+    assert bed.get(digest).repo_digests == ((pushed,) if level == 6 else ())
+    bed.write(lambda draft: changes.untag_image(draft, "r.example/web:2"))
+    assert not bed.get(digest).repo_digests
+
+
 def test_a_collection_and_a_new_revision_exclude_each_other() -> None:
     bed = Bed("m1")
     digest = bed.load("1", "web:latest")
@@ -296,7 +336,7 @@ def test_a_collection_and_a_new_revision_exclude_each_other() -> None:
 def test_several_names_go_by_id_only_with_force() -> None:
     bed = Bed("m1")
     digest = bed.load("1", "web:latest")
-    bed.write(lambda draft: changes.tag_image(draft, "web", "docker.io/library/web:1"))
+    bed.write(lambda draft: changes.tag_image(draft, "web", "docker.io/library/web:1", NOW_NS))
     with pytest.raises(FailedPrecondition, match="several names"):
         bed.write(lambda draft: changes.untag_image(draft, digest))
     assert bed.write(lambda draft: changes.untag_image(draft, digest, force=True)).names == (

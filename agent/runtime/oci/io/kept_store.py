@@ -303,6 +303,10 @@ class KeptStore:
         files = Bundle(self._upper(record).parent)
         return files_of_kept(files, record.notes.layers, record.specification, writable=writable)
 
+    def writable_layer(self, owner_id: str) -> Path:
+        """See `KeptFiles.writable_layer`."""
+        return self._upper(self._get(owner_id))
+
     async def changes(self, owner_id: str) -> Sequence[FileChange]:
         """See `KeptFiles.changes`."""
         record = self._get(owner_id)

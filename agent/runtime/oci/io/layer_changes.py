@@ -1,4 +1,4 @@
-"""Lists how a container's writable layer differs from its image. It blocks: call it in a thread.
+"""Lists and packs how a container's writable layer differs from its image. It blocks: call it in a thread.
 
 overlayfs marks a deleted file by a character device with the number 0, and a directory that hides those below it by an
 extended attribute (kernel `Documentation/filesystems/overlayfs.rst`). No symbolic link is followed.
@@ -7,18 +7,28 @@ extended attribute (kernel `Documentation/filesystems/overlayfs.rst`). No symbol
 import errno
 import os
 import stat
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Generator, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from agent.runtime.oci.spec import INIT_TARGET
 from agent.runtime.runtime import ChangeKind, FileChange
+from covey.archives import attributes
+from covey.archives.entry import ArchivedKind, ArchiveEntry
+from covey.archives.faults import naming
+from covey.archives.packing import Packing
+from covey.archives.tar_headers import END, header
 from covey.errors import FailedPrecondition
+from covey.io.rooted_paths import open_below
 from covey.io.trees import walk_tree
 
 # What the OCI runtime makes to mount something on it.
 _MOUNT_POINTS = {"/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf", INIT_TARGET}
 _PATH_BYTES_MAX = 4095  # without a limit, the list would grow with the square of the depth
+_PARTIAL_COPIES = {
+    "trusted.overlay.metacopy",
+    "trusted.overlay.redirect",
+}  # their content is in a lower layer
 
 
 def layer_changes(upper: Path, layers: Sequence[str]) -> list[FileChange]:
@@ -50,6 +60,43 @@ def remove_whiteouts(upper: Path) -> None:
         for name in folder.files:
             if _is_whiteout(os.lstat(name, dir_fd=folder.fd)):
                 os.unlink(name, dir_fd=folder.fd)
+
+
+def pack_changes(upper: Path, changes: Sequence[FileChange]) -> Generator[bytes, None, None]:
+    """Yield the changes as an OCI layer, in which an empty file `.wh.NAME` stands for a deleted one.
+
+    The files come from the layer itself, so nothing that is mounted in the container gets into it, such as a secret.
+    """
+    with naming("read", os.fsencode(upper)):
+        root = os.open(upper, os.O_PATH | os.O_DIRECTORY)
+    try:
+        packing = Packing(root, b"", sparse=False)
+        for path, kind in changes:
+            if kind is ChangeKind.DELETED:
+                folder, name = os.path.split(os.fsencode(path[1:]))
+                yield header(ArchiveEntry(os.path.join(folder, b".wh." + name), ArchivedKind.FILE))
+            else:
+                yield from _pack_file(packing, root, path)
+        yield END
+    finally:
+        os.close(root)
+
+
+def _pack_file(packing: Packing, root: int, path: str) -> Iterator[bytes]:
+    with naming("read", os.fsencode(path)):
+        try:
+            place = open_below(root, path, os.O_PATH | os.O_NOFOLLOW)
+        except (FileNotFoundError, NotADirectoryError):
+            return  # a container that is not paused has just deleted it
+    try:
+        if _PARTIAL_COPIES.intersection(attributes.names(attributes.path_of(place))):
+            raise FailedPrecondition(
+                f"cannot commit {path!r}: this host's overlayfs uses metacopy or redirect_dir; use "
+                "`docker export CONTAINER | docker import - NAME`"
+            )
+        yield from packing.entry(place, os.fsencode(path[1:]))
+    finally:
+        os.close(place)
 
 
 def _walk(upper: Path, layers: Sequence[str]) -> Iterator[FileChange]:

@@ -29,13 +29,13 @@ from covey.client.all_nodes import NodeAnswer
 from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
 from covey.client.image_lists import find_anywhere
-from covey.client.image_removal import remove_cluster_image
+from covey.client.image_removal import prune_cluster_images, remove_cluster_image
 from covey.client.manager_connection import open_manager
 from covey.docker_json.images import is_called
 from covey.errors import InvalidArgument, NotFound
 from covey.gotemplate import Template
 from covey.model import names as words
-from covey.model.cluster_images import ListedImage, find_image
+from covey.model.cluster_images import ClusterImage, ListedImage, find_image
 from covey.model.quantity import duration_ns
 from covey.model.reference import parse
 from covey.v1.images_pb2 import Image, ListImages, PullImage, RemoveImages
@@ -45,10 +45,10 @@ _LAZY = {
     "load": LazyCommand("image.transfers", "Load the images of an archive into the cluster."),
     "save": LazyCommand(
         "image.transfers",
-        "Write images of the cluster to an archive.",
+        "Write images to an archive.",
     ),
-    "tag": LazyCommand("image.transfers", "Give an image of the cluster one more name."),
-    "push": LazyCommand("image.transfers", "Push an image of the cluster to a registry."),
+    "tag": LazyCommand("image.transfers", "Give an image one more name."),
+    "push": LazyCommand("image.transfers", "Push an image to a registry."),
 }
 
 
@@ -258,7 +258,7 @@ def prune(host: Host, every: bool, force: bool, filters: Filters, nodes: Sequenc
     """Remove images that no task needs from all nodes.
 
     Images that services use have a digest, but no tag, on the nodes. `until=24h` keeps those that a task has used in the
-    last 24 hours. What the cluster keeps stays: `covey image rm` removes that.
+    last 24 hours. Of the cluster's images, only those go whose last name went to another image.
     """
     request = as_usage_error(lambda: prune_request(filters, every=every))
     if not force:
@@ -268,7 +268,24 @@ def prune(host: Host, every: bool, force: bool, filters: Filters, nodes: Sequenc
             return
     answers = run(lambda: ask(host, nodes, request))
     print_removed("Deleted Images", answers)
+    if not nodes:
+        run(lambda: prune_untagged(host, request.remove_images))
     _check_all(answers)
+
+
+async def prune_untagged(host: Host, wanted: RemoveImages) -> int:
+    """Remove and print the cluster's images that have lost their last name. Returns the bytes that this frees."""
+    before_ns = time.time_ns() - wanted.unused_ns
+
+    def is_wanted(image: ClusterImage) -> bool:
+        is_old = not wanted.unused_ns or image.untagged_ns <= before_ns
+        return bool(image.untagged_ns) and is_old and all(map(has_label(image.labels), wanted.labels))
+
+    async with open_manager(host) as channel:
+        removed = await prune_cluster_images(channel, is_wanted)
+    for name in removed.names:
+        echo(f"Deleted: {name}")
+    return removed.bytes
 
 
 def prune_request(filters: Filters, *, every: bool) -> NodeCallRequest:

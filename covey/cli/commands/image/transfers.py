@@ -1,26 +1,36 @@
-"""`covey image load`, `save`, `tag` and `push`: the images that the cluster keeps."""
+"""`covey image load`, `save`, `tag` and `push`."""
 
 import asyncio
 import sys
 from collections.abc import Sequence
-from contextlib import aclosing
+from contextlib import AbstractAsyncContextManager, aclosing, suppress
+from functools import partial
 from pathlib import Path
 
 import click
 from click import echo
 
-from covey.cli.app import as_usage_error, print_notes, run
+from covey.cli.app import as_usage_error, print_notes, print_warnings, run
+from covey.cli.nodes import ask
 from covey.cli.options import example
 from covey.cli.output_file import output_file
 from covey.cli.show.transfer_progress import ImageDisplay
 from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
-from covey.client.image_exports import image_to_push, images_to_save, not_kept, push_image, save_images
+from covey.client.image_exports import (
+    KnownImages,
+    PulledImage,
+    archive_of,
+)
 from covey.client.image_loads import BlobProgress, LoadedImage, load_images
 from covey.client.manager_connection import open_manager
-from covey.errors import NotFound
+from covey.client.node_calls import NodeCall, call_node
+from covey.errors import NotFound, PermissionDenied
 from covey.model.cluster_images import image_name, is_pinned_name
 from covey.model.quantity import data_size
+from covey.v1.images_pb2 import ListImages
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.wire.channel import Channel
 
 _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 
@@ -83,6 +93,33 @@ def _notes(loaded: LoadedImage) -> list[str]:
     ]
 
 
+async def _known(host: Host, channel: Channel, references: Sequence[str]) -> KnownImages:
+    """Return the cluster's images and, unless it has all of these names, also those that nodes have pulled."""
+
+    def call(node_id: str, request: NodeCallRequest) -> AbstractAsyncContextManager[NodeCall]:
+        request.node_id = node_id
+        return call_node(channel, request)
+
+    kept = await ClusterImages(channel).list()
+    known = KnownImages(channel, kept)
+    with suppress(NotFound):
+        if all(known.find(each)[1] for each in references):
+            return known
+    answers = await ask(host, (), NodeCallRequest(list_images=ListImages()))
+    print_warnings(  # a pipeline sees no images of nodes
+        f"cannot list the images of {each.name}: {each.error}"
+        for each in answers
+        if each.error is not None and not isinstance(each.error, PermissionDenied)
+    )
+    pulled = [
+        PulledImage(image, partial(call, answer.node.id))
+        for answer in answers
+        for response in answer.responses
+        for image in response.images.images
+    ]
+    return KnownImages(channel, kept, pulled)
+
+
 @click.command(epilog=example("covey image save -o web.tar web:1", "covey image save web:1 | docker load"))
 @click.argument("references", nargs=-1, required=True, metavar="IMAGE...")
 @click.option(
@@ -91,7 +128,7 @@ def _notes(loaded: LoadedImage) -> list[str]:
 @_quiet
 @click.pass_obj
 def save(host: Host, references: Sequence[str], output: Path | None, quiet: bool) -> None:
-    """Write images of the cluster to an archive, which Docker, skopeo and Covey can load.
+    """Write images to an archive, which Docker, skopeo and Covey can load.
 
     A name without a tag means all of its tags. An existing file is replaced, but only once the archive is complete.
     """
@@ -100,10 +137,13 @@ def save(host: Host, references: Sequence[str], output: Path | None, quiet: bool
 
     async def work() -> None:
         async with open_manager(host) as channel:
-            images = await images_to_save(channel, references)
-            done, total = 0, sum(blob.size_bytes for blob in {blob for each in images for blob in each.blobs})
+            images = (await _known(host, channel, references)).select(references)
+            done, total = (
+                0,
+                sum(blob.size_bytes for blob in {blob for each in images for blob in each.image.blobs}),
+            )
             with output_file(output) as file, ImageDisplay(quiet) as display:
-                async with aclosing(save_images(channel, images)) as pieces:
+                async with aclosing(archive_of(images)) as pieces:
                     async for piece in pieces:
                         done += await asyncio.to_thread(file.write, piece)
                         display.show(BlobProgress("Saving", done, total))
@@ -116,15 +156,15 @@ def save(host: Host, references: Sequence[str], output: Path | None, quiet: bool
 @click.argument("name")
 @click.pass_obj
 def tag(host: Host, source: str, name: str) -> None:
-    """Give an image of the cluster one more name. Services keep the image that they run."""
+    """Give an image one more name. Services keep the image that they run.
+
+    An image that nodes have pulled is copied into the cluster.
+    """
     as_usage_error(lambda: image_name(name))
 
     async def work() -> None:
         async with open_manager(host) as channel:
-            try:
-                await ClusterImages(channel).tag(source, name)
-            except NotFound:
-                raise not_kept(source) from None
+            await (await _known(host, channel, [source])).tag(source, name)
 
     run(work)
 
@@ -139,7 +179,7 @@ def tag(host: Host, source: str, name: str) -> None:
 @_quiet
 @click.pass_obj
 def push(host: Host, reference: str, target: str, quiet: bool) -> None:
-    """Push an image of the cluster to a registry, under its name or as TARGET.
+    """Push an image to a registry, under its name or as TARGET.
 
     A node that has the image sends it, with the cluster's login for the registry (`covey login`).
     """
@@ -148,10 +188,10 @@ def push(host: Host, reference: str, target: str, quiet: bool) -> None:
 
     async def work() -> None:
         async with open_manager(host) as channel:
-            listed, name = await image_to_push(channel, reference, target)
-            digest = ""
+            known = await _known(host, channel, [reference])
+            name, digest = known.push_name(reference, target), ""
             with ImageDisplay(quiet) as display:
-                async with aclosing(push_image(channel, listed, name)) as steps:
+                async with aclosing(known.push(reference, name)) as steps:
                     async for step in steps:
                         digest = step.digest
                         display.show(BlobProgress("Pushing", step.done_bytes, step.total_bytes))

@@ -21,7 +21,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import RemoveVolumes
 from covey.wording.volumes import kept_notes
 
-from ..image.group import print_removed, prune_request
+from ..image.group import print_removed, prune_request, prune_untagged
 from ..network import remove_unused_networks
 
 
@@ -92,6 +92,7 @@ def prune(host: Host, every: bool, volumes: bool, force: bool, filters: Filters)
         failed = True
     answers = run(lambda: ask(host, (), images))
     size = print_removed("Deleted Images", answers)
+    size += run(lambda: prune_untagged(host, images.remove_images))
     if volumes:
         request = NodeCallRequest(remove_volumes=RemoveVolumes(labels=[value for _, value in labels]))
         of_volumes = run(lambda: ask(host, [each.node.id for each in answers if each.error is None], request))
