@@ -6,13 +6,13 @@ other's resources, and the next run, or `make clean`, can recognize those of a d
 
 import os
 import re
-import shutil
 import signal
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from covey.io.trees import remove_tree
 from devcluster import cgroups, mounts
 from tests.support.waiting import wait_until
 
@@ -81,7 +81,7 @@ def sweep() -> list[str]:
         found.append(f"process {pid}")
     for folder in _folders():
         mounts.unmount_under(folder)
-        shutil.rmtree(folder)
+        remove_tree(folder)
         found.append(str(folder))
     return found
 
