@@ -158,7 +158,7 @@ def untag_image(draft: Draft, wanted: str, *, force: bool = False, if_unused: bo
     removed = (name,) if name else image.names
     left = tuple(each for each in image.names if each not in removed)
     gone = {parse(each).name for each in removed} - {parse(each).name for each in left}
-    digests = tuple(each for each in image.repo_digests if parse(each).name not in gone)
+    digests = tuple(each for each in image.repo_digests if left and parse(each).name not in gone)
     draft.put(replace(image, names=left, nameless=False, repo_digests=digests, untagged_ns=0))
     return RemovedNames(removed, image.id, services, left)
 

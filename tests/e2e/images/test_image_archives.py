@@ -29,6 +29,7 @@ from tests.support.images.image_archives import (
     tar,
     written,
 )
+from tests.support.images.loaded_images import prune_untagged
 from tests.support.images.registry import registry
 from tests.support.waiting import TIMEOUT_S
 
@@ -38,6 +39,7 @@ MB = 1_000_000
 
 @pytest.fixture(autouse=True)
 def _without_images(dev: DevCluster) -> Iterator[None]:
+    prune_untagged(dev)
     yield
     dev.power_on()
     dev.sweep()

@@ -8,6 +8,7 @@ from random import Random
 from covey.client.cluster_images import ClusterImages
 from covey.client.host import Host
 from covey.client.image_loads import load_images
+from covey.client.image_removal import prune_cluster_images
 from covey.client.manager_connection import open_manager
 from covey.model.cluster_images import ListedImage
 from devcluster import queries
@@ -51,6 +52,16 @@ def remove_name(dev: DevCluster, name: str) -> None:
     async def ask() -> None:
         async with open_manager(manager_host(dev)) as channel:
             await ClusterImages(channel).remove(name)
+
+    asyncio.run(ask())
+
+
+def prune_untagged(dev: DevCluster) -> None:
+    """Remove the images that have lost their last name, which would stay for a day."""
+
+    async def ask() -> None:
+        async with open_manager(manager_host(dev)) as channel:
+            await prune_cluster_images(channel, lambda image: bool(image.untagged_ns))
 
     asyncio.run(ask())
 
