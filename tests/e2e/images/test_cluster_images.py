@@ -150,6 +150,8 @@ def test_an_image_stays_for_rollbacks_and_goes_with_its_last_revision() -> None:
         dev.covey("service", "rollback", "--to", "1", "app")
         until_prints(dev, "app", "1")
         dev.sweep()
+        dev.until("its revisions to go", lambda: not listed(dev)[first].services)
+        dev.covey("image", "prune", "--force")  # the first has lost its name, and would stay for a day
         dev.until_none("blobs", lambda: _blobs(dev, "m1") | _blobs(dev, "w1"), COLLECTION_S)
 
 

@@ -1,11 +1,14 @@
 """A pulled image can be tagged, saved, pushed and committed to, like any other."""
 
+import signal
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
+from threading import Timer
 
 import pytest
 
+from gateway.docker_api.local.cluster_images import LIST_WAIT_S
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.docker_api.docker_command import docker, shown
 from tests.support.docker_api.unix_http import get
@@ -57,3 +60,14 @@ def test_a_prune_or_a_short_disk_takes_an_image_that_lost_its_name(dev: DevClust
     finally:
         subprocess.run(["umount", "--lazy", blobs], check=True)
     assert third in listed(dev)
+
+
+@pytest.mark.campaign
+def test_a_busy_manager_is_awaited_for_one_image(dev: DevCluster, api: Path) -> None:
+    load(dev, "late", "late")
+    dev.kill("m1", "manager", signal.SIGSTOP)
+    (resume := Timer(LIST_WAIT_S + 2, dev.kill, ("m1", "manager", signal.SIGCONT))).start()
+    try:
+        assert get(api, "/images/late/json")["RepoTags"] == ["late:latest"]
+    finally:
+        resume.join()
