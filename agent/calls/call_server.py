@@ -64,7 +64,7 @@ class CallServer:
             )
         self._running += 1
         try:
-            walks = _measures(first) or name == "list_file_changes", "read_container_layer"
+            walks = _measures(first) or name in ("list_file_changes", "read_container_layer")
             with self._viewers.take(first.viewer), in_lane(_TREE_WALKS if walks else _CALLS):
                 async with (
                     self._measuring if first.viewer and _measures(first) else nullcontext(),
