@@ -34,7 +34,7 @@ def declared_mounts(spec: ServiceSpec) -> list[Mount]:
     kind = DATABASES.get(spec.backup_database)
     if kind is None or kind.takes_path:
         return []
-    env = dict(each.partition("=")[::2] for each in spec.task.container.env)
+    env = {name: value for name, _, value in (each.partition("=") for each in spec.task.container.env)}
     paths, mounts = (
         list(map(PurePosixPath, database_paths(spec.backup_database, env))),
         writable_volumes(spec),

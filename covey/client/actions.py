@@ -4,6 +4,8 @@ The `covey` command and the dashboard both act through here. Each function takes
 `Conflict` if that has changed since.
 """
 
+from collections.abc import Callable, Sequence
+
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
@@ -20,7 +22,13 @@ from .retry import change_once, retry_unavailable
 from .views import NodePlan, Plan, ServiceDetail
 
 
-async def scale_service(cluster: ClusterClient, detail: ServiceDetail, replicas: int) -> None:
+async def scale_service(
+    cluster: ClusterClient,
+    detail: ServiceDetail,
+    replicas: int,
+    *,
+    warn: Callable[[Sequence[str]], object] = lambda _warnings: None,
+) -> None:
     """Change the number of replicas, or of a job's completions. This ends neither a deploy's hold nor a trial."""
     service, spec = detail.service, _scaled(detail, replicas)
     if service.hold is None or (spec, spec.mode) != (detail.revision.spec, detail.stable.spec.mode):
@@ -30,7 +38,8 @@ async def scale_service(cluster: ClusterClient, detail: ServiceDetail, replicas:
             spec=to_message(spec, specs_pb2.ServiceSpec),
             scale=True,
         )
-        await change_once(lambda: cluster.channel.call(ControlService.update_service, request))
+        answer = await change_once(lambda: cluster.channel.call(ControlService.update_service, request))
+        warn(list(answer.warnings))
 
 
 async def plan_scaling(cluster: ClusterClient, detail: ServiceDetail, replicas: int) -> Plan:
@@ -48,9 +57,15 @@ def _scaled(detail: ServiceDetail, replicas: int) -> ServiceSpec:
     return replace(detail.revision.spec, mode=scale_spec(detail.stable.spec, replicas).mode)
 
 
-async def restart_service(cluster: ClusterClient, detail: ServiceDetail) -> None:
+async def restart_service(
+    cluster: ClusterClient,
+    detail: ServiceDetail,
+    *,
+    warn: Callable[[Sequence[str]], object] = lambda _warnings: None,
+) -> None:
     """Replace all tasks of a service, or run a job now."""
-    await cluster.update_service(detail.service.id, detail.service.meta.version, _started(detail), force=True)
+    service = detail.service
+    warn(await cluster.update_service(service.id, service.meta.version, _started(detail), force=True))
 
 
 async def plan_restart(cluster: ClusterClient, detail: ServiceDetail) -> Plan:

@@ -157,7 +157,8 @@ class RolloutChecker:
         """Whether a task has missed its start deadline, which counts as a failure."""
         spec = self._revision(task).spec
         deadline_ns = min(spec.update.start_deadline_ns, spec.rollback.start_deadline_ns)
-        waited_ms = self.world.clock.now_ms - self.world.history.created_ms[task.id]
+        # The leader counts from its plan, which is a few milliseconds before the commit that created the task.
+        waited_ms = self.world.clock.now_ms - self.world.history.created_ms[task.id] + 20
         return task.desired_state.wants_up and 0 < deadline_ns / 1e6 <= waited_ms
 
     def _by_slot(self, tasks: Iterable[Task]) -> dict[SlotKey, list[Task]]:

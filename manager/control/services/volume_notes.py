@@ -12,7 +12,7 @@ from covey.model.states import UpdateOrder
 from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
-from covey.model.volumes import local_mounts, writable_volumes
+from covey.model.volumes import is_common, is_in_memory, local_mounts, mounted_type, writable_volumes
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_NAME, View
 from manager.volumes.sharing import VolumeSharing, detects_databases, placed
@@ -86,6 +86,11 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
                     f"a global service gets a separate copy of volume {name} on each node, so not all of its tasks see "
                     f"the files of {others[0].name}; use a volume on a file server, or {_USE_SEPARATE}"
                 )
+    if replicas > 1 and not spec.mode.kind.job and sharing.is_database:
+        for mount in filter(is_common, writable_volumes(spec)):
+            is_local = mount.source in sharing.common or "{{" in mount.source
+            if not (is_local or is_in_memory(mounted_type(mount.volume_options))):
+                yield _same_files_text(spec, "on all nodes", mount.source)
     for name, writes in sharing.common.items():
         holders = {each.node_id for each in copies_to_follow(sharing.copies(name))}
         if replicas and holders and nodes and not holders & nodes and sharing.mode != SEPARATE:
@@ -124,8 +129,13 @@ def _database_warnings(sharing: VolumeSharing, name: str, nodes: int) -> Iterato
             f"synchronized; {OWN_VOLUMES}, or {_USE_SEPARATE}"
         )
     if most_replicas(spec) > nodes and spec.task.placement.max_replicas_per_node != 1:
-        outcome = "only one of them starts" if declared_mounts(spec) else "can corrupt a database in it"
-        yield f"replicas on the same node share volume {name}, and {outcome}; {OWN_VOLUMES}"
+        yield _same_files_text(spec, "on the same node", name)
+
+
+def _same_files_text(spec: ServiceSpec, where: str, name: str) -> str:
+    waits = {each.source for each in declared_mounts(spec)} == {name}
+    outcome = "only one of them starts" if waits else "can corrupt a database in it"
+    return f"replicas {where} share volume {name}, and {outcome}; {OWN_VOLUMES}"
 
 
 def sharing_notes(view: View, service: Service) -> list[str]:

@@ -187,6 +187,7 @@ FIRST = "order=start-first"
         (spec("app", "replicas=3"), spec("app", "replicas=2"), False, ""),
         (spec("app"), spec("app", "replicas=2", sharing="separate"), True, ""),
         (spec("app"), spec("app", "replicas=2", NFS), True, ""),
+        (spec("app"), spec("app", "replicas=2", NFS, database="redis"), False, "on all nodes share"),
         (spec("app"), spec("app", "replicas=2", mount("data-{{.Task.Slot}}")), False, ""),
         (spec("app"), spec("app", "replicas=2"), True, "depend on that one node"),
         (spec("app"), spec("app", "replicas=2", sharing="shared"), True, ""),

@@ -307,7 +307,7 @@ async def _started(cluster: ClusterClient, step: StackStep, recreates: bool) -> 
         spec.mode.kind.job or not (detail.desired and tasks and _have_ended(detail, tasks))
     ):
         return step
-    await cluster.update_service(service.id, service.meta.version, spec, force=True)
+    print_warnings(await cluster.update_service(service.id, service.meta.version, spec, force=True))
     echo(f"Restarted service {step.name}", err=True)
     return replace(step, replaces_tasks=True, revision_before=detail.revision.number)
 

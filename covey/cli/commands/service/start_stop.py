@@ -6,7 +6,7 @@ from functools import partial
 import click
 from click import echo
 
-from covey.cli.app import as_usage_error, for_each, print_notes
+from covey.cli.app import as_usage_error, for_each, print_notes, print_warnings
 from covey.cli.options import detach, example
 from covey.cli.plan_option import plan_option, print_plan
 from covey.cli.show.service_convergence import ConvergeGoal
@@ -102,7 +102,7 @@ def restart(host: Host, services: tuple[str, ...], planned: bool, quiet: bool, d
         if planned:
             print_plan(await plan_restart(cluster, detail), detail.revision.spec)
             return None
-        await restart_service(cluster, detail)
+        await restart_service(cluster, detail, warn=print_warnings)
         return WaitTarget(detail.service.id, detail.service.name, ConvergeGoal.UPDATE)
 
     _act_on(host, services, act, quiet=quiet, detach=detach)
@@ -145,7 +145,7 @@ def scale(host: Host, targets: tuple[str, ...], planned: bool, detach: bool, qui
                 if planned:
                     print_plan(await plan_scaling(cluster, detail, wanted[name]), detail.revision.spec)
                     return
-                await scale_service(cluster, detail, wanted[name])
+                await scale_service(cluster, detail, wanted[name], warn=print_warnings)
                 held = detail.service.hold is not None  # a scale does not wait for a deploy's hold
                 before = 0 if held else detail.revision.number
                 waited.append(WaitTarget(detail.service.id, detail.service.name, revision_before=before))
