@@ -105,6 +105,14 @@ def wordpress() -> Image:
     return Image((debian_packages.layer("php-fpm php-mysql php-xml", _WORDPRESS_SETUP, site), own), config)
 
 
+def wordpress_on_port_80() -> Image:
+    """PHP's own web server stands in for Apache."""
+    plain = wordpress()
+    serve = ["sh", "-c", "exec php -c /etc/php/*/fpm/php.ini -S 0.0.0.0:80"]
+    variables = [_PATH, "PHP_CLI_SERVER_WORKERS=3"]
+    return Image(plain.layers, {**plain.config, "Cmd": serve, "Env": variables, "StopSignal": "SIGKILL"})
+
+
 def etcd() -> Image:
     return Image((debian_packages.layer("etcd-server etcd-client"),), {"Cmd": ["etcd"], "Env": [_PATH]})
 
@@ -134,6 +142,7 @@ STAND_INS = {
     "python:3.13-slim": python,
     "quay.io/coreos/etcd:v3.5.21": etcd,
     "redis:7": redis,
+    "wordpress:6": wordpress_on_port_80,
     "wordpress:6-fpm": wordpress,
 }
 

@@ -15,8 +15,10 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
 
 class Blog(Sample):
-    def __init__(self, dev: DevCluster, folder: Path) -> None:
-        super().__init__(dev, SAMPLES / "wordpress" / "compose.yaml", folder / "blog", "blog.localhost")
+    def __init__(
+        self, dev: DevCluster, folder: Path, file: Path = SAMPLES / "wordpress" / "compose.yaml"
+    ) -> None:
+        super().__init__(dev, file, folder / "blog", "blog.localhost")
         self.password = secrets.token_hex()
         self.posts = dict[str, str]()
         self.uploads = dict[str, bytes]()

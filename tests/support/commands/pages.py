@@ -18,9 +18,7 @@ from tests.support.clusters import crashes, node_log
 from tests.support.waiting import TIMEOUT_S
 
 ROOT = Path(__file__).parents[3]
-PAGES = sorted(
-    (ROOT / "docs").rglob("*.md")
-)  # the README's commands are the tutorial's; `tests/shape` checks that
+PAGES = sorted((ROOT / "docs").rglob("*.md"))  # the README has its own tests
 BLOCK = re.compile(
     r"^```(?P<info>(?:sh|bash|console|shell)\b[^\n]*)\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL
 )
