@@ -195,6 +195,9 @@ FIXED = {
         START, START, read("logs", "a", stderr=1),
     ),
     "paused-with-a-check": (create("a", Image=DATABASE), START, PAUSE, UNPAUSE),
+    "renamed-while-stopped": (
+        create("a", host={"NetworkMode": "front"}), START, STOP, post("rename", "a", name="other"), START,
+    ),
     "no-network": (create("a", host={"NetworkMode": "none"}, Image=DATABASE), START),
     "last-network": (
         create("a", host=PORT, Image=DATABASE), START, disconnect("a", "bridge"), connect("a", "front"), fetch(8081),

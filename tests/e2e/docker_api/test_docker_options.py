@@ -1,5 +1,6 @@
 """Options of Docker's commands take effect, or the client is told that they do not."""
 
+import time
 from pathlib import Path
 
 import pytest
@@ -57,7 +58,7 @@ def test_options_of_run_and_their_events(dev: DevCluster, api: Path) -> None:
     for command in ("restart Box", "rm -f Box", "volume rm told", "network create Front"):
         shown(api, *command.split())
     assert "network with name Front already exists" in docker(api, "network", "create", "Front").stderr
-    past = ("events", "--until=0s", "--format={{.Action}} {{.Actor.ID}}")
+    past = ("events", f"--until={time.time():.9f}", "--format={{.Action}} {{.Actor.ID}}")
     assert {"create told", "destroy told", f"restart {made.stdout.strip()}"} < set(
         shown(api, *past, "--since=0")
     )
