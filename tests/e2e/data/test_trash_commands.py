@@ -2,13 +2,19 @@
 
 import os
 import shlex
+from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
 from devcluster import cluster
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.clusters.managers import several_managers
 from tests.support.commands import warm_covey
 from tests.support.docker_api.docker_command import shown
+from tests.support.releases.released import V0_5, Release
+
+from .test_data_has_one_history import restore
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 ON_W2 = "--constraint=node.hostname==w2"
@@ -72,3 +78,52 @@ def test_the_files_of_removed_containers_come_back(dev: DevCluster) -> None:
     until_trash(dev, "first", "first:/own", "third")
     dev.covey(*undo)
     assert (dev.paths.state("w2") / "volumes/VOLUME/data/rows").read_text() == "x\n"
+
+
+@pytest.mark.campaign
+def test_a_container_that_a_restored_cluster_forgets_is_kept_through_a_restart_of_the_agent(
+    tmp_path: Path,
+) -> None:
+    with several_managers("t", managers=1, workers=1) as dev:
+        dev.restart_with("w1", (dev.paths.home("w1") / "coveyd.toml").read_text() + 'trash-retention = "0"\n')
+        dev.covey("cluster", "backup", str(tmp_path / "backup"))
+        script = "trap 'echo x >/stopping' TERM; echo x >/ready; while true; do sleep 1; done"
+        run = ("run", "--constraint=node.hostname==w1")
+        dev.covey(*run, "--name=removed", dev.tools, "touch", "/rows")
+        dev.covey("rm", "removed")
+        dev.covey(*run, "-d", "--name=db", "--stop-timeout=20", dev.tools, "sh", "-c", script)
+        kept = dev.paths.state("w1") / "kept"
+        dev.until("its start", lambda: list(kept.glob("*/upper/ready")))
+        restore(dev, tmp_path / "backup")
+        dev.until("its stop to begin", lambda: list(kept.glob("*/upper/stopping")))
+        dev.kill("w1", "agent")
+        (entry,) = dev.until("its files", lambda: dev.rows("trash", "ls", "--node=w1"))
+        assert (entry["name"], entry["cause"]) == ("db", "cluster-restore")
+        assert Path(str(entry["path"]), "ready").exists()
+
+
+@pytest.mark.campaign
+def test_an_upgrade_takes_over_the_files_that_were_set_aside(tmp_path: Path) -> None:
+    release, archive = Release(tmp_path / "released", V0_5), str(tmp_path / "empty.tar")
+    with ExitStack() as stack:
+        with release.for_new_nodes():
+            dev = stack.enter_context(several_managers("u", managers=1, workers=0))
+        dev.until_agents_answer()
+        dev.covey("volume", "create", "data")
+        dev.covey("volume", "backup", "data", "-o", archive)
+        (rows := dev.paths.state("m1") / "volumes/data/data/rows").write_text("precious")
+        dev.covey("volume", "restore", "data", archive)
+        for name in ("before", "after"):
+            dev.covey("run", f"--name={name}", dev.tools, "touch", "/rows")
+        dev.covey("rm", "before")
+        dev.until("its files to go", lambda: len(list(dev.paths.state("m1").glob("kept/[!.]*"))) == 1)
+        assert "upgrade m1 first" in dev.refused("trash", "ls")
+        release.folder.rename(tmp_path / "gone")
+        for module in ("manager", "agent"):
+            dev.kill("m1", module)
+        until_trash(dev, "data")
+        dev.covey("volume", "revert", "data")
+        assert rows.read_text() == "precious"
+        undo_of(dev, "rm", "after")
+        until_trash(dev, "after")
+        assert dev.rows("trash", "ls")[0]["cause"] == "remove"
