@@ -32,6 +32,7 @@ from covey.io.host_mounts import MOUNT_POLL_S
 from covey.io.own_process import in_own_process
 from covey.io.state_disks import OF_AGENT, missing_disk
 from covey.io.syscalls import forbid_core_dumps
+from covey.io.thread_lanes import LaneExecutor
 from covey.model.node_config import NodeConfig
 from covey.model.objects import NodeNetworking
 
@@ -83,7 +84,9 @@ def _serve(config: NodeConfig) -> None:
 
     gc.freeze()  # else each full garbage collection spends 30 ms on the loaded modules
     keep_trimming()
-    asyncio.run(serve(config, networking, why_no_tunnels))
+    with asyncio.Runner() as runner:
+        runner.get_loop().set_default_executor(LaneExecutor())
+        runner.run(serve(config, networking, why_no_tunnels))
 
 
 def _stop(config: NodeConfig) -> None:

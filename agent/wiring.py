@@ -58,7 +58,6 @@ from covey.io.architecture import architecture
 from covey.io.files import write_atomic
 from covey.io.host_description import describe_host
 from covey.io.interfaces import address_to_dial, addresses_by_interface
-from covey.io.thread_lanes import LaneExecutor
 from covey.metrics.page_server import serving_metrics
 from covey.model.address import is_loopback
 from covey.model.node_config import NodeConfig
@@ -131,7 +130,6 @@ def _proxy(config: NodeConfig, networking: NodeNetworking) -> NodeProxy:
 
 async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: str) -> None:
     """Run the agent until SIGTERM, with what the probe of the network has found."""
-    asyncio.get_running_loop().set_default_executor(LaneExecutor())
     rng, local = SystemRandom(), LocalServer()
     database = Database(config.state / "agent" / "tasks.db", config.cluster_id, limits.agent_reserved_bytes)
     try:

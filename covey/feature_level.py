@@ -69,7 +69,7 @@ KINDS_SINCE: dict[type[Struct], int] = {
 """The levels of the kinds of objects that the first release did not have."""
 
 
-class Scope(Flag):
+class FeatureScope(Flag):
     """Who must be upgraded for a feature. NODE is the one that acts on it. `covey.version_gate` checks that."""
 
     MANAGERS = auto()
@@ -82,12 +82,14 @@ class Feature(NamedTuple):
 
     level: int
     name: str
-    scope: Scope = Scope.MANAGERS
+    scope: FeatureScope = FeatureScope.MANAGERS
     instead: str = ""
 
 
-def _feature(kind: type[Struct], field: str, name: str, also: Scope = Scope.MANAGERS) -> Feature:
-    return Feature(option_of(kind, field).since, name, Scope.MANAGERS | also)
+def _feature(
+    kind: type[Struct], field: str, name: str, also: FeatureScope = FeatureScope.MANAGERS
+) -> Feature:
+    return Feature(option_of(kind, field).since, name, FeatureScope.MANAGERS | also)
 
 
 BASELINE = Feature(1, "")
@@ -98,7 +100,7 @@ CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certifica
 VIEWERS = _feature(ClientCertificate, "role", "client certificates with the role viewer")
 PIPELINES = _feature(ClientCertificate, "stack", "--deploys")
 REGISTRY_LOGINS = _feature(Cluster, "registry_logins", "logins at registries")
-ROOT_ROTATION = _feature(Cluster, "root_rotation", "rotation of the root certificate", Scope.ALL_NODES)
+ROOT_ROTATION = _feature(Cluster, "root_rotation", "rotation of the root certificate", FeatureScope.ALL_NODES)
 HOLDS = _feature(Service, "hold", "the order of a deploy's updates")
 CERTIFICATE_ENDS = _feature(Node, "certificate_expires_at_ns", "when the certificates of nodes expire")
 TIMELINES = _feature(Task, "timeline", "time lines")
@@ -108,9 +110,9 @@ DRAIN_TIME_LABEL = Feature(6, "x-drain-time or the label covey.drain-time")  # e
 DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
 ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
-SINGLE_CONTAINERS = _feature(Service, "ended", "changes of one-off tasks", Scope.NODE)
+SINGLE_CONTAINERS = _feature(Service, "ended", "changes of one-off tasks", FeatureScope.NODE)
 CONTAINER_LIMITS = _feature(
-    Resources, "swap_bytes", "--cpu-shares, --cpuset-cpus and --memory-swap", Scope.NODE
+    Resources, "swap_bytes", "--cpu-shares, --cpuset-cpus and --memory-swap", FeatureScope.NODE
 )
 LOG_DETAILS = Feature(6, "a log option of json-file or local other than max-size and max-file")
 SIDECARS = _feature(Task, "owner_id", "a task in the network of another")
@@ -127,24 +129,26 @@ CREATED_STOPPED = Feature(4, "a service that is created stopped")
 PROJECT_DATA = Feature(4, "anonymous volumes and folders that stay with the services of a project")
 PROBLEMS = Feature(4, "the list of problems")
 VOLUME_LOCATIONS = Feature(KINDS_SINCE[VolumeLocation], "the locations of volumes")
-VOLUME_MOVES = Feature(VOLUME_LOCATIONS.level, "moves of volumes", Scope.MANAGERS | Scope.NODE)
+VOLUME_MOVES = Feature(VOLUME_LOCATIONS.level, "moves of volumes", FeatureScope.MANAGERS | FeatureScope.NODE)
 RESTORED_VOLUMES = _feature(Cluster, "unheard_nodes", "the comparison of volumes with a restored backup")
-BACKUPS = Feature(KINDS_SINCE[BackupSeries], "scheduled backups", Scope.MANAGERS | Scope.NODE)
+BACKUPS = Feature(KINDS_SINCE[BackupSeries], "scheduled backups", FeatureScope.MANAGERS | FeatureScope.NODE)
 BACKUP_CHECKS = _feature(BackupSeries, "checked_ns", "checks of backups")
-DATABASES = _feature(ServiceSpec, "backup_database", "backups of databases", Scope.ALL_NODES)
+DATABASES = _feature(ServiceSpec, "backup_database", "backups of databases", FeatureScope.ALL_NODES)
 RESTORE_INTO = Feature(5, "a restore into another service")
 GUARDED_RESTORES = _feature(Service, "unchecked", "restores that close networks and hold back tasks")
 SET_ASIDE = Feature(5, "files that are set aside")
-TRASH = Feature(6, "the trash", Scope.NODE)
+TRASH = Feature(6, "the trash", FeatureScope.NODE)
 EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files have vanished")
 LOST_VOLUMES = _feature(VolumeLocation, "lost", "the wait for volumes whose files have vanished")
 VOLUME_SHARING = _feature(Placement, "volume_sharing", "--volume-sharing")
 CLUSTER_IMAGES = Feature(
-    KINDS_SINCE[ClusterImage], "images that the cluster keeps", Scope.MANAGERS | Scope.NODE
+    KINDS_SINCE[ClusterImage], "images that the cluster keeps", FeatureScope.MANAGERS | FeatureScope.NODE
 )
-FIXED_ADDRESSES = _feature(Endpoint, "standby", "fixed addresses and gateway priorities", Scope.ALL_NODES)
+FIXED_ADDRESSES = _feature(
+    Endpoint, "standby", "fixed addresses and gateway priorities", FeatureScope.ALL_NODES
+)
 LAST_ADDRESSES = _feature(
-    VolumeClaim, "addresses", "the last addresses of replicas", Scope.MANAGERS | Scope.NODE
+    VolumeClaim, "addresses", "the last addresses of replicas", FeatureScope.MANAGERS | FeatureScope.NODE
 )
 DRAINS_KEEP_MEMBERS = Feature(6, "drains that wait for missing replicas")
 ROUTE_CERTIFICATES = Feature(KINDS_SINCE[RouteCertificate], "certificates for routes")

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey.feature_level import FEATURE_LEVEL, WILDCARD_HOSTS, Feature, Scope
+from covey.feature_level import FEATURE_LEVEL, WILDCARD_HOSTS, Feature, FeatureScope
 from covey.model.names import listed, node_name
 from covey.model.objects import Node
 from covey.model.routes import is_wildcard
@@ -78,7 +78,7 @@ def require_upgraded_nodes(nodes: Iterable[Node], wanted: EndpointSpec, before: 
             options.update(each.option for each in added)
             names += older
     if names:
-        raise refusal(Feature(FEATURE_LEVEL, " and ".join(sorted(options))), names, Scope.ALL_NODES)
+        raise refusal(Feature(FEATURE_LEVEL, " and ".join(sorted(options))), names, FeatureScope.ALL_NODES)
 
 
 def without_withheld(rows: Sequence[ServiceRow], level: int) -> tuple[ServiceRow, ...]:

@@ -6,13 +6,17 @@ A `Feature` declares who must be upgraded for it. Code that falls back or only w
 from collections.abc import Iterable
 
 from covey.errors import FailedPrecondition
-from covey.feature_level import Feature, Scope, cluster_level
+from covey.feature_level import Feature, FeatureScope, cluster_level
 from covey.model.names import listed, node_name
 from covey.model.objects import Cluster, Node
 from covey.model.states import NodeRole
 from covey.model.stored_objects import StoredObjects
 
-_WHO = {Scope.MANAGERS: "all managers run", Scope.ALL_NODES: "all nodes run", Scope.NODE: "the node runs"}
+_WHO = {
+    FeatureScope.MANAGERS: "all managers run",
+    FeatureScope.ALL_NODES: "all nodes run",
+    FeatureScope.NODE: "the node runs",
+}
 
 
 class NotUpgradedError(FailedPrecondition):
@@ -21,23 +25,23 @@ class NotUpgradedError(FailedPrecondition):
 
 def require(view: StoredObjects, feature: Feature, node: Node | None = None) -> None:
     """Raise `FailedPrecondition` unless the feature's whole scope is upgraded. `node` is the one that is to act."""
-    if Scope.MANAGERS in feature.scope and cluster_level(view.all(Cluster)) < feature.level:
+    if FeatureScope.MANAGERS in feature.scope and cluster_level(view.all(Cluster)) < feature.level:
         raise refusal(feature, older_managers(feature, view.all(Node)))
-    if Scope.ALL_NODES in feature.scope:
+    if FeatureScope.ALL_NODES in feature.scope:
         require_nodes(feature, *view.all(Node))
-    elif Scope.NODE in feature.scope and node is not None:
+    elif FeatureScope.NODE in feature.scope and node is not None:
         require_nodes(feature, node)
 
 
 def require_nodes(feature: Feature, *nodes: Node) -> None:
     """Check only these nodes. One that is down counts with the release that it last connected with."""
     if names := older(feature, nodes):
-        raise refusal(feature, names, feature.scope & Scope.ALL_NODES or Scope.NODE)
+        raise refusal(feature, names, feature.scope & FeatureScope.ALL_NODES or FeatureScope.NODE)
 
 
 def node_refusal(feature: Feature, node: Node) -> str:
     """Return the error for a node that is too old, for plans and statuses; empty if it is not."""
-    return str(refusal(feature, names, Scope.NODE)) if (names := older(feature, [node])) else ""
+    return str(refusal(feature, names, FeatureScope.NODE)) if (names := older(feature, [node])) else ""
 
 
 def older(feature: Feature, nodes: Iterable[Node]) -> list[str]:
@@ -51,11 +55,11 @@ def older_managers(feature: Feature, nodes: Iterable[Node]) -> list[str]:
 
 
 def refusal(
-    feature: Feature, hosts: Iterable[str] = ("them",), scope: Scope = Scope.MANAGERS
+    feature: Feature, hosts: Iterable[str] = ("them",), scope: FeatureScope = FeatureScope.MANAGERS
 ) -> FailedPrecondition:
     """Return the error. Without any `hosts` to upgrade, the leader has yet to hear from all managers."""
     remedy = "check that all are reachable (`covey node ls`), and try again in a few seconds"
     if names := sorted(hosts):
-        remedy = f"upgrade {'or remove ' * (scope is Scope.ALL_NODES)}{listed(names, 20)} first"
+        remedy = f"upgrade {'or remove ' * (scope is FeatureScope.ALL_NODES)}{listed(names, 20)} first"
     instead = feature.instead and f", or {feature.instead}"
     return NotUpgradedError(f"{feature.name} can be used once {_WHO[scope]} this release; {remedy}{instead}")

@@ -4,8 +4,6 @@ The lane belongs to the asyncio task, and to the tasks that it creates. So code 
 `asyncio.to_thread`.
 """
 
-# shell: owns threads
-
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, Unavailable
-from covey.feature_level import Feature, Scope, needed_by_agents
+from covey.feature_level import Feature, FeatureScope, needed_by_agents
 from covey.identity.unlock_keys import new_unlock_key
 from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
@@ -98,7 +98,7 @@ def _route_settings(
     if asked.proxy_protocol is None:
         return replace(asked, proxy_protocol=present.proxy_protocol if present else None)
     if set(asked.proxy_protocol.subnets) - set(proxy_protocol_subnets(present)):
-        feature = Feature(needed_by_agents(asked).level, "the PROXY protocol", Scope.ALL_NODES)
+        feature = Feature(needed_by_agents(asked).level, "the PROXY protocol", FeatureScope.ALL_NODES)
         require_nodes(feature, *filter(should_serve_routes, draft.all(Node)))
     return asked if asked.proxy_protocol.subnets else replace(asked, proxy_protocol=None)
 

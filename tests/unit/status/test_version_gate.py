@@ -4,13 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
-from covey.feature_level import Feature, Scope
+from covey.feature_level import Feature, FeatureScope
 from covey.model.objects import Cluster, Node
 from covey.model.states import NodeRole
 from covey.version_gate import require
 from tests.support.planners.planner_cluster import PlannerCluster
 
-M, ALL, ONE = Scope.MANAGERS, Scope.ALL_NODES, Scope.NODE
+M, ALL, ONE = FeatureScope.MANAGERS, FeatureScope.ALL_NODES, FeatureScope.NODE
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ M, ALL, ONE = Scope.MANAGERS, Scope.ALL_NODES, Scope.NODE
         (ONE, 5, "m", ""),
     ],
 )
-def test_scopes_combine(scope: Scope, level: int, old: str, said: str) -> None:
+def test_scopes_combine(scope: FeatureScope, level: int, old: str, said: str) -> None:
     cluster, nodes = PlannerCluster(), dict[str, Node]()
     for name in "mwx":
         node = cluster.tables.get(Node, cluster.node(name).id)
