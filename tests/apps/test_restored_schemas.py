@@ -42,7 +42,7 @@ from django.conf import settings
 from django.core.management import call_command
 apps = [f"django.contrib.{each}" for each in "auth contenttypes sessions sites flatpages redirects".split()]
 login = dict(ENGINE="django.db.backends.postgresql", HOST="pg", NAME="django", USER="django", PASSWORD="other")
-settings.configure(INSTALLED_APPS=apps, DATABASES={"default": login}, SECRET_KEY="key")
+settings.configure(INSTALLED_APPS=apps, DATABASES={"default": login}, SECRET_KEY="key", TIME_ZONE="UTC")
 django.setup()
 from django.contrib.auth.models import User
 """

@@ -55,7 +55,7 @@ connect() {
 
 # warn_of_rows TEXT QUERY
 warn_of_rows() {
-    if found=$(sql -c "$2" 2>&1); then warn_of "$1" "$found"; else warn_of "cannot check for omissions" "$found"; fi
+    if found=$(sql -c "$2"); then warn_of "$1" "$found"; else warn "$1; the check for them failed"; fi
 }
 
 # Prints the files that a restore empties with the database, and that PostgreSQL has not made.
@@ -147,7 +147,7 @@ dump() {
 
 # Prints a CREATE TABLESPACE statement, once it has a directory that PostgreSQL accepts.
 prepare_tablespace() {
-    location=$(sql -c "SELECT ${1##* LOCATION }")
+    location=${1%??} && location=${location##*\'} # PostgreSQL allows no quote in it
     used=$(sql -c 'SELECT pg_tablespace_location(oid) FROM pg_tablespace') suffix=
     if ! has_line "$used" "$location" && mkdir -p "$location"; then
         mount=$(mount_of "$location")
