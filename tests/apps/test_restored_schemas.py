@@ -133,6 +133,7 @@ def test_schemas_rows_and_settings_come_back_on_another_node(dev: DevCluster, tm
     assert not (before & after) - restored
     assert [line for line in restored - (before | after) if not COUNTERS.search(line)] == []
     print(f"{restored.total()} lines of schemas, rows and settings are as before")
+    blog.covey("node", "rm", "--force", "w2")
     for name in CONTENTS:
         dev.until_ready(name)
     assert int(django("User.objects.create_user('new'); print(User.objects.count())")) > users

@@ -19,6 +19,7 @@ ALLOWED = {
     # The words of other programs:
     "covey/migration/io/swarm_reader.py": "manifest unknown",
     "covey/model/cron.py": "Bad day-of-month",
+    "covey/backups/io/restic.py": "_NOT_LOADED",
     "covey/wire/channel.py": "_SENDING_FAILED",
     "covey/wire/gate.py": "SendStatusFromServerOperation",
     # These shorten or split a message that is then shown, and decide nothing:
