@@ -13,6 +13,7 @@ from covey.model.specs import NetworkSpec
 from covey.model.states import TaskState
 from covey.parse.addresses import attachment
 from tests.support.agents.task_host import TaskHost, endpoint, full, revision, task
+from tests.support.planners.data_cluster import mount, with_mounts
 
 
 def on_networks(*networks: str) -> Revision:
@@ -22,8 +23,11 @@ def on_networks(*networks: str) -> Revision:
     )
 
 
-def assign(host: TaskHost, *tasks: Task, holder: str = "") -> None:
-    message = full(*tasks, revisions=[on_networks("name=net,ip=10.0.0.9")])
+FIXED = on_networks("name=net,ip=10.0.0.9")
+
+
+def assign(host: TaskHost, *tasks: Task, holder: str = "", of: Revision = FIXED) -> None:
+    message = full(*tasks, revisions=[of])
     endpoints = (
         replace(endpoint(each.id, 9), number=number_of("10.0.0.9"), standby=each.id != holder)
         for each in tasks
@@ -61,6 +65,19 @@ def test_the_next_task_on_a_node_waits_until_the_last_ones_network_is_gone() -> 
     assert standby(host, "t2") == [True]
     host.finish("t1")
     assert standby(host, "t2") == [True, False]
+
+
+def test_a_member_is_prepared_once_the_last_task_has_released_their_address() -> None:
+    host, plain = TaskHost(), on_networks("net")
+    member = replace(plain, spec=with_mounts(plain.spec, mount("data-{{.Task.Slot}}")))
+    assign(host, task("t1", TaskState.READY), holder="t1", of=member)
+    host.run()
+    assign(host, task("t1", TaskState.SHUTDOWN), task("t2", TaskState.READY), holder="t2", of=member)
+    while "t2" in host.pending:
+        host.finish("t2")
+    assert standby(host, "t2") == []
+    host.run()
+    assert standby(host, "t2") == [False]
 
 
 @pytest.mark.parametrize(
