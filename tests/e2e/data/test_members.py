@@ -40,4 +40,4 @@ def test_members_keep_their_addresses_and_a_second_drain_waits(dev: DevCluster) 
     dev.covey("node", "update", "--availability", "active", first.node)
     dev.until_ready("db")
     for slot, address in enumerate(addresses, 1):
-        assert f"from {address}:" in dev.covey("exec", f"db.{3 - slot}", "ping", "-c1", f"db-{slot}")
+        assert f"from {address}:" in dev.covey("exec", f"db.{3 - slot}", "ping", "-nc1", f"db-{slot}")
