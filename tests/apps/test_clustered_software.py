@@ -196,6 +196,9 @@ def test_updates_keep_the_quorum(stores: Stores) -> None:
                 # With the limit, the old task would have to stop first for lack of room.
                 room = ("--replicas-max-per-node", "0") * (order == "start-first")
                 each.covey("service", "update", "--force", "--update-order", order, *room, each.service)
+    with writes(stores, "stop and start, with the addresses that start-first has brought"):
+        for verb in ("stop", "start"):
+            stores[1].covey("service", verb, stores[1].service)
 
 
 def test_etcd_regains_a_lost_quorum_without_a_restart(dev: DevCluster, stores: Stores) -> None:
