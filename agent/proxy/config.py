@@ -49,7 +49,6 @@ _GLOBAL = f"""\
     hard-stop-after {limits.proxy_stop_s}s
     tune.bufsize {BUFFER_BYTES}
     tune.http.maxhdr {limits.proxy_headers_max}
-    tune.h2.max-concurrent-streams {limits.proxy_streams_max}
     tune.h2.initial-window-size {WINDOW_BYTES}
     # Its own HTTP client is not used, and would load all CA certificates of the host.
     httpclient.ssl.verify none
@@ -128,7 +127,9 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
     ]
     text = "".join(parts)
     digest = sha256((text + SCRIPT).encode()).hexdigest()[:16]
-    return f"# Written by Covey's agent.\nglobal\n    description {digest}\n{text}", digest
+    # Not in the digest: replacing a running proxy loses requests, so this can wait for its next start.
+    streams = f"    tune.h2.max-concurrent-streams {limits.proxy_streams_max}\n"
+    return f"# Written by Covey's agent.\nglobal\n    description {digest}\n{streams}{text}", digest
 
 
 def _redirects(settings: RouteSettings) -> list[str]:
