@@ -151,14 +151,12 @@ def plan_restore(
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
         check_no_shared_storage(plan, {})
     _check_node(view, plan, force=force)
-    if dump is not None:
-        plan = _with_load(view, plan, spec)
-    warnings = older_manager_warnings(view, [each.name for each in volumes])
-    return plan._replace(warnings=[*_warnings(plan, spec, absent), *warnings])
+    warnings = [*_warnings(plan, spec, absent), *older_manager_warnings(view, len(volumes))]
+    return _with_load(view, plan, spec)._replace(warnings=warnings)
 
 
 def _with_load(view: View, plan: RestorePlan, spec: ServiceSpec) -> RestorePlan:
-    """Add to a plan how its dump is loaded."""
+    """Add to a plan how its dump is loaded, if it has one."""
     plan = plan._replace(open_way=open_way(view, spec, plan.node))
     if not plan.database or plan.node.description.feature_level < GUARDED_RESTORES.level:
         return plan

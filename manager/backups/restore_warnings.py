@@ -1,6 +1,6 @@
 """Says what a restore cannot close, hold back or undo."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from msgspec.structs import replace
 
@@ -28,9 +28,9 @@ def open_way(view: View, spec: ServiceSpec, node: Node) -> str:
     return ""
 
 
-def older_manager_warnings(view: View, volumes: Sequence[str]) -> Iterator[str]:
+def older_manager_warnings(view: View, volume_count: int) -> Iterator[str]:
     """Warn if the cluster cannot yet record that a restore is unfinished."""
-    if len(volumes) > 1 and cluster_level(view.all(Cluster)) < GUARDED_RESTORES.level:
+    if volume_count > 1 and cluster_level(view.all(Cluster)) < GUARDED_RESTORES.level:
         yield (
             "a manager runs an older release, so the service could start on partly restored volumes; if this command "
             "is interrupted, run it again before you start the service"

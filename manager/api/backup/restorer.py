@@ -299,11 +299,13 @@ class Restorer:
             request = NodeCallRequest(node_id=plan.node.id, list_volumes=ListVolumes())
             present = (await last_response(self._call_node, request)).volumes.volumes
             check_no_shared_storage(plan, {each.name: each.options.get("device", "") for each in present})
-        for name in sorted(names):
-            if self._force and (found := await self._find_volume(name)) is not None:
-                self._before[name] = found
-                if name not in self._failed_loads:
-                    warnings += not_kept_warnings(found, plan.node)
+        for volume in plan.volumes if self._force else ():
+            if (found := await self._find_volume(volume.name)) is not None:
+                self._before[volume.name] = found
+            elif volume.mount and volume.mount.volume_options:  # its directory or disk may have files already
+                found = NodeVolume(volume.name, options=volume.mount.volume_options)
+            if found is not None and volume.name not in self._failed_loads:
+                warnings += not_kept_warnings(found, plan.node)
         return [pb.BackupProgress(warning=each) for each in warnings]
 
     async def _find_volume(self, name: str) -> NodeVolume | None:

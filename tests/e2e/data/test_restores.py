@@ -115,6 +115,20 @@ def test_a_running_task_is_closed_and_not_checked_while_it_loads(dev: DevCluster
     dev.until("the check to fail", lambda: dev.running("app") != tasks)
 
 
+@pytest.mark.campaign
+def test_a_restore_over_a_volume_with_options_warns_first(dev: DevCluster, tmp_path: Path) -> None:
+    (data := tmp_path / "data").mkdir()
+    (data / "rows").write_text("old")
+    options = f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={data}"
+    dev.create("app", *SAVED, f"--mount=source=app,target=/data,{options}", dev.tools)
+    dev.covey("backup", "run", "app", timeout_s=300)
+    dev.covey("service", "stop", "app")
+    for node in ("w1", "w2"):  # the second has the directory, but no volume yet
+        with restoring(dev, "app", "--node", node) as running:
+            said = ended(running)
+        assert said.index("this cannot be undone") < said.index("restoring volume")
+
+
 def create_with_sqlite(dev: DevCluster, path: str, setup: str = "true") -> None:
     """Its program is not root, counts its starts, and deletes its upload if it finds no database."""
     script = f"""[ -e /data/key ] || {{ chown 999:999 /data; {setup}; touch /data/key; }}
