@@ -26,7 +26,6 @@ ALLOWED = {
     "agent/device_watcher.py": '.rpartition("; ")',
     "covey/cli/show/service_convergence.py": "paused due to ",
     "covey/problems/backups.py": '.partition("\\n")',
-    "manager/api/backup/restorer.py": '.partition("\\n")',
     "manager/certificates/io/acme_client.py": ".partition(';')[0]",
     "manager/control/diagnostics/task_summary.py": ".removeprefix('stopped: ')",
     "manager/orchestrator/rebalancer.py": ".removeprefix(CALLED_OFF)",
