@@ -164,7 +164,9 @@ def _choices(random: Random, container: str, inspected: Mapping[str, Any]) -> di
         "get": lambda: calls.read("archive", container, path=pick(_FOLDERS) + pick(("", "/first"))),
         "changes": lambda: calls.read("changes", container),
         "logs": lambda: calls.read("logs", container, stdout=1, tail=pick((0, 1, 3)), details=pick((0, 1))),
-        "rm": lambda: calls.remove(container, v=pick((0, 1)), force=pick((0, 1))),
+        "rm": lambda: calls.remove(
+            container, v=pick((0, 1)) | inspected["HostConfig"]["AutoRemove"], force=pick((0, 1))
+        ),
         "ps": lambda: calls.listing(**pick(filters)),
         "prune": calls.prune_volumes,
     }
