@@ -4,16 +4,15 @@ buildah pushes it to an OCI layout, and skips each layer of which a file is ther
 empty file. Only the other layers are taken from the layout: its configuration is converted, and lacks HEALTHCHECK.
 """
 
-import gzip
-import io
 import json
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Generator, Mapping
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 from covey import limits
-from covey.archives.compression import is_compressed
-from covey.archives.entry import BLOCK_BYTES
+from covey.archives.compression import Decompression
+from covey.archives.packing import batches
 from covey.images.archives.documents import INDEX_FILE, blob_file
 from covey.images.archives.reading import (
     ArchivedImage,
@@ -39,28 +38,29 @@ def export_image(
     (layout / "blobs/sha256").mkdir(parents=True)
     for diff_id in known.keys() & diff_ids:
         (layout / blob_file(diff_id)).touch()
-    # buildah always compresses for a layout; level 0 only copies.
-    options = ("--quiet", "--remove-signatures", "--compression-format=gzip", "--compression-level=0")
+    # buildah always compresses for a layout; level 0 only copies. With a format, newer ones would skip no layer.
+    options = ("--quiet", "--remove-signatures", "--compression-level=0")
     builder.export(folder, "push", *options, name, f"oci:{layout}")
     (entry,) = json.loads((layout / INDEX_FILE).read_bytes())["manifests"]
     written = json.loads((layout / blob_file(entry["digest"])).read_bytes())["layers"]
     for diff_id, layer in zip(diff_ids, written, strict=True):
         if diff_id not in layers:
             path = layout / blob_file(layer["digest"])
-            with _open(path) as file:
-                size = sum(map(len, iter(partial(file.read, limits.archive_message_bytes), b"")))
+            size = sum(map(len, _uncompressed(path)))
             layers[diff_id] = plain_layer(diff_id, size, partial(_pieces, path))
     return assemble_image(configuration, [layers[each] for each in diff_ids])
 
 
-def _open(layer: Path) -> io.BufferedIOBase:
-    """Open a layer uncompressed. Its digest in the cluster is then its diff id, by which the next build finds it."""
+def _uncompressed(layer: Path) -> Generator[bytes, None, None]:
+    """Yield a layer uncompressed. Its digest in the cluster is then its diff id, by which the next build finds it."""
+    decompression = Decompression()
     with layer.open("rb") as file:
-        head = file.read(BLOCK_BYTES)
-    return gzip.open(layer) if is_compressed(head) else layer.open("rb")
+        while data := file.read(limits.archive_message_bytes):
+            yield from decompression.pieces(data)
+    yield from decompression.pieces(b"")
 
 
 async def _pieces(layer: Path) -> AsyncGenerator[bytes, None]:
-    with _open(layer) as file:
-        while piece := await run_to_end(partial(file.read, limits.archive_message_bytes)):
+    with closing(batches(_uncompressed(layer))) as pieces:
+        while (piece := await run_to_end(partial(next, pieces, None))) is not None:
             yield piece

@@ -16,7 +16,7 @@ from covey.model.specs import ServiceSpec
 from manager.store.draft import Draft
 from manager.store.view import BY_IMAGE, View
 
-from .catalog import find_listed, is_in_use, services_with
+from .catalog import find_listed, is_in_use, is_listed, services_with
 from .holders import HolderChoice
 
 
@@ -39,6 +39,8 @@ def begin_load(draft: Draft, sent: ClusterImage, avoid: Collection[str] = (), no
         )
     if image.blobs != wanted.blobs:
         raise InvalidArgument(f"the cluster has image {image.id} with other blobs; save or build it again")
+    if not is_listed(draft, image):  # it waits for its collection, and to users it is new
+        image = replace(image, repo_digests=())
     node_id = node_id or _first_holder(draft, image, avoid)
     if node_id not in (*image.holders, *image.receivers):
         image = replace(image, receivers=(*image.receivers, node_id))

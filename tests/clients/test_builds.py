@@ -20,7 +20,7 @@ from covey.builds.builder import Builder, find_builder
 from covey.builds.builder_process import Build, work_folder
 from covey.client.image_exports import archive_of
 from covey.errors import FailedPrecondition
-from covey.images.archives.reading import ArchivedImage
+from covey.images.archives.reading import ArchivedImage, plain_layer
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench.docker_packages import unpacked
 from tests.bench.docker_swarm import docker_hosts
@@ -221,3 +221,13 @@ def what_is_said(builder: Builder, case: Case, context: Path) -> str:
     except FailedPrecondition as error:
         return str(error)
     return ""
+
+
+@pytest.mark.parametrize("which", ["old", "current"])
+def test_buildah_does_not_write_a_known_layer(builders: Builders, tmp_path: Path, which: str) -> None:
+    builder = getattr(builders, which)
+    with work_folder() as folder:
+        whole = export_image(builder, "base", {}, folder).image
+    digest, size = whole.layers[0].digest, whole.layers[0].size_bytes
+    assert export_image(builder, "base", {digest: plain_layer(digest, size, b"")}, tmp_path).image == whole
+    assert sum(each.stat().st_size for each in tmp_path.glob("layout/blobs/*/*")) < size / 4

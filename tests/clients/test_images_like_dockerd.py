@@ -73,7 +73,9 @@ class Engine:
                 assert (revisions / digest).exists(), image
                 manifest = json.loads((stored / "blobs/sha256" / digest[:2] / digest / "data").read_text())
                 assert manifest["config"]["digest"] == image["Id"]
-        return {name: each["Labels"] or {} for each in images for name in each["RepoTags"] or ()}
+        named = {name: each["Labels"] or {} for each in images for name in each["RepoTags"] or ()}
+        # Covey gives such a name to an image whose last one a pull has taken.
+        return {name: labels for name, labels in named.items() if not name.startswith("replaced/")}
 
     def clear(self) -> None:
         self.run("docker ps -aq | xargs -r docker rm -fv")

@@ -175,7 +175,7 @@ def contents(image_list: bytes, layer_list: bytes, root: str) -> StoreContents:
         own = tuple(_shown_layer(layers[each], root) for each in chain)
         names, from_cluster = tuple(sorted(image.names or ())), FROM_CLUSTER in image.data
         marks = (each.removeprefix(PULLED) for each in reversed(image.data) if each.startswith(PULLED))
-        pulls = tuple(each.partition("@")[::2] for each in marks)
+        pulls = tuple((key, digest) for key, _, digest in (each.partition("@") for each in marks))
         found.append(
             PresentImage(image.id, names, image.digest, _ns(image.created), own, from_cluster, pulls)
         )

@@ -19,8 +19,17 @@ from covey.client.image_exports import (
 )
 from covey.client.image_loads import READING, BlobProgress, load_images
 from covey.client.manager_connection import open_manager
+from covey.client.retry import retry_unavailable
 from covey.docker_json.parse.registry import registry_auth
-from covey.errors import Bug, CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.errors import (
+    Bug,
+    CoveyError,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    Unavailable,
+    Unreachable,
+)
 from covey.io.waiting import cancel_and_wait
 from covey.model.cluster_images import ListedImage, is_pinned_name
 from covey.model.reference import Reference, parse
@@ -76,9 +85,14 @@ async def kept_images(
         request.host.check_manager()
     except FailedPrecondition:
         return ()
-    try:
-        async with asyncio.timeout(wait_s), open_manager(request.host) as channel:
+
+    async def ask() -> Sequence[ListedImage]:
+        async with open_manager(request.host) as channel:
             return await ClusterImages(channel.with_metadata(stale_reads()) if confirmed else channel).list()
+
+    try:
+        async with asyncio.timeout(wait_s):  # a busy manager may not even accept the connection in time
+            return await retry_unavailable(ask, (Unreachable,), wait_s - LIST_WAIT_S)
     except (Unavailable, FailedPrecondition, TimeoutError) as error:
         log.warning(
             "%s is answered without the cluster's images: %s", request.http.path, str(error) or "no answer"
