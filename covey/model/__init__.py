@@ -33,6 +33,6 @@ Begin with the first row. The other modules are pure functions and small types t
 | the cluster | `bootstrap`, `recovery`, `pause`, `store_access`, `root_rotation` |
 | diagnosis | `problem`, `audit`, `host_files` |
 
-Programs import these modules, so none is moved or renamed. A new one belongs here only if it is to be public. Others go
-beside their users, or into `covey.derived`.
+Programs import the modules that `tests/compat/surface.txt` lists, so these are never moved or renamed. The others are
+private. Put a new private module beside its users, or into `covey.derived`, unless the model itself needs it.
 """

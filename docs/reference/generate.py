@@ -434,23 +434,19 @@ def _metric_row(name: str, kind: str, labels: Iterable[str], meaning: str) -> st
 
 # --- single containers -----------------------------------------------------------------------------
 
-_DIFFERENCES_INTRO = """\
-These differences of [single containers](../how-to/use-docker-clients.md#run-single-containers) are intentional.
-`tests/clients/test_like_dockerd.py` sends the same calls to Docker 26 and to Covey, and fails at any other difference
-in status codes, inspections, lists, logs, files or events. It does not compare times, addresses or the wording of errors.
-"""
+_DIFFERENCES_NOTE = _NOTE.format(source="tests/support/docker_api/meant_differences.toml")
 
 
-def container_differences_page() -> str:
-    """The list by which the comparison with dockerd excuses differences."""
+def single_containers_page() -> str:
+    """The handwritten text up to the note, then the differences that the comparison with dockerd allows."""
     from tests.support.docker_api.meant_differences import meant_differences
 
-    note = _NOTE.format(source="tests/support/docker_api/meant_differences.toml")
-    lines = ["# Where single containers differ from Docker's", "", note, "", _DIFFERENCES_INTRO]
+    text = (HERE / "single-containers.md").read_text()
+    lines = [text[: text.index(_DIFFERENCES_NOTE)] + _DIFFERENCES_NOTE, ""]
     listed = meant_differences()
     for section in sorted({each.section for each in listed}):
         rows = (each for each in listed if each.section == section)
-        lines += [f"## {section}", "", "| Covey | Docker | Why |", "|---|---|---|"]
+        lines += [f"### {section}", "", "| Covey | Docker | Why |", "|---|---|---|"]
         lines += [*(f"| {each.covey} | {each.docker} | {each.reason} |" for each in rows), ""]
     return "\n".join(lines)
 
@@ -477,12 +473,12 @@ def readme() -> str:
 
 PAGES: dict[str, Callable[[], str]] = {
     "cli.md": commands_page,
-    "container-differences.md": container_differences_page,
     "coveyd.md": coveyd_page,
     "limits.md": limits_page,
     "metrics.md": metrics_page,
     "performance.md": performance_page,
     "rpcs.md": rpcs_page,
+    "single-containers.md": single_containers_page,
     "task-states.md": states_page,
 }
 

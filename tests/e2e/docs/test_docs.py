@@ -32,7 +32,7 @@ SLOW = (
     "run-commands-in-containers.md",
     "run-a-sidecar.md",
     "run-jobs.md",
-    "run-one-off-tasks.md",
+    "run-single-containers.md",
     "start-services-in-order.md",
     "update-and-roll-back.md",
     "use-a-registry.md",

@@ -126,7 +126,7 @@ EXPECTED = {
     ),
     "start-services-in-order.md": (r"Job migrate is complete",),
     "report-a-problem.md": (r"Read summary\.txt first",),
-    "run-one-off-tasks.md": (r"42\nexit code 3",),
+    "run-single-containers.md": (r"42\nexit code 3",),
     "run-a-sidecar.md": (r"127\.0\.0\.1", r"httpd"),
     "run-jobs.md": (
         r"0/0 \(6/6 completed\)",
