@@ -286,7 +286,6 @@ def test_changelog_keeps_its_shape() -> None:
         assert line == "## Unreleased" or re.fullmatch(r"## \d+\.\d+\.\d+ \(\d{4}-\d{2}-\d{2}\)", line), line
     sections = {line for line in lines if line.startswith("### ")}
     assert sections <= {
-        "### Before you upgrade",
         "### Added",
         "### Changed",
         "### Deprecated",
