@@ -71,7 +71,13 @@ class SlowSyncs:
 class DiskWatcher:
     """A `ConditionSource`. `database_error` says why the last write of the agent's database failed, if it did."""
 
-    def __init__(self, state: Path, run: Path, database_error: Callable[[], str]) -> None:
+    def __init__(
+        self,
+        state: Path,
+        run: Path,
+        database_error: Callable[[], str],
+        mounts: Callable[[], HostMounts] = HostMounts,
+    ) -> None:
         # Each may be a file system of its own. Without the last two, some tasks still work.
         self._effects = {
             state / "agent": EFFECT_EXCLUDE,
@@ -83,7 +89,7 @@ class DiskWatcher:
         self._images, self._log = state / "images", state / "manager" / "log.db"
         self._syncs = {directory: SlowSyncs() for directory in (*self._effects, self._log.parent)}
         self._volumes = state / "volumes"
-        self._database_error = database_error
+        self._database_error, self._mounts = database_error, mounts
         self._misfit: tuple[float, int] | None = None  # when an image did not fit, and what was free then
         self._failing: frozenset[Path] = frozenset()
         self._conditions: tuple[NodeCondition, ...] = ()
@@ -105,7 +111,7 @@ class DiskWatcher:
 
     def check(self, *, sync: bool = True) -> None:
         """Try each directory once. It blocks."""
-        missing = HostMounts().find_missing(self._volumes)  # the agent has waited for the other directories
+        missing = self._mounts().find_missing(self._volumes)  # the agent has waited for the other directories
         directories = [each for each in self._effects if not missing or each != self._volumes]
         errors = dict(self._try_all(directories, sync))
         self._failing = frozenset(errors)

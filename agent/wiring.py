@@ -147,7 +147,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
             await images.open()
             stale_names = KnownConditions(names.conditions)
             policy = PolicyWatcher(config.signature_policy, config.run)
-            watchers = DeviceWatcher(config), MountWatcher(runtime)
+            watchers = DeviceWatcher(config), (mount_watcher := MountWatcher(runtime))
             parts = Parts(
                 runtime,
                 images,
@@ -161,7 +161,7 @@ async def serve(config: NodeConfig, networking: NodeNetworking, why_no_tunnels: 
                 Path(config.resolv_conf),
                 partial(describe_host, config.run),
                 _collector_settings(config),
-                disks=DiskWatcher(config.state, config.run, lambda: database.error),
+                disks=DiskWatcher(config.state, config.run, lambda: database.error, mount_watcher.mounts),
                 condition_sources=(AddressWatch(config), stale_names, *watchers, policy, prober),
                 read_resources=partial(read_resources, config),
                 note_clone=partial(_note_clone, config.run / CLONE_FILE),

@@ -4,7 +4,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Container, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any
 
@@ -21,8 +21,7 @@ from covey.derived.container_lifecycle import check_request
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io import call_errors
 from covey.io.waiting import Poll, within
-from covey.model.names import container_name
-from covey.model.objects import Network
+from covey.model.objects import Network, Task
 from covey.model.one_offs import OneOffState
 from covey.model.predefined import BRIDGE
 from covey.model.signals import signal_number
@@ -78,23 +77,18 @@ class ContainerOperations:
         sizes, most = asked.sizes, CONTAINERS_PER_MESSAGE
         observed = {each.id: each for each in await runtime.list()}
         running = {id: each for id, each in observed.items() if each.state is ContainerState.RUNNING}
-        names = tuple(asked.names)
-        selected = [
-            id
-            for id, record in records.items()
-            if call.task_id in ("", id)
-            and (not names or self._is_named(record, names))
-            and (not asked.active_only or id in running or self._may_restart(record))
-        ]
-        wanted = [observed[id] for id in sorted(selected) if id in observed and not self._node.owner_of(id)]
-        owners = sorted({self._node.owner_of(id) for id in selected} - {""})
+        selected, kept = self._select(call, running), runtime.kept.containers
+        wanted = sorted(each.id for each in selected if each.id in observed and each.service_id not in kept)
+        owners = sorted({each.service_id for each in selected} & kept.keys())
         if call.task_id and not (wanted or owners):
             raise NotFound(f"task {call.task_id} has no container on this node")
         if asked.states_only:
-            yield _states([running[id] for id in selected if id in running], len(wanted) + len(owners))
+            yield _states(
+                [running[each.id] for each in selected if each.id in running], len(wanted) + len(owners)
+            )
             return
         for start in range(0, len(wanted), most):
-            part = wanted[start : start + most]
+            part = [observed[id] for id in wanted[start : start + most]]
             facts = await runtime.describe([each.id for each in part], sizes=sizes)
             yield self._answer(
                 self._describer.details(each, record, facts.get(each.id, ContainerFacts()))
@@ -105,19 +99,41 @@ class ContainerOperations:
             ids = (id for id in owners[start : start + most] if id in runtime.kept.containers)
             yield await self._one_offs({id: await runtime.kept.describe(id, sizes=sizes) for id in ids})
 
-    def _is_named(self, record: TaskRecord, names: tuple[str, ...]) -> bool:
-        task, revision = record.task, self._node.tasks.revision_of(record)
-        if task.id.startswith(names) or (self._node.owner_of(task.id) and task.service_id.startswith(names)):
-            return True
-        return revision is None or container_name(revision.spec, task) in names
+    def _select(self, call: ReceivedCall, running: Container[str]) -> Sequence[Task]:
+        """Every request looks at every task here, so the cheapest conditions come first."""
+        asked, task_id = call.request.list_containers, call.task_id
+        found: Iterable[TaskRecord] = self._node.tasks.records.values()
+        if task_id:
+            found = [each for each in found if each.task.id == task_id]
+        if names := tuple(asked.names):
+            ids = tuple(name.rpartition(".")[2] for name in names)  # a task's name ends with its id
+            kept = self._node.runtime.kept.containers
+            found = [
+                each
+                for each in found
+                if each.task.id.startswith(ids)
+                or ((each.one_off or each.task.service_id in kept) and self._is_named(each, names))
+            ]
+        if asked.active_only:
+            found = [
+                each
+                for each in found
+                if each.task.id in running or (each.one_off and self._may_restart(each))
+            ]
+        return [each.task for each in found]
+
+    def _is_named(self, one_off: TaskRecord, names: tuple[str, ...]) -> bool:
+        revision = self._node.tasks.revision_of(one_off)
+        return revision is None or revision.spec.name in names or one_off.task.service_id.startswith(names)
 
     def _may_restart(self, record: TaskRecord) -> bool:
-        revision = self._node.tasks.revision_of(record) if record.one_off else None
+        revision = self._node.tasks.revision_of(record)
         return revision is not None and is_restarting(record, revision.spec, None)
 
     async def _one_offs(self, facts: Mapping[str, ContainerFacts]) -> NodeCallResponse:
         containers = {each.id: each for each in await self._node.runtime.list()}
-        kept, runs = self._node.runtime.kept.containers, runs_by_owner(self._node.tasks.records.values())
+        kept, records = self._node.runtime.kept.containers, self._node.tasks.records.values()
+        runs = runs_by_owner(each for each in records if each.task.service_id in facts)
         return self._answer(
             self._describer.of_one_off(kept[id], runs[id][-1], containers, each)
             for id, each in facts.items()
@@ -273,8 +289,9 @@ class ContainerOperations:
         return container
 
     async def _find(self, call: ReceivedCall) -> ObservedContainer:
+        task_id = call.task_id
         for each in await self._node.runtime.list():
-            if each.id == call.task_id:
+            if each.id == task_id:
                 return each
         raise NotFound(f"task {call.task_id} has no container on this node")
 

@@ -13,7 +13,7 @@ import msgspec
 
 from agent.audit.known_tasks import images_of
 from agent.images.cluster_blobs import ClusterBlobs
-from agent.images.collection import all_layers, count_unused, used_images
+from agent.images.collection import all_layers, count_unused, users_by_image
 from agent.images.image_collector import disk_space
 from agent.images.images import ImageLayer, PresentImage, StoreContents
 from agent.images.selection import (
@@ -31,6 +31,7 @@ from covey.errors import FailedPrecondition, NotFound
 from covey.io import call_errors
 from covey.io.process import require_program, run
 from covey.model.names import listed
+from covey.model.reference import parse
 from covey.model.specs import RegistryAuth
 from covey.v1.images_pb2 import BlobList, DiskUsage, Image, ImageList, PullProgress
 from covey.v1.node_calls_pb2 import NodeCallResponse
@@ -85,12 +86,27 @@ class ImageOperations:
         }
 
     async def list_images(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
-        """Describe all images."""
+        """Describe the images that a call asks for."""
+        asked = call.request.list_images
+        if asked.ids_only:
+            found = ImageList(ids=[each.id for each in (await self._node.images.list()).images])
+        elif tags := {parse(each).pull_name for each in asked.tags}:
+            tagged = [
+                each for each in (await self._node.images.list()).images if not tags.isdisjoint(each.names)
+            ]
+            found = ImageList(images=[await self._details(each, ()) for each in tagged])
+        else:
+            found = await self._all_images()
+        yield NodeCallResponse(images=found)
+
+    async def _all_images(self) -> ImageList:
         contents = await self._node.collector.look()
         owners = Counter(layer for image in contents.images for layer in image.layers)
-        images = await asyncio.gather(*(self._details(image, owners) for image in contents.images))
-        size = sum(layer.bytes for layer in owners)
-        yield NodeCallResponse(images=ImageList(images=images, bytes=size))
+        tasks = self._tasks_by_image(contents.images)
+        images = await asyncio.gather(
+            *(self._details(each, tasks[each.id], owners) for each in contents.images)
+        )
+        return ImageList(images=images, bytes=sum(layer.bytes for layer in owners))
 
     async def pull_image(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Pull an image. If the caller hangs up, the image still comes."""
@@ -111,7 +127,8 @@ class ImageOperations:
             raise
         image_id = pull.result().id
         contents = await self._node.collector.look()
-        found = [await self._details(image) for image in contents.images if image.id == image_id]
+        tasks = self._tasks_by_image(contents.images)
+        found = [await self._details(each, tasks[each.id]) for each in contents.images if each.id == image_id]
         yield NodeCallResponse(images=ImageList(images=found))
 
     async def hold_image(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
@@ -154,13 +171,14 @@ class ImageOperations:
         self, contents: StoreContents, found: Collection[FoundImage], *, force: bool
     ) -> Removed:
         """Remove all of these images, or none if one of them is needed."""
+        users = self._tasks_by_image(contents.images)
         for image, name in found:
             title = name or image.id[:12]
             if len(image.names) > 1 and not name and not force:
                 raise FailedPrecondition(
                     f"image {title} has several names: {listed(image.names)}; use one of them, or --force"
                 )
-            if not other_names(image, name) and (tasks := self._tasks_with(image)):
+            if not other_names(image, name) and (tasks := users[image.id]):
                 needed_by = listed([f"task {each}" for each in tasks])
                 raise FailedPrecondition(
                     f"image {title} is needed by {needed_by}; remove the service first, or update it to another image"
@@ -181,16 +199,13 @@ class ImageOperations:
             return _removed_names(gone)
         raise FailedPrecondition(f"image {name or image.id[:12]} has just come into use; try again later")
 
-    def _tasks_with(self, image: PresentImage) -> list[str]:
-        """Return the ids of the tasks that need an image."""
-        revisions = self._node.tasks.assignments.revisions
-        return [
-            record.task.id
-            for record in self._node.tasks.records.values()
-            if used_images([image], tuple(images_of(record, revisions)))
-        ]
+    def _tasks_by_image(self, images: Sequence[PresentImage]) -> Mapping[str, Sequence[str]]:
+        records, revisions = self._node.tasks.records, self._node.tasks.assignments.revisions
+        return users_by_image(images, {id: images_of(each, revisions) for id, each in records.items()})
 
-    async def _details(self, image: PresentImage, owners: Mapping[ImageLayer, int] = NO_OWNERS) -> Image:
+    async def _details(
+        self, image: PresentImage, task_ids: Sequence[str], owners: Mapping[ImageLayer, int] = NO_OWNERS
+    ) -> Image:
         """Describe an image. `owners` says how many images have each layer."""
         read = await self._read(image.id)
         names = all_names(image)
@@ -204,7 +219,7 @@ class ImageOperations:
             created_ns=image.created_ns,
             size_bytes=image.bytes,
             labels=read.labels,
-            task_ids=self._tasks_with(image),
+            task_ids=task_ids,
             last_used_ns=self._node.collector.last_used_ns.get(image.id, 0),
             shared_bytes=sum(layer.bytes for layer in image.layers if owners.get(layer, 0) > 1),
             layer_bytes=[layer.bytes for layer in image.layers],

@@ -6,6 +6,7 @@ also be removed by their age alone.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import lru_cache
 
 from msgspec import Struct
 
@@ -69,6 +70,22 @@ def used_images(
     )
 
 
+def users_by_image(
+    images: Iterable[PresentImage], in_use: Mapping[str, Iterable[str]]
+) -> Mapping[str, Sequence[str]]:
+    """Return the tasks that need each image, by its id. `in_use` has the image ids and references of each task."""
+    users = dict[str, set[str]]()
+    for task_id, texts in in_use.items():
+        for text in texts:
+            for key in (text, *_pull_names(text)):
+                users.setdefault(key, set()).add(task_id)
+    return {
+        image.id: sorted({task_id for key in (image.id, *image.names) for task_id in users.get(key, ())})
+        for image in images
+    }
+
+
+@lru_cache(maxsize=4096)
 def _pull_names(text: str) -> Sequence[str]:
     """Return the name that stores give to the image `text`. None if `text` is an id."""
     try:

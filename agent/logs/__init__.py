@@ -9,6 +9,7 @@ new lines until the tasks have ended.
 * `lines.py`: the format, joining of long lines, and which lines are selected.
 * `cursors.py`: how far a reader has got, so that another subscription can go on there.
 * `log_files.py`: reads a log's history and new lines, across rotations.
+* `old_prefixes.py`: what a reader with `--since` can skip without reading it.
 * `log_reader.py`: the logs of some containers, as one reader gets them.
 * `log_publisher.py`: the streams to managers.
 * `forwarding/`: the log drivers that send the same files to collectors.

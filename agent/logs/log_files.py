@@ -11,6 +11,7 @@ from agent.session.messages import LogSelection
 
 from .cursors import FILE_HEAD_BYTES, LogCursors
 from .lines import LineJoiner, OutputLine, are_before, is_selected, parse
+from .old_prefixes import old_prefix
 
 CONTAINER_LOG_READ_BYTES = 64 * 1024
 SKIPPED_BLOCKS_PER_TURN = 32  # that takes about as long as parsing one
@@ -119,7 +120,10 @@ class LogFiles:
         joiner, rest, begin, skipped = LineJoiner(), b"", 0, 0
         since_ns = self._options.since_ns
         for fd, size in self._ranges:
-            offset = max(0, skip - begin)
+            offset, old = max(0, skip - begin), old_prefix(fd)
+            if offset < old.size <= size and old.before_ns <= since_ns and joiner.newest_ns < since_ns:
+                joiner, rest, offset, cut = LineJoiner(), b"", old.size, False
+            is_all_old = not skip
             while offset < size:
                 block = os.pread(fd, min(CONTAINER_LOG_READ_BYTES, size - offset), offset)
                 if not block:
@@ -132,10 +136,13 @@ class LogFiles:
                     place, cut = place + len(half) + 1, False
                 if joiner.newest_ns < since_ns and are_before(text, since_ns):
                     _skip(text, place, joiner)
+                    if is_all_old and not joiner.newest_ns:
+                        old.size, old.before_ns = offset - len(rest), since_ns
                     skipped += 1
                     if skipped % SKIPPED_BLOCKS_PER_TURN:
                         continue
                 else:
+                    is_all_old = False
                     yield from self._wanted(text.split(b"\n"), place, joiner)
                 yield PAUSE
             begin += size

@@ -49,16 +49,22 @@ class ClusterImages:
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
 
-    async def list(self) -> tuple[ListedImage, ...]:
-        """List the images that have a name or are referred to. Managers of older releases keep none."""
-        return await self._list("")
+    async def list(self, tags: Sequence[str] = ()) -> tuple[ListedImage, ...]:
+        """List the images that have a name or are referred to. With `tags`, managers may leave out all others."""
+        answers = await self._list(pb.ListClusterImagesRequest(tags=tags))
+        return tuple(from_message(each.image, ListedImage) for each in answers)
+
+    async def config_digests(self) -> set[str]:
+        """Return the ids by which Docker's clients know the images of `list`."""
+        answers = await self._list(pb.ListClusterImagesRequest(ids_only=True))
+        return {id for each in answers for id in (*each.config_digests, each.image.image.config.digest) if id}
 
     async def find(self, image: str) -> ListedImage:
         """Return the image with this name, digest, or beginning of a digest. Raises `NotFound`."""
-        found = await self._list(image) if image else ()
+        found = await self._list(pb.ListClusterImagesRequest(image=image)) if image else ()
         if not found:
             raise NotFound(f"No such image: {image}")
-        return found[0]
+        return from_message(found[0].image, ListedImage)
 
     async def why_missing(self, spec: ServiceSpec, service_id: str = "") -> str:
         """Say why neither the cluster nor a registry gives the image of a spec; nothing if one does.
@@ -71,16 +77,15 @@ class ClusterImages:
         )
         return answer.problem
 
-    async def _list(self, image: str) -> tuple[ListedImage, ...]:
-        async def read() -> tuple[ListedImage, ...]:
-            request = pb.ListClusterImagesRequest(image=image)
+    async def _list(self, request: pb.ListClusterImagesRequest) -> Sequence[pb.ListClusterImagesResponse]:
+        async def read() -> Sequence[pb.ListClusterImagesResponse]:
             answers = self._channel.stream(
                 ClusterImagesService.list_cluster_images, request, limits.rpc_timeout_s
             )
             try:
                 async with aclosing(answers):
-                    return tuple([from_message(each.image, ListedImage) async for each in answers])
-            except Unsupported:
+                    return [each async for each in answers]
+            except Unsupported:  # managers of older releases keep none
                 return ()
 
         return await retry_unavailable(read)

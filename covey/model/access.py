@@ -85,6 +85,8 @@ def _is_within(subnet: str, others: Iterable[ipaddress.IPv4Network | ipaddress.I
 
 def merged(subnets: tuple[str, ...]) -> tuple[str, ...]:
     """Return the fewest subnets with the same addresses, in order, IPv4 first. No two of them overlap."""
+    if not subnets:
+        return ()
     ipv4 = ipaddress.collapse_addresses(ipaddress.IPv4Network(each) for each in subnets if ":" not in each)
     ipv6 = ipaddress.collapse_addresses(ipaddress.IPv6Network(each) for each in subnets if ":" in each)
     return (*map(str, ipv4), *map(str, ipv6))

@@ -26,7 +26,7 @@ def changes(
     changed = []
     for item in new:
         known = before.pop(id_of(item), None)
-        if known is not item and (known is None or essence(known) != essence(item)):
+        if known is not item and (known is None or (known != item and essence(known) != essence(item))):
             changed.append(item)
     return tuple(changed), tuple(sorted(before))
 

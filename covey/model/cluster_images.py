@@ -55,6 +55,14 @@ def image_name(text: str) -> str:
     return reference.familiar
 
 
+def as_tags(*texts: str) -> tuple[str, ...]:
+    """Return the tags to which a search for these images can be limited; none if one may be an id or a digest."""
+    try:
+        return () if any(map(_ID.fullmatch, texts)) else tuple(map(image_name, texts))
+    except InvalidArgument:
+        return ()
+
+
 def is_pinned_name(text: str) -> bool:
     """Tell whether the cluster's image of this name comes before a registry's: the name has no registry's host.
 

@@ -9,16 +9,22 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ListImages(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("tags", "ids_only")
+    TAGS_FIELD_NUMBER: _ClassVar[int]
+    IDS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    tags: _containers.RepeatedScalarFieldContainer[str]
+    ids_only: bool
+    def __init__(self, tags: _Optional[_Iterable[str]] = ..., ids_only: _Optional[bool] = ...) -> None: ...
 
 class ImageList(_message.Message):
-    __slots__ = ("images", "bytes")
+    __slots__ = ("images", "bytes", "ids")
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
     images: _containers.RepeatedCompositeFieldContainer[Image]
     bytes: int
-    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., bytes: _Optional[int] = ...) -> None: ...
+    ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., bytes: _Optional[int] = ..., ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
     __slots__ = ("id", "tags", "digests", "created_ns", "size_bytes", "labels", "task_ids", "last_used_ns", "configuration", "shared_bytes", "layer_bytes", "from_cluster", "cluster_digests")

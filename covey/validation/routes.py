@@ -3,6 +3,7 @@
 import ipaddress
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Final
 
 from covey import limits
@@ -113,6 +114,7 @@ def _contradiction(route: HttpRoute) -> str:
     return ""
 
 
+@lru_cache(maxsize=4096)  # agents check all routes at each change of their table
 def _host_problem(host: str, *, may_be_wildcard: bool) -> str:
     labels = host.split(".")
     if "*" in host and not may_be_wildcard:

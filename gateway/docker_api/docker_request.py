@@ -106,6 +106,9 @@ class DockerRequest(Struct, frozen=True):
 
     def find_service(self, wanted: str) -> Service:
         """Return the service that a client means. This and the following raise `NotFound` or `InvalidArgument`."""
+        known = self.tables.service.get(wanted)  # proxies ask for each service by its id
+        if known is not None and not (known.pending_delete or self.is_container(known)):
+            return known
         return find("service", self.services, lambda service: service.name, wanted)
 
     def find_task(self, wanted: str) -> Task:

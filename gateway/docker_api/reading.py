@@ -54,8 +54,9 @@ def _info(request: DockerRequest, _: str) -> object:
 def _services(request: DockerRequest, _: str) -> object:
     filters = request.filters("name", "id", "label", "mode", "runtime")
     check_values(filters, "mode", _MODES)
+    networks = request.networks
     return [
-        _shown_service(request, service, revision)
+        _shown_service(request, networks, service, revision)
         for service in request.services.values()
         if (revision := request.revision_of(service))
         and begins(filters, "name", service.name)
@@ -68,17 +69,19 @@ def _services(request: DockerRequest, _: str) -> object:
 
 def _service(request: DockerRequest, wanted: str) -> object:
     service = request.find_service(wanted)
-    return _shown_service(request, service, request.revision_of(service))
+    return _shown_service(request, request.networks, service, request.revision_of(service))
 
 
-def _shown_service(request: DockerRequest, service: Service, revision: Revision) -> object:
+def _shown_service(
+    request: DockerRequest, networks: Mapping[str, Network], service: Service, revision: Revision
+) -> object:
     tasks = request.tables.tasks_of.get(service.id, {})
     counts = count_tasks(
         stable_revision(TablesView(request.tables), service), tasks.values(), request.tables.revision
     )
     return docker_json.service(
         ServiceDetail(service, revision, *counts),
-        request.networks,
+        networks,
         previous_revision(service, revision, request.tables.revision),
         status=request.wants("status"),
         defaults=request.wants("insertDefaults"),

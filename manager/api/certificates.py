@@ -17,7 +17,8 @@ from covey import limits
 from covey.errors import Conflict, FailedPrecondition, ResourceExhausted
 from covey.feature_level import DNS_CHALLENGES, ROUTE_CERTIFICATES
 from covey.io.waiting import within
-from covey.model.objects import Cluster, RouteAuthority, RouteCertificate, Service, StoredFile
+from covey.model.canaries import settings_revision_id
+from covey.model.objects import Cluster, Revision, RouteAuthority, RouteCertificate, Service, StoredFile
 from covey.model.route_certificates import AcmeRegistration, minute_text, problem_text
 from covey.model.states import FileKind
 from covey.v1 import objects_pb2
@@ -57,6 +58,7 @@ from manager.control.services.details import author_of
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, name_of_any
 from manager.store.store import Store
+from manager.store.transaction import Change
 from manager.store.view import View
 from manager.store.watch_queue import Lagged
 
@@ -65,7 +67,16 @@ log = logging.getLogger(__name__)
 PLAN_REST_FACTOR = 10  # of the processor time that a plan took: so thousands of hosts leave time for the rest
 COMMIT_RETRY_S = 2.0
 
-_RELEVANT = (Cluster, Service, StoredFile, RouteAuthority, RouteCertificate)
+_RELEVANT = (Cluster, StoredFile, RouteAuthority, RouteCertificate)
+
+
+def affects_certificates(view: View, change: Change) -> bool:
+    """Tell whether a change needs a plan. A revision that `view` no longer has was deleted by a change of its own."""
+    for item in (change.before, change.after):
+        revision = view.get(Revision, settings_revision_id(item)) if isinstance(item, Service) else item
+        if isinstance(revision, Revision) and revision.spec.endpoint.routes:
+            return True
+    return change.kind in _RELEVANT
 
 
 class IssuingLoop:
@@ -109,7 +120,11 @@ class IssuingLoop:
             try:
                 with suppress(Lagged):  # each plan reads everything
                     while commits := await watch.batch():
-                        if any(each.kind in _RELEVANT for commit in commits for each in commit.changes):
+                        if any(
+                            affects_certificates(self._store, each)
+                            for commit in commits
+                            for each in commit.changes
+                        ):
                             self._due.set()
                     return
             finally:

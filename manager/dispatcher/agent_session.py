@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from covey.model.assignments import AssignmentSet, KeptVolumes, VolumeReport
 from covey.model.objects import ClusterVersion, NodeDescription, NodeHost
 from covey.v1.dispatcher_pb2 import ManagerMessage
+from manager.dispatcher.assignments import SentForms
 
 _NEVER = ClusterVersion()
 _NOTHING = AssignmentSet()
@@ -36,6 +37,7 @@ class AgentSession:
     updated_at_ms: int = 0
     version: ClusterVersion = _NEVER
     assigned: AssignmentSet = _NOTHING
+    forms: SentForms = field(default_factory=SentForms)
     has_route_keys: bool = False  # it was sent them all, and gets their changes
     kept_volumes: KeptVolumes | None = None  # as it was told
     sent_tables: dict[str, ClusterVersion] = field(default_factory=dict[str, ClusterVersion])

@@ -7,7 +7,6 @@ sent as one that is to run, so agents of every release let it.
 """
 
 from collections.abc import Mapping
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -40,20 +39,31 @@ from manager.allocator.ports import with_numbers
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NODE, BY_SERVICE, BY_TASK, View
 
-T = TypeVar("T", Revision, Network)
-
 _NO_META = Meta()
 _NO_STATUS = TaskStatus()
 _NO_TIMELINE = Timeline()
 
 
-def assignment_set(view: View, node_id: str) -> AssignmentSet:
+class SentForms:
+    """The tasks and revisions of a node's last set, each after all stored objects from which it was derived.
+
+    Stored objects are immutable. So while they are the same, the result is too, and a long history costs little.
+    """
+
+    def __init__(self) -> None:
+        self.tasks = dict[str, tuple[Task, Task]]()
+        self.revisions = dict[str, tuple[object, Revision]]()
+
+
+def assignment_set(view: View, node_id: str, forms: SentForms | None = None) -> AssignmentSet:
     """Collect what a node needs: its tasks, their revisions, endpoints and networks, and its own labels.
 
     Tasks stay in the set after they have ended, until they are deleted, as people may still read their logs.
     Orphaned ones do not, unless the node would then delete the files of a one-off task.
     """
-    tasks, revisions = list[Task](), dict[str, Revision]()
+    forms = forms or SentForms()
+    tasks, revisions = list[Task](), dict[str, tuple[object, Revision]]()
+    known, forms.tasks = forms.tasks, {}
     networks, endpoints = dict[str, Network](), dict[str, Endpoint]()
     node = view.get(Node, node_id)
     level = node.description.feature_level if node is not None else 1
@@ -66,9 +76,12 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
             revision.spec.one_off is None or level < SINGLE_CONTAINERS.level
         ):
             continue
-        tasks.append(_with_load_state(_for_agent(task), view))
+        if (form := known.get(task.id)) is None or form[0] is not task:
+            form = task, _for_agent(task)
+        forms.tasks[task.id] = form
+        tasks.append(_with_load_state(form[1], view))
         if revision.id not in revisions:
-            revisions[revision.id] = _with_allow_list(_with_current_settings(revision, view), view, level)
+            revisions[revision.id] = _revision_form(revision, view, level, forms)
         for endpoint in view.find(Endpoint, BY_TASK, task.id):
             endpoints[endpoint.id] = endpoint
     for endpoint in view.find(Endpoint, BY_NODE, node_id):
@@ -78,14 +91,25 @@ def assignment_set(view: View, node_id: str) -> AssignmentSet:
         network = view.get(Network, endpoint.network_id)
         if network is not None:
             networks[network.id] = network
+    forms.revisions = revisions
     return AssignmentSet(
         tasks=tuple(tasks),
-        revisions=_without_meta(revisions),
+        revisions=tuple(revisions[id][1] for id in sorted(revisions)),
         networks=_without_meta(networks),
         endpoints=tuple(
             replace(endpoints[id], meta=_NO_META, state=EndpointState.JOINING) for id in sorted(endpoints)
         ),
         nodes=_for_templates(node),
+    )
+
+
+def _revision_form(revision: Revision, view: View, level: int, forms: SentForms) -> tuple[object, Revision]:
+    service_id = revision.service_id
+    sources = level, view.get(Service, service_id), view.find(Revision, BY_SERVICE, service_id)
+    if (known := forms.revisions.get(revision.id)) is not None and known[0] == sources:
+        return known
+    return sources, replace(
+        _with_allow_list(_with_current_settings(revision, view), view, level), meta=_NO_META
     )
 
 
@@ -184,7 +208,7 @@ def _orders(revision: Revision) -> tuple[UpdateOrder, UpdateOrder]:
     return revision.spec.update.order, revision.spec.rollback.order
 
 
-def _without_meta(objects: Mapping[str, T]) -> tuple[T, ...]:
+def _without_meta(objects: Mapping[str, Network]) -> tuple[Network, ...]:
     """Order objects by id, and remove their `meta`, whose changes mean nothing to an agent."""
     return tuple(replace(objects[id], meta=_NO_META) for id in sorted(objects))
 

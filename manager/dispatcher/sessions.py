@@ -521,7 +521,7 @@ class Sessions:
         return effects
 
     def _send_assignments(self, session: AgentSession, version: ClusterVersion) -> list[Effect]:
-        assigned = assignment_set(self.view, session.node_id)
+        assigned = assignment_set(self.view, session.node_id, session.forms)
         message = assignments_delta(session.assigned, assigned, session.version, version)
         session.assigned = assigned
         if message is None:

@@ -59,15 +59,19 @@ class CopyPlanner:
             self._down_since_ms = {}
             return
         choice, absent, written = HolderChoice(draft), self._absent(draft, now_ms), 0
+        settled = set[tuple[str, ...]]()  # holders that need no change; most images have the same
         for image in images:
+            is_quiet = not image.receivers and not self._failures.get(image.id)
             unused = self._unused.get(image.id)
             if unused and now_ms - unused[1] >= limits.cluster_image_grace_s * 1000:
                 draft.delete(ClusterImage, image.id)
-            elif written < COPY_PLAN_IMAGES_MAX:
+            elif written < COPY_PLAN_IMAGES_MAX and not (is_quiet and image.holders in settled):
                 chosen = choice.choose(image, absent, self._failing(image.id, now_ms))
                 if (planned := _with_holders(draft, image, chosen)) != image:
                     draft.put(planned)
                     written += 1
+                elif is_quiet:
+                    settled.add(image.holders)
 
     def _absent(self, view: View, now_ms: int) -> set[str]:
         """Return the nodes that have been down for so short a time that they may only be rebooting."""

@@ -29,6 +29,7 @@ class ContainerHandle:
         self.unstarted = unstarted
         self.owner_id = bundle.kept.readlink().name if bundle.kept.is_symlink() else ""
         self.is_paused = False
+        self.final: ObservedContainer | None = None  # once it has exited, its state never changes
         self.exit: asyncio.Task[Exit] | None = None
         self.unmounting: asyncio.Task[None] | None = None
 
@@ -37,7 +38,7 @@ class ContainerHandle:
         record, ended = self.record, self.exit
         volumes = record.volumes or ()
         if ended is not None and ended.done():
-            return ObservedContainer(
+            self.final = ObservedContainer(
                 record.id,
                 ContainerState.EXITED,
                 record.pid,
@@ -45,6 +46,7 @@ class ContainerHandle:
                 record.stop_signal,
                 volumes=volumes,
             )
+            return self.final
         started = record.phase in (RecordedPhase.STARTING, RecordedPhase.RUNNING)
         state = ContainerState.RUNNING if started else ContainerState.CREATED
         return ObservedContainer(

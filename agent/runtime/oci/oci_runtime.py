@@ -426,7 +426,8 @@ class OciRuntime:
 
     async def list(self) -> Sequence[ObservedContainer]:
         """See `Runtime.list`."""
-        return [handle.observed() for _, handle in sorted(self._handles.items())]
+        handles = self._handles
+        return [handles[id].final or handles[id].observed() for id in sorted(handles)]
 
     async def describe(
         self, container_ids: Sequence[str], *, sizes: bool = False

@@ -4,8 +4,9 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
+from typing import TypeVar
 
 import msgspec
 from aiohttp import web
@@ -46,6 +47,7 @@ from .local_request import LocalRequest, LocalRoute
 PROGRESS_EVERY_S = 0.25
 LIST_WAIT_S = 3.0  # for the managers; then a list has only the images of this node
 
+T = TypeVar("T")
 log = logging.getLogger(__name__)
 
 
@@ -62,9 +64,9 @@ async def manager_of(request: LocalRequest) -> AsyncIterator[Channel]:
         yield channel
 
 
-async def image_list(request: LocalRequest) -> ImageList:
-    """Return the images of this node, and their size on the disk."""
-    async with request.call(NodeCallRequest(list_images=ListImages())) as call:
+async def image_list(request: LocalRequest, tags: Sequence[str] = (), *, ids_only: bool = False) -> ImageList:
+    """Return the images of this node, and their size on the disk. The filters are hints: see `ListImages`."""
+    async with request.call(NodeCallRequest(list_images=ListImages(tags=tags, ids_only=ids_only))) as call:
         return next(iter([response.images async for response in call.responses]), ImageList())
 
 
@@ -75,24 +77,36 @@ async def known_images(request: LocalRequest, channel: Channel) -> KnownImages:
 
 
 async def kept_images(
-    request: LocalRequest, *, confirmed: bool = False, wait_s: float = LIST_WAIT_S
+    request: LocalRequest, tags: Sequence[str] = (), *, wait_s: float = LIST_WAIT_S
 ) -> Sequence[ListedImage] | None:
-    """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's.
+    """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's."""
+    return await _ask_managers(request, lambda channel: ClusterImages(channel).list(tags), wait_s)
 
-    `confirmed`: the manager has already confirmed with the others, for this request, that it is up to date.
-    """
+
+async def kept_ids(request: LocalRequest) -> set[str]:
+    """Return the ids of the cluster's images. The manager must have confirmed for this request that it is up to date."""
+
+    async def ask(channel: Channel) -> Iterable[str]:
+        return await ClusterImages(channel.with_metadata(stale_reads())).config_digests()
+
+    return {each.removeprefix("sha256:") for each in await _ask_managers(request, ask, LIST_WAIT_S) or ()}
+
+
+async def _ask_managers(
+    request: LocalRequest, ask: Callable[[Channel], Awaitable[Iterable[T]]], wait_s: float
+) -> Sequence[T] | None:
     try:
         request.host.check_manager()
     except FailedPrecondition:
         return ()
 
-    async def ask() -> Sequence[ListedImage]:
+    async def attempt() -> Sequence[T]:
         async with open_manager(request.host) as channel:
-            return await ClusterImages(channel.with_metadata(stale_reads()) if confirmed else channel).list()
+            return tuple(await ask(channel))
 
     try:
         async with asyncio.timeout(wait_s):  # a busy manager may not even accept the connection in time
-            return await retry_unavailable(ask, (Unreachable,), wait_s - LIST_WAIT_S)
+            return await retry_unavailable(attempt, (Unreachable,), wait_s - LIST_WAIT_S)
     except (Unavailable, FailedPrecondition, TimeoutError) as error:
         log.warning(
             "%s is answered without the cluster's images: %s", request.http.path, str(error) or "no answer"

@@ -27,7 +27,7 @@ from covey.docker_json.nodes import machine
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.architecture import architecture
-from covey.model.cluster_images import ClusterImage, ListedImage, find_image
+from covey.model.cluster_images import ClusterImage, ListedImage, as_tags, find_image
 from covey.model.quantity import duration_ns
 from covey.model.reference import Reference, parse
 from covey.v1 import specs_pb2
@@ -41,7 +41,7 @@ from ..compose_guard import check_image_removal, is_compose
 from ..docker_request import TRUE, is_set
 from ..filters import DockerFilters, check_values, labelled, parse_filters
 from ..http_answers import error_line, json_answer, json_line, stream_answer
-from .cluster_images import LIST_WAIT_S, image_list, kept_images, manager_of, release_name
+from .cluster_images import LIST_WAIT_S, image_list, kept_ids, kept_images, manager_of, release_name
 from .commits import import_image
 from .local_request import LocalRequest, LocalRoute, id_of, is_one_off
 
@@ -52,16 +52,17 @@ async def _images(request: LocalRequest) -> Sequence[Image]:
     return (await image_list(request)).images
 
 
-async def _all_images(request: LocalRequest, *, confirmed: bool = False) -> Sequence[Image]:
-    of_node, kept = await asyncio.gather(_images(request), kept_images(request, confirmed=confirmed))
+async def _all_images(request: LocalRequest) -> Sequence[Image]:
+    of_node, kept = await asyncio.gather(_images(request), kept_images(request))
     return with_cluster_images(of_node, (each.image for each in kept or ()))
 
 
 async def with_images(info: DockerInfo, request: LocalRequest) -> DockerInfo:
     """Count the images that `docker images` lists. Managers that have just failed to answer are not asked again."""
     try:
-        images = await (_images(request) if info.Swarm.Error else _all_images(request, confirmed=True))
-        return replace(info, Images=len(images))
+        of_node = await image_list(request, ids_only=True)
+        kept = () if info.Swarm.Error else await kept_ids(request)
+        return replace(info, Images=len({*kept, *of_node.ids, *(each.id for each in of_node.images)}))
     except Unavailable:  # such as on a host that is in no cluster
         return info
 
@@ -73,14 +74,16 @@ async def with_moved_images(
     named = {(each.Image, each.ImageID) for each in containers if each.ImageID and "@" not in each.Image}
     if not named:
         return containers
+    tags = as_tags(*(name for name, _ in named))
     try:
-        of_node, kept = await asyncio.gather(_images(request), kept_images(request))
+        of_node, kept = await asyncio.gather(image_list(request, tags), kept_images(request, tags))
     except (Unavailable, FailedPrecondition):  # the containers matter more
         return containers
     if kept is None:
         return containers
-    images = with_cluster_images(of_node, (each.image for each in kept))
-    moved = {(name, id) for name, id in named if _id_called(images, name) != id}
+    images = with_cluster_images(of_node.images, (each.image for each in kept))
+    by_tag = {key: [each] for each in images for tag in each.tags if (key := as_tags(tag))}
+    moved = {(name, id) for name, id in named if _id_called(by_tag.get(as_tags(name), images), name) != id}
     return [
         replace(each, Image=each.ImageID) if (each.Image, each.ImageID) in moved else each
         for each in containers

@@ -16,8 +16,9 @@ from ...read_model import StateTables
 
 def with_containers(info: DockerInfo, containers: Sequence[ContainerDetails]) -> DockerInfo:
     """Count the containers."""
-    running = sum(each.phase == ContainerPhase.CONTAINER_PHASE_RUNNING for each in containers)
-    paused = sum(each.phase == ContainerPhase.CONTAINER_PHASE_RUNNING and each.paused for each in containers)
+    phase = ContainerPhase.CONTAINER_PHASE_RUNNING  # protobuf is slow to look it up
+    pauses = [each.paused for each in containers if each.phase == phase]
+    running, paused = len(pauses), sum(pauses)
     return replace(
         info,
         Containers=len(containers),

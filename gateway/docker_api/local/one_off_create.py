@@ -19,7 +19,7 @@ from covey.docker_json.parse.one_off_wording import image_defaults, one_off_word
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
 from covey.feature_level import SINGLE_CONTAINERS, cluster_level
-from covey.model.cluster_images import is_pinned_name
+from covey.model.cluster_images import as_tags, is_pinned_name
 from covey.model.compose_client import project_of
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
@@ -153,9 +153,9 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
     """
     if not text:
         raise InvalidArgument("no image specified; name one in the field Image")
-    images = ClusterImages(cluster.channel)
-    of_node = (await image_list(request)).images
-    found, listed = find_anywhere(of_node, await images.list(), text)
+    images, tags = ClusterImages(cluster.channel), as_tags(text)
+    of_node = (await image_list(request, tags)).images
+    found, listed = find_anywhere(of_node, await images.list(tags), text)
     pulled = next((each for each in of_node if _is_name(each, text)), None)
     warnings = tuple[str, ...]()
     if pulled is not None and not (is_pinned_name(text) or "@" in text):

@@ -91,9 +91,16 @@ class ImageServer:
         self, request: pb.ListClusterImagesRequest, caller: Caller
     ) -> AsyncGenerator[pb.ListClusterImagesResponse, None]:
         store = self._store
-        images = (
-            [catalog.find_listed(store, request.image)[0]] if request.image else catalog.listed_images(store)
-        )
+        if request.image:
+            images = [catalog.find_listed(store, request.image)[0]]
+        elif request.tags:
+            tagged = (catalog.image_with_name(store, tag) for tag in request.tags)
+            images = list({each.id: each for each in tagged if each}.values())
+        else:
+            images = catalog.listed_images(store)
+        if request.ids_only:
+            yield pb.ListClusterImagesResponse(config_digests=[each.config.digest for each in images])
+            return
         for listed in list(catalog.describe_images(store, images)):
             yield pb.ListClusterImagesResponse(image=to_message(listed, pb.ListedImage))
 

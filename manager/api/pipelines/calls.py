@@ -113,6 +113,8 @@ def _check_about_images(scope: StackScope, request: Message) -> None:
     match request:
         case images.ListClusterImagesRequest():
             request.image = request.image and own(request.image)
+            request.ids_only = False  # only whole images can be filtered by their owner
+            del request.tags[:]  # a match would reveal the names that others have given to an image
         case images.ReadImageBlobRequest():
             request.image_digest = own(request.image_digest)
         case images.BeginImageLoadRequest():
@@ -198,7 +200,8 @@ def narrowed(scope: StackScope, response: Message) -> Message | None:
                 shown.image.image.names,
                 scope.shown_names(from_message(shown.image.image, ClusterImage)).__contains__,
             )
-            del shown.image.image.repo_digests[:]  # they may name repositories of others
+            if shown.image.image.repo_digests:  # they may name repositories of others
+                del shown.image.image.repo_digests[:]
             _keep(shown.image.services, {spec.name for spec in scope.specs}.__contains__)
         case _:
             raise Bug(f"nothing confines {type(response).__name__} to a stack")

@@ -44,6 +44,8 @@ def route_warnings(
     """Warn of a change that replaces the services `before` by those `after`. `view` may be from either side of it."""
     if _exposure(before) == _exposure(after):
         return []
+    if not any(each.endpoint.routes for each in (*before, *after)):
+        return list(_texts(_moved_ports(before, after)))
     changed = {each.name for each in (*before, *after)}
     others = {
         route_key(route): (route, _Owner(service.name, access_in_force(view, service)))

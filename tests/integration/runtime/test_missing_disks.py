@@ -397,6 +397,32 @@ def test_a_task_that_could_not_start_again_is_reported(bed: ContainerBed, fstab:
     asyncio.run(main())
 
 
+def test_both_watchers_share_a_reading_of_fstab_until_the_mounts_change(
+    bed: ContainerBed, fstab: Path
+) -> None:
+    (point := files(bed).parents[1]).mkdir(parents=True, exist_ok=True)
+    list_in(fstab, point)
+    watcher = MountWatcher(bed.runtime)
+    disks = DiskWatcher(point.parent, bed.directory, str, watcher.mounts)
+
+    def is_missing() -> bool:
+        disks.check(sync=False)
+        return "disk-unmounted" in [each.kind for each in disks.conditions()]
+
+    async def main() -> None:
+        with patch.object(host_mounts, "parse_fstab", wraps=host_mounts.parse_fstab) as parse:
+            await watcher.check()
+            assert (is_missing(), is_missing(), parse.call_count) == (True, True, 1)
+        running = asyncio.create_task(watcher.run(bool))
+        await asyncio.sleep(0)
+        assert is_missing()
+        mount("tmpfs", point, "tmpfs")
+        assert not is_missing()
+        running.cancel()
+
+    asyncio.run(main())
+
+
 def test_what_is_no_loss(bed: ContainerBed) -> None:
     top = files(bed).parents[1]
 

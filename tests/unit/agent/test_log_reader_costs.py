@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from agent.calls.call_server import CallServer
-from agent.logs import lines, log_files, log_reader
+from agent.logs import lines, log_files, log_reader, old_prefixes
 from agent.session.messages import LogSelection
 from covey.io.thread_lanes import LaneExecutor
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -31,6 +31,11 @@ def read(path: Path, options: LogSelection) -> list[lines.OutputLine]:
         return [each async for batch in batches for each, _ in batch]
 
     return asyncio.run(whole())
+
+
+@pytest.fixture(autouse=True)
+def new_agent() -> None:
+    old_prefixes._of_file.cache_clear()  # these logs all begin at the same time, and inodes are reused
 
 
 @pytest.fixture
@@ -60,9 +65,22 @@ def test_since_is_exact_when_clock_and_zone_jump(
             zone = rng.choice((-1, 0, 1)) if rng.random() < 0.05 else zone
             text = f"{number} {rng.choice(('x', 'stdout P', 'stderr F'))} "
             file.write(line(at_s, text, rng.choice(("stdout", "stderr")), rng.choice("FP"), zone))
-    since_ns = (START_S + rng.randrange(40, 100)) * 10**9
-    expected = [each for each in read(path, LogSelection()) if each.at_ns >= since_ns]
-    assert read(path, LogSelection(since_ns=since_ns)) == expected
+    for _ in range(8):
+        since_ns = (START_S + rng.randrange(20, 130)) * 10**9
+        expected = [each for each in read(path, LogSelection()) if each.at_ns >= since_ns]
+        assert read(path, LogSelection(since_ns=since_ns)) == expected
+
+
+def test_polls_read_old_lines_once(tmp_path: Path, parse: Mock) -> None:
+    def poll(at_s: int) -> int:
+        return len(read(tmp_path / "log", LogSelection(since_ns=(START_S + at_s) * 10**9)))
+
+    (tmp_path / "log").write_bytes(line(0, "old") * 10_000)
+    assert poll(5) == 0
+    parse.reset_mock()
+    assert (poll(6), parse.call_count) == (0, 0)
+    (tmp_path / "log").write_bytes(line(7, "new") * 10_000)
+    assert poll(6) == 10_000
 
 
 @pytest.mark.parametrize("tail", [None, 5])

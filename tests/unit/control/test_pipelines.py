@@ -78,6 +78,12 @@ def test_each_open_method_has_rules() -> None:
             narrowed(scope, method.response())
 
 
+def test_a_pipeline_gets_no_shortcuts_in_lists_of_images() -> None:
+    request = images.ListClusterImagesRequest(tags=["bank/web"], ids_only=True)
+    check_request(Stacks().scope, request)
+    assert request == images.ListClusterImagesRequest()
+
+
 def test_what_is_outside_the_stack_does_not_exist() -> None:
     cluster = Stacks()
     cluster.put("web", "shop/web")

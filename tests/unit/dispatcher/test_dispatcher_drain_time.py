@@ -6,7 +6,7 @@ from covey.model.assignments import Assignments
 from covey.model.objects import ClusterVersion, Meta, NodeDescription, Revision, Service, Task
 from covey.model.states import TaskState, UpdateOrder
 from covey.statemachine import Tick
-from manager.dispatcher.assignments import assignment_set
+from manager.dispatcher.assignments import SentForms, assignment_set
 from manager.dispatcher.events import CommitApplied, Registered, SendUpdate
 from manager.dispatcher.sessions import Sessions
 from manager.store.tables import Tables
@@ -23,6 +23,15 @@ def drains_for(tables: Tables, drain_ns: int) -> None:
     spec = replace(first.spec, endpoint=replace(first.spec.endpoint, drain_ns=drain_ns))
     newer = replace(first, id="r2", meta=Meta(), number=2, spec=spec)
     change(tables, newer, replace(service, revision_id="r2"))
+
+
+def test_only_what_has_changed_is_derived_again() -> None:
+    tables, forms = two_nodes_one_service(), SentForms()
+    first, second = (assignment_set(tables, "n1", forms) for _ in range(2))
+    assert second.tasks[0] is first.tasks[0]
+    assert second.revisions[0] is first.revisions[0]
+    drains_for(tables, 90 * SECOND_NS)
+    assert assignment_set(tables, "n1", forms) == assignment_set(tables, "n1") != first
 
 
 def test_tasks_of_older_revisions_get_the_current_drain_time() -> None:

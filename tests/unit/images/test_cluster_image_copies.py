@@ -5,6 +5,7 @@ import hashlib
 from collections.abc import Callable
 from random import Random
 from typing import TypeVar, cast
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -32,6 +33,7 @@ from manager.control.services.changes import create_service
 from manager.control.services.spec_checker import SpecChecker
 from manager.images import catalog, changes
 from manager.images.copy_planner import COPY_RETRY_MS, CopyPlanner, ImageCopy, expire_untagged
+from manager.images.holders import HolderChoice
 from manager.leader.invariants import validate
 from manager.store.draft import Draft
 from manager.store.store import Store
@@ -403,3 +405,13 @@ def test_a_worker_may_read_what_it_holds_or_needs() -> None:
         task = Task(node, revision_id=revision.id, node_id=node, status=TaskStatus(state))
         bed.write(lambda draft, task=task: draft.put(task))  # type: ignore[misc]
     assert [node for node in "abcd" if catalog.may_read(bed.tables, node, bed.get(digest))] == ["a", "b"]
+
+
+def test_holders_are_chosen_once_for_all_images_that_need_no_change() -> None:
+    bed = Bed("m1 w1")
+    for version in "123":
+        bed.load(version, f"web:{version}")
+    with patch.object(HolderChoice, "choose", autospec=True, side_effect=HolderChoice.choose) as choose:
+        assert (bed.plan(), choose.call_count) == ([], 1)
+    bed.join("w2")
+    assert bed.plan() == ["w2"] * 3
