@@ -191,7 +191,7 @@ class Agent:
             await self._take_over()
             self._parts.local.answer_audit = self._audit_for_host
             self._parts.local.calls.operations = all_operations(self._node_parts)
-            self._spawn(self._kept.run(), "files of one-off tasks")
+            self._spawn(self._kept.run(), "files of single containers")
             self._spawn(self.auditor.run_periodically(self.session.rng, self._report_audit), "audits")
             volumes, trash = self._parts.runtime.volumes, self._parts.runtime.trash
             self._spawn(self.collector.run(self.session.rng, trash.collect), "collection of images")

@@ -185,9 +185,7 @@ def _failed(directory: Path, error: OSError, effect: str) -> NodeCondition:
 def _slow(directory: Path) -> NodeCondition:
     most = duration_text(limits.disk_slow_sync_ms * 1_000_000)
     cause = f"the disk of {directory} is slow: each sync takes more than {most}"
-    remedy = (
-        "find what loads it (`covey stats`, `iostat -x`), read `dmesg` on that host, or use a faster disk"
-    )
+    remedy = "find what causes the load (`covey stats`, `iostat -x`), read `dmesg` on that host, or use a faster disk"
     return NodeCondition(conditions.DISK_SLOW, cause, remedy)
 
 
@@ -195,7 +193,7 @@ def _log_failed(path: Path, error: OSError) -> NodeCondition:
     """Describe the disk of a manager's log. Tasks do not need it."""
     if error.errno not in _FULL:
         return _failed(path.parent, error, "")
-    cause = f"no space left for {path}: the manager has only the room that it has reserved"
+    cause = f"no space left for {path}: the manager has only the space that it has reserved"
     return NodeCondition(conditions.LOG_DISK_FULL, cause, _FREE_SOME)
 
 

@@ -104,13 +104,13 @@ ROOT_ROTATION = _feature(Cluster, "root_rotation", "rotation of the root certifi
 HOLDS = _feature(Service, "hold", "the order of a deploy's updates")
 CERTIFICATE_ENDS = _feature(Node, "certificate_expires_at_ns", "when the certificates of nodes expire")
 TIMELINES = _feature(Task, "timeline", "time lines")
-SILENT_TASKS = _feature(Task, "silence", "tasks that stay on silent nodes")
+SILENT_TASKS = _feature(Task, "silence", "tasks that stay on unresponsive nodes")
 LINGERING = _feature(Task, "lingers", "tasks that linger")
 DRAIN_TIME_LABEL = Feature(6, "x-drain-time or the label covey.drain-time")  # earlier deploys ignore it
 DOCKER_SETTINGS = _feature(ClusterSpec, "docker", "settings of the cluster that have no effect")
 DOCKER_WORDING = _feature(Revision, "docker_wording", "how Docker's clients wrote a spec")
-ONE_OFFS = _feature(Service, "unstarted", "one-off tasks")
-SINGLE_CONTAINERS = _feature(Service, "ended", "changes of one-off tasks", FeatureScope.NODE)
+ONE_OFFS = _feature(Service, "unstarted", "single containers")
+SINGLE_CONTAINERS = _feature(Service, "ended", "changes of single containers", FeatureScope.NODE)
 CONTAINER_LIMITS = _feature(
     Resources, "swap_bytes", "--cpu-shares, --cpuset-cpus and --memory-swap", FeatureScope.NODE
 )

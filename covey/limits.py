@@ -160,7 +160,7 @@ viewers_share_percent = 75  # for all viewers together; the rest is kept for ope
 viewer_streams_total = (
     400  # at one manager, of logs, changes and lists; it limits only viewers, by their shares
 )
-node_call_data_bytes = 64 * 1024  # in one message of a forwarded port, or of a one-off task's output
+node_call_data_bytes = 64 * 1024  # in one message of a forwarded port, or of a single container's output
 node_call_requests_waiting = 2  # messages between an agent's connection and the operation that reads them
 node_call_answer_s = 2.0  # for an agent to dial the manager that holds a call; then it is asked again
 agent_starting_wait_s = (
@@ -470,7 +470,7 @@ volume_node_answer_s = 15.0  # for one node to answer; the others do not wait fo
 one_off_lease_ms = 20_000  # a task of `covey run --rm` is removed if its caller is silent for so long
 one_off_change_s = 20.0  # then a change of networks or limits that its node has not applied is taken back
 one_off_files_wait_s = 30.0  # how long a start or a copy waits for another copy into the same container
-one_off_logs_max = 1_000  # the runs of a one-off task whose logs are kept, within its log's size limit
+one_off_logs_max = 1_000  # the runs of a single container whose logs are kept, within its log's size limit
 one_off_pause_s = 10.0  # how long its processes may take to freeze
 one_off_placement_s = 5.0  # how long `covey run` waits while no node can take its task
 one_off_reconnect_s = 60.0  # how long `covey run` waits for a manager, or for the node of its task, to return

@@ -101,6 +101,6 @@ def wait_until(
     poll = Poll(_poll_s, timeout_s)
     while not ready():
         if not alive():
-            raise Unavailable(f"{what}: the process ended")
+            raise Unavailable(f"{what}: the process exited")
         if not poll.again_blocking():
             raise Unavailable(f"{what}: timed out after {timeout_s:g} s")

@@ -78,7 +78,7 @@ async def admit(host: Host, transport: asyncio.BaseTransport | None) -> tuple[Ho
     operator = read_operator(ssl.DER_cert_to_PEM_cert(tls.getpeercert(binary_form=True)).encode())
     if operator is None:
         raise PermissionDenied(
-            "this is the certificate of a node; use that of a person: covey cluster client-certificate NAME"
+            "this is the certificate of a node; use a client certificate: covey cluster client-certificate NAME"
         )
     found = replace(host, caller=RemoteCaller(operator.serial, transport.get_extra_info("peername")[0]))
     async with connect(found) as cluster:

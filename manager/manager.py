@@ -323,7 +323,7 @@ class _Manager:
                 issuing = IssuingLoop(self._store, dispatcher.has_all_applied_ingress)
                 parts.create_task(issuing.run(), name="certificates of routes")
                 parts.create_task(self._audit.run_periodically(), name="audits")
-                parts.create_task(self._one_offs.expire_leases(), name="leases of one-off tasks")
+                parts.create_task(self._one_offs.expire_leases(), name="leases of single containers")
                 parts.create_task(self._notifications.run(), name="notifications")
                 parts.create_task(self._features.run(), name="feature levels")
                 parts.create_task(self._backend.watch_epoch(), name="epoch")

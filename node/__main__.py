@@ -74,7 +74,7 @@ def _config_name(process: str) -> str:
 @click.option(
     "--wait",
     is_flag=True,
-    help="Wait until the processes of the running coveyd have started, then exit. Fails if one keeps ending.",
+    help="Wait until the processes of the running coveyd have started, then exit. Fails if one keeps exiting.",
 )
 @click.version_option(VERSION, prog_name="coveyd")
 def main(config: Path | None, stop_tasks: bool, wait: bool, **flags: Any) -> None:

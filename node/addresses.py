@@ -40,7 +40,7 @@ def choose_advertise_address(wanted: str, interfaces: dict[str, str], flag: str 
         return candidates[0]
     if not candidates:
         raise FailedPrecondition(
-            f"this host has no IPv4 address but loopback and container bridges; add another one, or use {flag}"
+            f"this host has no IPv4 address except loopback and container bridges; add another one, or use {flag}"
         )
     listed = ", ".join(f"{address} ({name})" for name, address in sorted(own.items()))
     raise InvalidArgument(f"this host has several addresses: {listed}; choose one with {flag}")

@@ -142,7 +142,7 @@ def find_stored_key(state: Path, setting: str) -> tuple[str, str]:
     if found := next((key for key in keys if wrapped.unwrap(key)), ""):
         return found, ""
     if keys:
-        problems.append(f"no key in {setting or f'the credential {CREDENTIAL}'} opens this manager")
+        problems.append(f"no key in {setting or f'the credential {CREDENTIAL}'} unlocks this manager")
     return "", "; ".join(problems)
 
 
@@ -163,7 +163,7 @@ def _opens(state: Path, unlock_key: str) -> bool:
 def _load(state: Path) -> WrappedKey:
     if (wrapped := WrappedKey.decode(_path(state).read_bytes())) is None:
         raise Corrupt(
-            f"{_path(state)} is damaged, so no key opens this manager; put a copy of it back, or run "
-            "`covey leave --force` and join again or restore a backup"
+            f"{_path(state)} is damaged, so no key can unlock this manager; restore a copy of "
+            "the file, or run `covey leave --force` and join again or restore a backup"
         )
     return wrapped

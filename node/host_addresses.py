@@ -147,8 +147,8 @@ def _port(known: HostMembership, wanted: Wanted, alone: bool) -> int:
             raise InvalidArgument(f"{flag} {text} has another port than --listen-addr {wanted.listen}")
         if limits.published_port_first - 1 <= given <= limits.published_port_last:
             raise InvalidArgument(
-                f"{flag} {text}: a manager needs this port and the next, and services are given those from "
-                f"{limits.published_port_first} to {limits.published_port_last}; choose another"
+                f"{flag} {text}: a manager needs this port and the next, and services are assigned ports "
+                f"from {limits.published_port_first} to {limits.published_port_last}; choose another"
             )
         port = given
     return port

@@ -78,7 +78,7 @@ async def wait_only_manager(run: Path, processes: Processes, node_id: str, order
         own = _own(await status(run, local=True), node_id)
         return done() and own is not None and own.leader
 
-    what = "this manager is to be the only one, but it is not ready yet"
+    what = "this manager is becoming the only one, but it is not ready yet"
     await _until(leads, what, processes, limits.manager_joined_ms)
 
 
@@ -124,7 +124,7 @@ async def demote(run: Path, node_id: str) -> None:
                 await asyncio.sleep(limits.conflict_retry_ms / 1000)
             else:
                 return  # from now on, this manager may stop at any time
-        raise Unavailable("this node is being changed by others; try again")
+        raise Unavailable("this node is being changed by another request; try again")
 
 
 def _own(answer: ClusterStatus, node_id: str) -> ManagerStatus | None:

@@ -221,8 +221,8 @@ async def _root_of_token(token: JoinToken, host: str, target: str, shown: bytes,
         raise Unauthenticated(f"{target} is not a manager of a Covey cluster: {error}") from error
     if digest != token.digest:
         raise Unauthenticated(
-            f"the token belongs to another cluster than the one at {host}, or its root certificate was rotated since; "
-            "check the address, and get the current token with `covey join-token worker` on a manager"
+            f"the token belongs to a different cluster from the one at {host}, or its root certificate was rotated "
+            "since; check the address, and get the current token with `covey join-token worker` on a manager"
         )
     return root_pem
 
@@ -244,8 +244,8 @@ def _require_valid_now(target: str, certificate_pem: bytes) -> None:
         raise Unauthenticated(f"{target} is not a manager of a Covey cluster: {error}") from error
     if not not_before_ns <= (now_ns := time.time_ns()) < not_after_ns:
         raise FailedPrecondition(
-            f"the clock of this host says {date_text(now_ns)}, but {target} has a certificate that was signed when "
-            f"the manager's clock said {date_text(not_before_ns + BACKDATE_NS)}, and ends on "
+            f"the clock of this host says {date_text(now_ns)}, but {target} has a certificate that was "
+            f"signed when the manager's clock said {date_text(not_before_ns + BACKDATE_NS)}, and expires on "
             f"{date_text(not_after_ns)}; correct the clock that is wrong, then try again"
         )
 

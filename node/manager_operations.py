@@ -94,8 +94,8 @@ async def _leave_group(daemon: Daemon, known: HostMembership, identity: NodeIden
         raise local_manager.last_manager_error()
     if not status.has_quorum:
         raise FailedPrecondition(
-            "the cluster has no quorum, so nothing can be changed; "
-            "`covey cluster status` says what to do. `covey leave --force` leaves without telling the other managers"
+            "the cluster has no quorum, so nothing can be changed; `covey cluster status` "
+            "shows what to do. `covey leave --force` leaves without telling the other managers"
         )
     await local_manager.demote(daemon.run, node_id)
     renewed = await _until_worker(identity, others)

@@ -38,7 +38,9 @@ def coveyd_families(
         "Free space on the disk with images, containers and volumes.",
         disk_free_bytes,
     )
-    yield gauge("covey_node_disk_size_bytes", "Size of that disk.", disk_size_bytes)
+    yield gauge(
+        "covey_node_disk_size_bytes", "Size of the disk with images, containers and volumes.", disk_size_bytes
+    )
     yield gauge("covey_node_locked", "Whether this manager waits for `covey unlock`.", locked)
     yield gauge(
         "covey_process_running",
@@ -48,12 +50,12 @@ def coveyd_families(
     )
     yield counter(
         "covey_process_restarts_total",
-        "How often a process ended unexpectedly and was started again.",
+        "How often a process exited unexpectedly and was started again.",
         {child.name: child.restarts for child in children},
         ("name",),
     )
     yield gauge(
         "covey_node_certificate_expiry_timestamp_seconds",
-        "When this node's certificate expires, in seconds since 1970; 0 if the host is in no cluster.",
+        "When this node's certificate expires, in seconds since 1970; 0 if the host is not in a cluster.",
         certificate_expiry_ns / 1e9,
     )

@@ -18,7 +18,7 @@ from covey.model.states import NodeRole
 _POLL_S = 0.2
 _STABLE_S = 2.0  # a process may also crash just after it has opened its socket
 _RESTARTS_MAX = 3
-_SEE_LOG = "`journalctl -u coveyd` says why"
+_SEE_LOG = "`journalctl -u coveyd` shows why"
 
 
 async def wait_started(run_dir: Path) -> str:
@@ -54,7 +54,7 @@ def _refuse_failure(first: DaemonInfo, info: DaemonInfo) -> None:
     for process in info.processes:
         if (ended := process.restarts - before.get(process.name, 0)) >= _RESTARTS_MAX:
             raise FailedPrecondition(
-                f"the {process.name} has ended {ended} times: it {process.last_error}; {_SEE_LOG}"
+                f"the {process.name} has exited {ended} times: it {process.last_error}; {_SEE_LOG}"
             )
     has_agent = any(process.name == "agent" for process in info.processes)
     if info.problem and not (has_agent or info.under_way or info.locked):

@@ -101,7 +101,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         "Address on which a manager serves Docker's clients with client certificates, such as 0.0.0.0:2376 [none].",
     )] = ""
     docker_name: Annotated[tuple[str, ...], Setting(
-        "Further name or address by which these clients reach this host; repeatable. Its own ones are known.",
+        "Additional name or address by which Docker's clients reach this host; repeatable. The host's own are included.",
         into="docker_names",
     )] = ()
     metrics_address: Annotated[str, Setting(
@@ -129,7 +129,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         into="image_disk_high_percent",
     )] = limits.image_disk_high_percent
     image_gc_low_threshold: Annotated[int, Setting(
-        "Disk use in percent at which no more of them are removed [{default}].", into="image_disk_low_percent",
+        "Disk use in percent at which the removal of unused images stops [{default}].", into="image_disk_low_percent",
     )] = limits.image_disk_low_percent
     image_gc_min_age: Annotated[str, Setting(
         "How long an image must have been unused before it can be removed [2m].", into="image_age_min_ns",
@@ -157,7 +157,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         "URL of an OpenTelemetry collector for the steps of tasks, such as http://192.0.2.7:4318/v1/traces [none].",
     )] = ""
     unlock_key_file: Annotated[str, Setting(
-        "File with unlock keys, one a line, by which a locked manager unlocks itself [none].", into=None, is_path=True,
+        "File with unlock keys, one per line, by which a locked manager unlocks itself [none].", into=None, is_path=True,
     )] = ""
     # fmt: on
 
@@ -373,8 +373,8 @@ def _check_images(settings: DaemonSettings) -> None:
     low, high = settings.image_gc_low_threshold, settings.image_gc_high_threshold
     if not 0 <= low < high <= 100:
         raise InvalidArgument(
-            f"--image-gc-low-threshold {low} and --image-gc-high-threshold {high} must be percentages, and the first one "
-            "the lower one"
+            f"--image-gc-low-threshold {low} and --image-gc-high-threshold {high} must be "
+            "percentages, and the first must be lower"
         )
     age_min_ns, age_max_ns = settings.image_age_min_ns, settings.image_age_max_ns
     if 0 < age_max_ns <= age_min_ns:

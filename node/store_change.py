@@ -35,8 +35,8 @@ def check_change(
     others = [each for each in managers if each.node_id not in on_new]
     if using := [each.address for each in others if each.reaches_etcd]:
         raise FailedPrecondition(
-            f"this is another etcd than the one that is still used by {', '.join(using)}, and each would have a leader; "
-            "stop the old etcd for good first"
+            f"this is a different etcd cluster from the one that is still used by {', '.join(using)}, and "
+            "each would have a leader; stop the old etcd for good first"
         )
     if force:
         return
@@ -48,6 +48,6 @@ def check_change(
         )
     if silent := [each.address for each in others if each.silent]:
         raise FailedPrecondition(
-            f"this may be another etcd than before, and the old one may still be used by {', '.join(silent)}, which "
-            "does not answer; if you are sure that it is not, add --force"
+            "this may be a different etcd cluster from before, and the old one may still be used by "
+            f"{', '.join(silent)}, which does not answer; if you are sure that it is not, add --force"
         )

@@ -47,8 +47,9 @@ async def set_store(daemon: Daemon, options: node_pb2.StoreOptions, force: bool)
     same = await is_same_etcd(new, old, known.cluster_id, node_id)
     if same is False:
         raise FailedPrecondition(
-            f"this is another etcd than the one at {', '.join(old.endpoints)}, which still serves the managers, and each "
-            "would have a leader; replace etcd's members one by one, or stop the old etcd for good first"
+            f"this is a different etcd cluster from the one at {', '.join(old.endpoints)}, "
+            "which still serves the managers, and each would have a leader; replace etcd's "
+            "members one by one, or stop the old etcd for good first"
         )
     async with open_shared_access(new, known.cluster_id) as shared:
         if same is None:

@@ -19,7 +19,7 @@ def compare_containers(known: KnownTasks, observed: Iterable[ObservedContainer])
         len(containers | known.with_container),
         (
             *(Finding("container", each, "belongs to no task of this node") for each in orphans),
-            *(Finding("container", each, "is gone, but its task still counts on it") for each in missing),
+            *(Finding("container", each, "is missing, but its task still needs it") for each in missing),
         ),
     )
 

@@ -44,7 +44,7 @@ class _Files:
     def open(self, root: int, path: str, *, follow_link: bool) -> int:
         """Open a path with O_PATH. Raises `NotFound` if it is not there."""
         if not path or "\0" in path:
-            raise InvalidArgument(f"{path!r} is no path; write one like /etc/hosts")
+            raise InvalidArgument(f"{path!r} is not a path; write one like /etc/hosts")
         with naming("open", path.encode()):
             try:
                 return open_below(root, path, os.O_PATH | (0 if follow_link else os.O_NOFOLLOW))

@@ -96,7 +96,7 @@ class BackupOperations:
             yield NodeCallResponse(saved_backup=saved)
             return
         name = request.volume
-        preempted = Unavailable(f"another command needs volume {name}, and the backup has given way")
+        preempted = Unavailable(f"the backup was interrupted because another command needs volume {name}")
         if self._needed[name] or name in self._saving:
             raise preempted
         # A task of its own, so that `_no_backups` can cancel the backup, and this call can still answer why.
@@ -163,7 +163,7 @@ class BackupOperations:
             report = await self._volumes.report()
             filled = (each.name for each in report.volumes if (each.used or each.shared) and not each.lost)
             if not request.overwrite and name in (*filled, *report.unreadable):
-                raise FailedPrecondition(f"volume {name} has data; --force replaces that")
+                raise FailedPrecondition(f"volume {name} is not empty; use --force to replace its data")
             if request.only_empty:
                 # The volume is emptied for a dump that is loaded later. Check first that this node can read the dump.
                 async with aclosing(_read(request, DUMP_FILE)) as dump:

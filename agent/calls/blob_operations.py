@@ -75,7 +75,9 @@ async def _input(call: ReceivedCall) -> AsyncIterator[bytes]:
             async with asyncio.timeout(limits.blob_stall_s):
                 request = await anext(call.requests, None)
         except TimeoutError:
-            raise Unavailable(f"no data came for {limits.blob_stall_s:g} s; run the command again") from None
+            raise Unavailable(
+                f"no data received for {limits.blob_stall_s:g} s; run the command again"
+            ) from None
         if request is None or request.HasField("end_of_input"):
             return
         yield request.data

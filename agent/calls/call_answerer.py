@@ -98,7 +98,7 @@ async def _watch(channel: Channel, call: IncomingCall) -> None:
     try:
         async with aclosing(ends):
             async for _ in ends:
-                raise Interrupted("the caller has hung up")
+                raise Interrupted("the client has disconnected")
     except (Interrupted, Unreachable):
         raise
     except CoveyError as error:

@@ -46,8 +46,8 @@ class CallServer:
         name = first.WhichOneof("kind") if first is not None else None
         if first is None or name is None:
             raise InvalidArgument(
-                "the call asks for nothing that this agent knows; if the caller runs a newer release of Covey, upgrade "
-                "this host"
+                "this agent does not support the request; if the caller runs a newer release "
+                "of Covey, upgrade this host"
             )
         try:
             async with asyncio.timeout(limits.agent_starting_wait_s):
@@ -60,7 +60,7 @@ class CallServer:
             raise InvalidArgument(f"a call cannot begin with {name}")
         if self._running >= limits.node_calls_max:
             raise ResourceExhausted(
-                f"this node has {self._running} calls in progress, which is the limit; end some of them"
+                f"this node has {self._running} requests in progress, which is the limit; close some of them"
             )
         self._running += 1
         try:

@@ -210,8 +210,8 @@ class ContainerOperations:
                 return await self._node.runtime.wait(container_id)
         except TimeoutError:
             raise Unavailable(
-                f"container {container_id} does not end after SIGKILL; a process in it may wait for a disk or a file "
-                "server that does not answer"
+                f"container {container_id} did not exit after SIGKILL; a process in it may be "
+                "waiting for a disk or a file server that does not answer"
             ) from None
 
     async def signal(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
@@ -272,7 +272,7 @@ class ContainerOperations:
         while not self._node.tasks.has_ended(container_id):
             if not await poll.again():
                 raise Unavailable(
-                    f"the agent has not noted the end of container {container_id} yet; try again"
+                    f"the agent has not recorded the exit of container {container_id} yet; try again"
                 )
 
     async def _finish(self, work: Coroutine[Any, Any, Any]) -> Any:

@@ -177,9 +177,9 @@ async def _dump_by_command(node: NodeParts, task_id: str, command: str) -> Async
                 is_empty = is_empty and not piece
                 yield piece
         code = (await session.wait()).code
-    check = f"try it with `covey exec`, and mend --backup-command{stderr.quoted}"
+    check = f"try it with `covey exec`, and fix --backup-command{stderr.quoted}"
     if code != 0:
-        raise FailedPrecondition(f"the backup command ended with code {code}; {check}")
+        raise FailedPrecondition(f"the backup command exited with code {code}; {check}")
     if is_empty:
         raise FailedPrecondition(
             f"the backup command printed nothing, but must write the dump to standard output; {check}"
@@ -194,9 +194,9 @@ async def _load_by_command(
     async with node.runtime.open_command(task_id, wanted) as session:
         code, ended_early = await _feed(session, dump, stderr)
     if ended_early:
-        raise FailedPrecondition(f"the command ended early, with code {code}{stderr.quoted}")
+        raise FailedPrecondition(f"the command exited early, with code {code}{stderr.quoted}")
     if code != 0:
-        raise FailedPrecondition(f"the command ended with code {code}{stderr.quoted}")
+        raise FailedPrecondition(f"the command exited with code {code}{stderr.quoted}")
     return [f"the command has succeeded{stderr.quoted}"] if stderr.quoted else []
 
 
@@ -311,7 +311,7 @@ async def verified_dump(database: DatabaseKind, dump: AsyncIterator[bytes]) -> A
             pending = b""
     if not database.is_whole(edges.head, edges.tail, edges.size_bytes):
         raise FailedPrecondition(
-            f"the backup is no whole dump of {database.title}; choose another one from `covey backup ls`"
+            f"the backup is not a complete dump of {database.title}; choose another one from `covey backup ls`"
         )
     if pending:
         yield pending
@@ -363,7 +363,7 @@ def _exit_text(setting: str, code: int | None) -> str:
     failures: dict[int | None, str] = {
         ScriptExit.NOT_READY: f"{database.title} has not become ready in {limits.backup_database_ready_s} s; see "
         "`covey service logs`, and check that it runs in this task",
-        ScriptExit.NO_PASSWORD_FILE: "the file that a _FILE variable names cannot be read; mend its path or its mode",
+        ScriptExit.NO_PASSWORD_FILE: "the file that a _FILE variable names cannot be read; fix its path or its mode",
         ScriptExit.NO_DIRECTORY: "no temporary directory can be made beside the data or in /tmp; let the task's user "
         "write to one of them",
     }

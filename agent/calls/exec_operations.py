@@ -116,10 +116,12 @@ class ExecOperations:
         task_id, wanted, tasks = self._task_id(call), call.request.attach_streams, self._node.tasks
         revision = tasks.revision_of(tasks.records[task_id])
         if revision is None or revision.spec.one_off is None:  # a slow caller would hold up a service
-            raise FailedPrecondition(f"task {task_id} is no one-off task; use `covey attach` or `covey exec`")
+            raise FailedPrecondition(
+                f"task {task_id} is not a single container; use `covey attach` or `covey exec`"
+            )
         container = revision.spec.task.container
         if wanted.stdin and not container.open_stdin:
-            raise FailedPrecondition(f"{revision.spec.name} has no input; run it with -i for that")
+            raise FailedPrecondition(f"{revision.spec.name} has no open stdin; run it with -i for that")
         async with self._node.runtime.attach(task_id) as session:
             if container.tty and wanted.HasField("terminal"):
                 session.resize(wanted.terminal.rows, wanted.terminal.columns)
@@ -227,9 +229,7 @@ def select(table: str, pids: Collection[int]) -> ProcessList:
     head, *lines = table.splitlines() or [""]
     titles = head.split()
     if "PID" not in titles:
-        raise InvalidArgument(
-            "these options of ps show no column PID, by which processes are found; add -o pid"
-        )
+        raise InvalidArgument("these ps options omit the PID column, which is required; add -o pid")
     found = ProcessList(titles=titles)
     for line in lines:
         columns = line.split(None, len(titles) - 1)

@@ -76,7 +76,7 @@ class NodeEvents:
             while not watcher.full():
                 yield await watcher.get()
             raise ResourceExhausted(
-                f"{limits.node_events_waiting} events were waiting to be read; read them faster, or fewer by a filter"
+                f"{limits.node_events_waiting} events were waiting to be read; read them faster, or use a filter"
             )
         finally:
             self._watchers.discard(watcher)

@@ -39,10 +39,10 @@ class PortOperations:
         """Connect to a port, and pass on bytes until both directions have ended."""
         port = call.request.forward_port.port
         if not 0 < port < 65536:
-            raise InvalidArgument(f"{port} is no port; use 1 to 65535")
+            raise InvalidArgument(f"{port} is not a port; use 1 to 65535")
         record = self._node.tasks.records.get(call.task_id)
         if record is None or record.container is not ContainerPhase.RUNNING:
-            raise NotFound(f"task {call.task_id} does not run on this node any more; choose another one")
+            raise NotFound(f"task {call.task_id} is no longer running on this node; choose another one")
         namespace = None if record.netns == HOST_NETNS else Path(record.netns)
         reader, writer = await _connect(namespace, port, call.task_id)
         sending = asyncio.ensure_future(_send(call, writer))

@@ -183,9 +183,9 @@ class VolumeOperations:
         users = (await volume_users(self._node)).get(name, ())
         if one_offs := self._needed_by(name, users):
             raise FailedPrecondition(
-                f"volume {name} is in use by {plural(len(one_offs), 'container')} {listed(one_offs)}, also while "
-                f"stopped; if their own files can go, remove them: "
-                f"covey rm {'' if all(each.ended for each in users) else '-f '}{' '.join(one_offs)}"
+                f"volume {name} is in use by {plural(len(one_offs), 'container')} {listed(one_offs)}, even "
+                "while stopped; if you do not need their other files, remove them: covey rm "
+                f"{'' if all(each.ended for each in users) else '-f '}{' '.join(one_offs)}"
             )
         if any(not each.ended for each in users):
             raise FailedPrecondition(f"volume {name} is in use by {_named(users)}; remove the service first")
@@ -315,4 +315,4 @@ async def _archive(call: ReceivedCall) -> AsyncIterator[bytes]:
         if request.HasField("end_of_input"):
             return
         yield request.data
-    raise Unavailable("the archive has not come whole; the volume stays as it was")
+    raise Unavailable("the archive is incomplete; the volume was not changed")

@@ -89,8 +89,8 @@ class BlobStore:
             free = free_bytes(self.root)
         if size and 0 <= free < size + limits.blob_disk_free_bytes:
             raise ResourceExhausted(
-                f"no room for {size / 1e6:.1f} MB on the disk of {self.root}: {free / 1e6:.1f} MB are free, and "
-                f"{limits.blob_disk_free_bytes / 1e6:.0f} MB must stay so; {_FREE_SOME}"
+                f"not enough space for {size / 1000000.0:.1f} MB on the disk of {self.root}: {free / 1000000.0:.1f} MB "
+                f"are free, and {limits.blob_disk_free_bytes / 1000000.0:.0f} MB must remain free; {_FREE_SOME}"
             )
 
     async def write(self, digest: str, size: int, pieces: AsyncIterator[bytes]) -> None:
@@ -111,7 +111,7 @@ class BlobStore:
                 await run_to_end(partial(append, piece))
             if left:
                 raise InvalidArgument(
-                    f"blob {digest} ends after {size - left} of {size} bytes; send it again"
+                    f"blob {digest} is truncated after {size - left} of {size} bytes; send it again"
                 )
             if (found := f"sha256:{hashed.hexdigest()}") != digest:
                 raise InvalidArgument(
@@ -183,7 +183,9 @@ class BlobStore:
             if error.errno is None:  # a timeout of whoever sends the pieces
                 raise
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
-                raise ResourceExhausted(f"no room on the disk of {self.root}; {_FREE_SOME}") from error
+                raise ResourceExhausted(
+                    f"not enough space on the disk of {self.root}; {_FREE_SOME}"
+                ) from error
             raise FailedPrecondition(
                 f"cannot use {self.root}: {error.strerror}; read `dmesg` on that host, and repair the disk"
             ) from error

@@ -268,7 +268,7 @@ async def _again_if_damaged(fetch: Callable[[], Awaitable[None]]) -> None:
         except InvalidArgument as error:
             if not attempts_left:
                 raise Unavailable(
-                    f"{error}; check the disks of the image's holders, and load it again"
+                    f"{error}; check the disks of the nodes that store the image, and load it again"
                 ) from error
             log.warning("%s; fetching it again", error)
 

@@ -133,7 +133,7 @@ class ImageCollector:
                 mounted = await asyncio.to_thread(self._mounted)
                 if not used_images([image], self._in_use(), mounted) and await self._images.remove(image):
                     removed.append(image)
-                    log.info("removed image %s: somebody asked for it", _title(image))
+                    log.info("removed image %s: requested by a user", _title(image))
             await self._remove_leftovers(contents)
             gone = {image.id for image in removed}
             kept = {image.id for image in contents.images if image.id not in gone}

@@ -57,7 +57,7 @@ def inability(said: str) -> tuple[str, str] | None:
         )
     if "parsing public key" in said or "No public keys imported" in said:
         return (
-            "a key in the signature policy is no public key of its kind",
+            "a key in the signature policy is not a public key of its kind",
             "name cosign.pub, or the file of `gpg --export`",
         )
     return None

@@ -78,7 +78,7 @@ class LogPublisher:
         except Exception as error:  # noqa: BLE001
             # Raising would cancel the stream, perhaps before the manager knows of it. Its reader would then wait forever.
             _log_failure(subscription, error)
-            warnings.append(f"node {self._node_id} could not read all logs; its own log says why")
+            warnings.append(f"node {self._node_id} could not read all logs; its own log has the details")
         yield PublishLogsRequest(warnings=warnings, finished=True)
 
     async def _lines(self, subscription: LogSubscription) -> AsyncGenerator[PublishLogsRequest, None]:

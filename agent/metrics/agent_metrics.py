@@ -112,7 +112,7 @@ _CONNTRACK = {
     ),
     "covey_node_conntrack_entries_max": (
         Path("/proc/sys/net/netfilter/nf_conntrack_max"),
-        "How many it can track in one namespace. Above that, new connections fail.",
+        "Maximum number of connections that the kernel can track in one namespace. Above that, new connections fail.",
     ),
 }
 

@@ -123,8 +123,8 @@ def find_problems(
             HostProblem(
                 Severity.WARNING,
                 "setting",
-                f"this host forwards nothing that arrives by {link}, so published ports do not answer, and tasks do not "
-                f"reach the outside; set net/ipv4/conf/{link}/forwarding to 1 (sysctl -w)",
+                f"this host does not forward packets that arrive on {link}, so published ports do not answer, and "
+                f"tasks do not reach the outside; set net/ipv4/conf/{link}/forwarding to 1 (sysctl -w)",
             )
         )
     if ipv6:
@@ -195,9 +195,9 @@ def vxlan_from_unknown(packets: int, senders: Iterable[str]) -> HostProblem:
     return HostProblem(
         Severity.WARNING,
         "vxlan",
-        f"dropped {packets:,} VXLAN packets or more for this cluster's networks from addresses that no node has "
-        f"({', '.join(senders)}); find out who forges them, or set --data-path-addr of a node that sends from another "
-        "address than it says",
+        f"dropped {packets:,} VXLAN packets or more for this cluster's networks from addresses "
+        f"that no node has ({', '.join(senders)}); find out who forges them, or set "
+        "--data-path-addr of a node that sends from an address other than the one it advertises",
     )
 
 
@@ -206,8 +206,8 @@ def vxlan_from_tasks(packets: int) -> HostProblem:
     return HostProblem(
         Severity.WARNING,
         "vxlan",
-        f"dropped {packets:,} VXLAN packets or more that tasks on this node made; other nodes would take them for this "
-        "node's; find the task that does that (with --cap-drop NET_RAW it can no longer forge addresses)",
+        f"dropped {packets:,} VXLAN packets or more that tasks on this node created; other nodes would mistake them "
+        "for this node's; find the task that does that (with --cap-drop NET_RAW it can no longer forge addresses)",
     )
 
 
@@ -216,9 +216,9 @@ def wrong_checksums(packets: int) -> HostProblem:
     return HostProblem(
         Severity.WARNING,
         "checksums",
-        f"tasks here received {packets:,} packets or more with wrong checksums, so connections between nodes hang; "
-        "network cards spoil those of tunnelled packets (VMware's vmxnet3); run on all nodes: "
-        "ethtool -K INTERFACE tx-checksum-ip-generic off",
+        f"tasks here received {packets:,} packets or more with wrong checksums, so connections "
+        "between nodes hang; network cards corrupt the checksums of tunnelled packets "
+        "(VMware's vmxnet3); run on all nodes: ethtool -K INTERFACE tx-checksum-ip-generic off",
     )
 
 

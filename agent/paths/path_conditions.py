@@ -20,7 +20,7 @@ def path_condition(key: PathKey, target: Target, passes: int, vxlan_port: int) -
             f"{link_mtu}, or create their networks with `--opt mtu={passes}`"
         )
     elif key.encrypted:
-        kind, cause = conditions.TUNNEL_BLOCKED, "no packet of encrypted networks gets through the tunnel"
+        kind, cause = conditions.TUNNEL_BLOCKED, "no packet of encrypted networks passes through the tunnel"
         remedy = (
             f"open {limits.tunnel_port}/udp and {limits.tunnel_port + 1}/udp between both hosts, in both directions, "
             f"and {vxlan_port}/udp on their interfaces covey_t*"

@@ -257,7 +257,7 @@ class NodeProxy:
             raise ProxyFault(
                 conditions.PROXY_FAILED,
                 "this node serves no routes, because the ingress network is encrypted and the node cannot encrypt",
-                "`covey node inspect --pretty NODE` says why; correct that, and restart coveyd there",
+                "`covey node inspect --pretty NODE` shows why; correct that, and restart coveyd there",
             )
         await self._ensure_running(served, has_keys=certificates is not None)
         state, has_more = await asyncio.to_thread(self._apply, served, certificates)
@@ -321,14 +321,14 @@ class NodeProxy:
         pid = int(info.get("Pid", "0"))
         self._pidfd = self._process.open(pid)
         if self._pidfd is None:
-            raise Unavailable("HAProxy has ended")
+            raise Unavailable("HAProxy has exited")
         self._running = info.get("description", "unknown")
         self._updates = ProgramUpdates(self._process, pid)
         self._runs.set()
         asyncio.get_running_loop().add_reader(self._pidfd, self._process_ended)
 
     def _process_ended(self) -> None:
-        log.error("HAProxy has ended; starting it again")
+        log.error("HAProxy has exited; starting it again")
         self._forget_process()
         self._changed.set()
 

@@ -192,7 +192,7 @@ def _remove_servers(wanted: Mapping[str, str], state: ProxyState) -> Iterator[Pr
             continue
         if server.phase is ServerPhase.READY:
             drain = _set_phase(name, ServerPhase.DRAIN)
-            yield ProxyChange(f"server {name}", "it gets requests, but is no active task", (drain,))
+            yield ProxyChange(f"server {name}", "it gets requests, but is not an active task", (drain,))
         elif server.phase is ServerPhase.DRAIN and not server.requests:
             close = _set_phase(name, ServerPhase.MAINT)
             yield ProxyChange(f"server {name}", "", (close,))

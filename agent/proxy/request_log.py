@@ -36,14 +36,14 @@ LOG_RULES = f"""\
 """
 """`E` is for connections and requests that fail before any rule has run."""
 
-_CLIENT_LEFT = "the client left"
+_CLIENT_LEFT = "the client disconnected"
 _NO_ANSWER = "the task's connection ended without a valid answer"
 _TOO_LATE = "the task did not answer in time"
 _OWN_ANSWERS = {
     401: "the login is missing or wrong",
     403: "the client's address is not allowed",
     404: "no route for this host and path",
-    503: "this node has not got its routes or logins yet",
+    503: "this node has not received its routes or logins yet",
 }
 # By HAProxy's termination state (its configuration manual, 8.5): who ended the request, and in which phase.
 _CAUSES = {
@@ -56,10 +56,10 @@ _CAUSES = {
     "PD": "the body of the request or of the answer is not valid",
     "SD": "the task's connection ended during the transfer",
     "SL": "the task's connection ended during the transfer",
-    "sD": "the task was silent for too long",
+    "sD": "the task sent no data for too long",
     "cR": "the client did not send its headers in time",
-    "cH": "the client was silent for too long",
-    "cD": "the client was silent for too long",
+    "cH": "the client sent no data for too long",
+    "cD": "the client sent no data for too long",
 }
 
 

@@ -36,13 +36,13 @@ def route_families(traffic: Sequence[RouteTraffic]) -> Iterator[MetricFamily]:
     routes = {(each.host + each.path, each.service_name): each for each in traffic}
     yield counter(
         "covey_route_requests_total",
-        "Requests that this node's proxy has got for a route, without those that it redirected to HTTPS.",
+        "Requests that this node's proxy has received for a route, without those that it redirected to HTTPS.",
         {key: each.requests for key, each in routes.items()},
         labels,
     )
     yield counter(
         "covey_route_errors_total",
-        "Those of them that were answered with a `code` of `4xx` or `5xx`, by a task or by the proxy.",
+        "Requests for a route that were answered with a `code` of `4xx` or `5xx`, by a task or by the proxy.",
         {
             (*key, code): number
             for key, each in routes.items()

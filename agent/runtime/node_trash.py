@@ -62,7 +62,7 @@ class NodeTrash(Protocol):
 class Eviction(StrEnum):
     """Why an entry is deleted."""
 
-    EXPIRED = "its retention has ended"
+    EXPIRED = "its retention period has expired"
     TOO_MANY = "the trash has too many entries of its kind"
     SPACE = "the disk is almost full"
 

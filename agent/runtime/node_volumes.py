@@ -40,7 +40,7 @@ class VolumeLost(Unavailable):
             f"them ({accept}), mount the original or unmount what hides it, or move them away to start empty"
             if copy
             else f"the files of volume {name} have vanished from the node; mount their disk, restore a backup, copy "
-            f"them back and accept them ({accept}), or give them up (covey volume rm --force --node {node} {name})"
+            f"them back and accept them ({accept}), or discard them (covey volume rm --force --node {node} {name})"
         )
 
 

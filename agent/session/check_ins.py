@@ -113,6 +113,6 @@ class CheckIns:
             f"it cannot reach the leader at {way.leader}, so the manager at {way.address} relays its session"
         )
         remedy = (
-            "check the routes and firewalls between the two; the node returns to the direct way by itself"
+            "check the routes and firewalls between the two; the node reconnects directly as soon as it can"
         )
         return (NodeCondition(LEADER_UNREACHABLE, cause, remedy, way.leader_id),)

@@ -350,7 +350,7 @@ class ManagerSession:
         if self.selector.redirected(self.address, redirect.leader, self.now_ms):
             closed = self._disconnect(f"{self.address} is not the leader; {redirect.leader} is", 0)
             return (*saved, *closed, *self._dial(redirect.leader))
-        reason = f"{self.address} is not the leader and names no other that answers"
+        reason = f"{self.address} is not the leader and knows no reachable leader"
         closed = self._disconnect(reason, self.selector.leaderless_pause_ms())
         if not self.selector.wants_proof(self.address, redirect.leader, self.now_ms):
             return (*saved, *closed)

@@ -36,6 +36,6 @@ async def report_volumes(
         except Unavailable as error:
             period_s = limits.task_retry_delay_ms / 1000
             if errors.is_new(str(error)):
-                log.warning("the managers are not told of this node's volumes: %s", error)
+                log.warning("cannot report this node's volumes to the managers: %s", error)
         await asyncio.sleep(min(LISTING_PAUSE_FACTOR * (time.monotonic() - begun_s), period_s))
         await within(period_s, volumes.changed.wait())

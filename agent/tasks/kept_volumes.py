@@ -37,7 +37,7 @@ class VolumesToKeep(Struct, frozen=True, omit_defaults=True):
         for service in self.services.values():
             for source in service.sources:
                 for name in _named_by(source, service, node, wanted):
-                    found.setdefault(name, f"service {service.service_name} names it")
+                    found.setdefault(name, f"service {service.service_name} uses it")
         return found | {name: reason for name, reason in self.reasons.items() if name in wanted}
 
 

@@ -353,7 +353,9 @@ class NodeTasks:
                         self._wake_at(record, at_ms)
                     if situation.awaits_owner and record.one_off is None:
                         self._report_problem(
-                            record, "owner", "waits until the owner of its network is up and healthy"
+                            record,
+                            "owner",
+                            "waits until the task whose network it shares is running and healthy",
                         )
                     self._volumes.note(record, situation, self.now_ms)
                     return

@@ -51,7 +51,7 @@ _MESSAGES = {
 _HAS_HEALTH = (S.STARTING, S.RUNNING, S.COMPLETE, S.SHUTDOWN, S.FAILED)
 _NO_LIMITS_HIT = LimitsHit()
 _KILLED = 128 + 9  # by SIGKILL
-LOST = "the container is gone from this node, and nobody saw how it ended"
+LOST = "the container is gone from this node, and its exit status is unknown"
 NO_MONITOR = "conmon, the process that writes its log, was killed or has crashed"
 _START_ACTIONS = (
     ActionKind.PULL,

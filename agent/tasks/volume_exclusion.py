@@ -100,7 +100,7 @@ def reason_to_wait(
         if not (both := [name for name in mine.writable if name in theirs.names]):
             continue
         who, is_sibling = theirs.task_name or other.task.id, theirs.service_id == mine.service_id
-        text = f"waits for task {who} to end, which still has volume {both[0]}"
+        text = f"waits for task {who} to end, which still uses volume {both[0]}"
         if not stops and (theirs.service_name, theirs.slot) != (mine.service_name, mine.slot):
             if is_sibling and declared and declared <= set(theirs.writable):
                 text = f"task {who} already runs the database in volume {min(declared)}; hint: {OWN_VOLUMES}"

@@ -256,7 +256,7 @@ class NodeTunnels:
                 return have
             guard_table.put(wanted)
         except (TunnelFault, OSError) as error:
-            raise Unguarded(f"nothing may keep plaintext out of encrypted networks here: {error}") from error
+            raise Unguarded(f"plaintext may not be blocked on encrypted networks here: {error}") from error
         return replace(have, guard=digest(wanted))
 
     def _read(self) -> TunnelState:
@@ -281,7 +281,7 @@ class NodeTunnels:
             )
         if mtu < limits.tunnel_underlay_mtu_min:
             raise TunnelFault(
-                f"the interface with {address} takes {mtu} bytes at most, and tunnels need "
+                f"the interface with {address} has an MTU of {mtu}, and tunnels need "
                 f"{limits.tunnel_underlay_mtu_min}; raise its MTU"
             )
 
@@ -379,7 +379,7 @@ def _key_findings(path: Path, *, is_current: bool) -> Iterable[Finding]:
     if not is_current:
         yield Finding("key", str(path), "does not hold the keys in use")
     if path.exists() and path.stat().st_mode & 0o077:
-        yield Finding("key", str(path), "can be read by others than root")
+        yield Finding("key", str(path), "is readable by users other than root")
 
 
 _: type[Tunnels] = NodeTunnels

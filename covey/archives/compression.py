@@ -124,7 +124,7 @@ def _plain(stream: _Decompressor, data: bytes) -> Generator[bytes, None, bytes]:
             raise InvalidArgument(f"the compressed archive is damaged ({error}); make it again") from None
         except MemoryError:  # the header of xz can ask for 4 GiB
             raise ResourceExhausted(
-                "the compressed archive needs more memory than there is; compress it with gzip"
+                "the compressed archive needs more memory than is available; compress it with gzip"
             ) from None
         if piece:
             yield piece

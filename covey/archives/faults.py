@@ -38,9 +38,9 @@ def _fault(words: str, number: int) -> CoveyError:
         case errno.EROFS:
             return FailedPrecondition(f"{words}; choose a folder that can be written to, such as a volume")
         case errno.EBUSY:
-            return FailedPrecondition(f"{words}; it is a mount of its own, which cannot be replaced")
+            return FailedPrecondition(f"{words}; it is a mount point, which cannot be replaced")
         case errno.EACCES | errno.EPERM:
-            return PermissionDenied(f"{words}; copy as a user who may do that")
+            return PermissionDenied(f"{words}; copy as a user who has permission")
         case errno.ENOENT | errno.ESTALE:
             return NotFound(f"{words}; check the path")
         case errno.ENOTDIR | errno.EISDIR | errno.ENOTEMPTY | errno.EEXIST | errno.ELOOP | errno.ENAMETOOLONG:

@@ -157,7 +157,7 @@ class Packing:
         """Complete a folder's entry, and put it on the stack unless its content is left out."""
         if len(stack) >= limits.archive_depth_max and not self.exact:
             raise FailedPrecondition(
-                f"{shown(entry.name)} is below {len(stack)} folders, which is the limit; copy it separately"
+                f"{shown(entry.name)} is nested {len(stack)} directories deep, which is the limit; copy it separately"
             )
         entry.name += b"/"
         if stack and self._is_left_out(place, device != stack[-1].device):

@@ -141,7 +141,7 @@ class TarReader:
             raise InvalidArgument(_DAMAGED_HEADER)
         if not self._any:
             raise InvalidArgument(
-                "the archive has nothing but zeros; if no files are meant, make one of an empty directory"
+                "the archive has nothing but zeros; if it should contain no files, make one of an empty directory"
             )
 
     def _check(self, block: bytes) -> None:
@@ -150,7 +150,7 @@ class TarReader:
             raise InvalidArgument(
                 "the archive is damaged; make it again"
                 if self._any
-                else "the data is no tar archive, or a damaged one; make one with tar"
+                else "the data is not a tar archive, or is damaged; make one with tar"
             )
         self._any = True
 
@@ -171,7 +171,7 @@ class TarReader:
         name = records.get("GNU.sparse.name", records.get("path", name))
         if kind not in _KINDS and kind != b"S":
             raise InvalidArgument(
-                f"{shown(name)} is of a kind ({kind.decode(errors='replace')!r}) that is unknown; leave it out"
+                f"{shown(name)} has an unknown file type ({kind.decode(errors='replace')!r}); leave it out"
             )
         entry = ArchiveEntry(
             name,
@@ -202,7 +202,7 @@ class TarReader:
             yield from self._new_sparse(entry, _decimal(records, "GNU.sparse.realsize", 0))
         elif "GNU.sparse.size" in records:
             raise InvalidArgument(
-                f"{shown(name)} is a sparse file of an old kind; make the archive with tar --format=gnu"
+                f"{shown(name)} is a sparse file in an old format; make the archive with tar --format=gnu"
             )
         return entry
 

@@ -257,7 +257,7 @@ class Unpacking:
     def _link(self, parent: int, name: bytes, target: PathParts) -> None:
         """Make a hard link to a file that the archive had before."""
         if not target:
-            raise InvalidArgument("the archive has a link to nothing; make it again")
+            raise InvalidArgument("the archive has a link with an empty target; make it again")
         folder = self._open(target[:-1])
         try:
             real = self._real(target)[-1]
@@ -346,7 +346,7 @@ class Unpacking:
             if error.errno != errno.ELOOP or not self._rules.exact:
                 raise
             raise InvalidArgument(
-                f"{shown(self._shown(parts))} in the archive leads through a symbolic link; make the archive anew"
+                f"{shown(self._shown(parts))} in the archive leads through a symbolic link; make the archive again"
             ) from None
 
     def _enter_folder(self, parts: PathParts, entry: ArchiveEntry) -> None:
@@ -379,14 +379,14 @@ class Unpacking:
         parts = tuple(part for part in name.split(b"/") if part not in (b"", b"."))
         if self._rules.exact and (b".." in parts or name.startswith(b"/")):
             raise InvalidArgument(
-                f"{shown(name)} in the archive leads out of the volume; make the archive with `tar -C DIRECTORY -c .`"
+                f"{shown(name)} in the archive points outside the volume; make the archive with `tar -C DIRECTORY -c .`"
             )
         if b".." in parts:
-            raise InvalidArgument(f"the archive has {shown(name)}, which points upward; make it without `..`")
-        if b"\0" in name or (len(parts) > limits.archive_depth_max and not self._rules.exact):
             raise InvalidArgument(
-                f"the archive has a name that no file can have, {shown(name[:100])}; leave it out"
+                f"the archive has {shown(name)}, which points to a parent directory; make it without `..`"
             )
+        if b"\0" in name or (len(parts) > limits.archive_depth_max and not self._rules.exact):
+            raise InvalidArgument(f"the archive has an invalid file name, {shown(name[:100])}; leave it out")
         return parts
 
 

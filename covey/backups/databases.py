@@ -161,8 +161,8 @@ DATABASES: Mapping[str, DatabaseKind] = {
         failures={
             ScriptExit.NO_PROGRAM: f"the image lacks redis-cli or redis-server; add them to it, {_OR_BY_COMMAND}",
             ScriptExit.NO_LOGIN: "Redis refuses the login; set REDIS_PASSWORD or REDIS_PASSWORD_FILE to its password",
-            ScriptExit.NOT_LOADABLE: "Redis takes a dump only as a primary that allows CONFIG and REPLICAOF; start it "
-            "so, and restore again",
+            ScriptExit.NOT_LOADABLE: "Redis can load a dump only as a primary that allows CONFIG and "
+            "REPLICAOF; change its configuration, and restore again",
         },
     ),
     "sqlite": DatabaseKind(
@@ -176,9 +176,9 @@ DATABASES: Mapping[str, DatabaseKind] = {
         failures={
             ScriptExit.NO_PROGRAM: "the image lacks the program sqlite3; add it (`apt-get install sqlite3`, `apk add "
             "sqlite`), or leave out --backup-database and save the volume while the service is stopped",
-            ScriptExit.NO_FILE: "the task has no database at {}; look for it with `covey exec`, and mend the path in "
-            "--backup-database",
-            ScriptExit.IS_LINK: "{} is a symbolic link; name the file that it leads to in --backup-database",
+            ScriptExit.NO_FILE: "the task has no database at {}; look for it with `covey "
+            "exec`, and fix the path in --backup-database",
+            ScriptExit.IS_LINK: "{} is a symbolic link; specify its target in --backup-database",
             ScriptExit.DAMAGED: "the database {} is damaged; see `PRAGMA integrity_check`, or restore an earlier backup",
         },
     ),
@@ -194,8 +194,8 @@ def database_setting(text: str) -> str:
         return ""
     if kind not in DATABASES:
         raise InvalidArgument(
-            f"{text!r} is no database that Covey knows; write postgres, mariadb, redis or sqlite:PATH, or dump another "
-            "one with --backup-command"
+            f"{text!r} is not a supported database; use postgres, mariadb, redis or "
+            "sqlite:PATH, or dump another one with --backup-command"
         )
     if not DATABASES[kind].takes_path:
         if colon:
@@ -203,7 +203,8 @@ def database_setting(text: str) -> str:
         return kind
     if not path.startswith("/") or path.endswith("/") or not path.isprintable():
         raise InvalidArgument(
-            f"{text!r} does not name the database's file; write its whole path in the task, as in {kind}:/data/app.db"
+            f"{text!r} does not name the database's file; use its absolute path in the "
+            f"container, as in {kind}:/data/app.db"
         )
     return f"{kind}:{posixpath.normpath('/' + path.lstrip('/'))}"
 

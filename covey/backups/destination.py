@@ -109,7 +109,7 @@ def _text(data: bytes) -> str:
     except UnicodeDecodeError:
         text = "\0"
     if "\0" in text:
-        raise InvalidArgument("it is no text; write lines like RESTIC_REPOSITORY=ADDRESS, in UTF-8")
+        raise InvalidArgument("it is not text; write lines like RESTIC_REPOSITORY=ADDRESS, in UTF-8")
     return text
 
 
@@ -168,4 +168,4 @@ def _check_storage(destination: Repository, values: dict[str, str]) -> None:
                 "it has no private key, which SFTP needs; append the file of one without a passphrase"
             )
     elif not re.fullmatch(r"rest:https?://\S+|/.+", address):
-        raise InvalidArgument(f"RESTIC_REPOSITORY is not an address that Covey knows; use {_FORMS}")
+        raise InvalidArgument(f"RESTIC_REPOSITORY is not a supported address; use {_FORMS}")

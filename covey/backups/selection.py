@@ -76,8 +76,8 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
         return chosen
     if partial := next((each.series.name for each in chosen if each.backup.partial), ""):
         raise FailedPrecondition(
-            f"{partial} has only the files beside a database; name the series of its dump too, or a backup from before "
-            f"it had one (`covey backup ls {first.series.source.service}` lists them)"
+            f"{partial} does not include the database; name the series of its dump too, or a backup from "
+            f"before it had one (`covey backup ls {first.series.source.service}` lists them)"
         )
     return chosen
 
@@ -90,7 +90,7 @@ def _chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBacku
         for series in meant:
             _check_readable(series)
     if not (meant := [each for each in meant if each.backups]):
-        raise NotFound(f"{plain} has no whole backup; `covey backup ls` lists those that there are")
+        raise NotFound(f"{plain} has no complete backup; `covey backup ls` lists all backups")
     if not colon:
         return [
             ChosenBackup(each, each.backups[-1]) for each in meant if not _continues_in_another(each, meant)
@@ -126,7 +126,7 @@ def _check_readable(series: SeriesEntry, advice: str = "") -> None:
     if series.backups:
         last = series.backups[-1]
         remedy = (
-            f"to take the newest one that is listed, of {time_text(last)}, name it: {series.name}:{last.id}"
+            f"to restore the newest listed backup, from {time_text(last)}, specify {series.name}:{last.id}"
         )
     raise FailedPrecondition(
         f"the newest backup of {series.name} may be lost, as {series.unreadable}; nothing was restored; {remedy}"
@@ -146,9 +146,7 @@ def _saved_beside(
         if series.name not in dump.backup.beside or series.source.volume in named_volumes:
             continue
         if not by_id:
-            _check_readable(
-                series, f"to take the dump without it, name that: {dump.series.name}:{dump.backup.id}"
-            )
+            _check_readable(series, f"to restore only the dump, specify {dump.series.name}:{dump.backup.id}")
         later = [each for each in series.backups if by_id and each.at_ns >= dump.backup.at_ns]
         found += [ChosenBackup(series, each) for each in later[:1] or series.backups[-1:]]
     return found
@@ -165,22 +163,23 @@ def _check_database_not_in_files(files: Iterable[ChosenBackup], dump: ChosenBack
     for series, last in files:
         if file.startswith(f"{last.path.rstrip('/')}/") and not last.partial and last.path:
             raise FailedPrecondition(
-                f"{series.name} has the database itself by now, and may be newer than its dump; name one of them: "
-                f"{series.name}:{last.id}, or {dump.series.name}:{dump.backup.id}"
+                f"{series.name} now contains the database files, and may be newer than its dump; name one of "
+                f"them: {series.name}:{last.id}, or {dump.series.name}:{dump.backup.id}"
             )
 
 
 def _ambiguity_text(names: Sequence[str], chosen: Sequence[ChosenBackup]) -> str:
     """Say that the names fit several series, and list those for the user to choose from."""
-    advice = "for each volume of one slot, or one dump. The newest may be of a task that started empty"
+    advice = "for each volume of one slot, or one dump. The newest may be from a task that started empty"
     if not chosen[0].series.source.service:
-        advice = "of them. They are of different clusters, or of different times"
+        advice = "of them. They are from different clusters or different times"
     lines = [
-        f"  {series.name}: {counted(len(series.backups), 'backup')}, the last of {time_text(last)}, "
-        f"{data_size(last.size_bytes)}" + (f", begun on {series.node}" if series.node else "")
+        f"  {series.name}: {counted(len(series.backups), 'backup')}, the latest from "
+        f"{time_text(last)}, {data_size(last.size_bytes)}"
+        + (f", begun on {series.node}" if series.node else "")
         for series, last in sorted(chosen, key=lambda each: -each.backup.at_ns)[:_CHOICES_SHOWN]
     ]
-    return "\n".join((f"{listed(names)} may mean several series; name one {advice}:", *lines))
+    return "\n".join((f"{listed(names)} matches several series; name one {advice}:", *lines))
 
 
 def choose_removals(
@@ -194,7 +193,7 @@ def choose_removals(
         if name not in by_name:
             series = listed([each.name for each in series_meant(all_series, [name])])
             raise InvalidArgument(
-                f"{name} is no series; to remove backups, name their series in full: {series}"
+                f"{name} is not a series; to remove backups, name their series in full: {series}"
             )
         ids[name] += [backup_named(by_name[name], id).id] if colon else []
         entire.update(() if colon else (name,))

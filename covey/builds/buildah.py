@@ -102,8 +102,8 @@ class Buildah:
             target = steps.add(index)
         except OSError as error:
             raise FailedPrecondition(
-                f"cannot copy {error.filename or build.context} for the build of {self._what}: {error.strerror}; name "
-                "it in .dockerignore if the image does not need it, or set TMPDIR if the disk is full"
+                f"cannot copy {error.filename or build.context} for the build of {self._what}: {error.strerror}; add "
+                "it to .dockerignore if the image does not need it, or set TMPDIR if the disk is full"
             ) from error
         for each in steps.warnings:
             tell(f"Warning: the Dockerfile of {self._what}, {each}")
@@ -180,7 +180,7 @@ class Buildah:
             "files that .dockerignore names; to avoid both, build from a folder"
         )
         options = [*([f"--file={path}"] if path else []), *(["--pull=always"] if build.pull else [])]
-        remedy = f"fix what the builder says above; if it does not know the syntax, {REMEDIES}"
+        remedy = f"fix the build error above; if the builder does not support the syntax, {REMEDIES}"
         return self._run_build([*build.arguments(), *options, build.context], remedy)
 
     def _run_build(self, arguments: Sequence[str], remedy: str) -> str:
@@ -223,7 +223,7 @@ class Buildah:
             return replace(self._build, context=str(context), dockerfile=str(received))
         argv = ["tar", "-xpf", str(received), "--no-same-owner", "-C", str(context)]
         if run_builder(argv, self._environment, quiet=True):
-            raise InvalidArgument("the archive on standard input cannot be unpacked, as tar says above")
+            raise InvalidArgument("the archive on standard input cannot be unpacked; see tar's error above")
         named = self._build.dockerfile
         return replace(self._build, context=str(context), dockerfile=named and str(context / named))
 

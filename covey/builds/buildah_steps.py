@@ -269,7 +269,7 @@ class BuildahSteps:
             state.inputs.append(context.digest(context.take(source)))
             if context.leads_out(source):  # 1.28 would mount the host's files
                 raise InvalidArgument(
-                    f"the source {source} of a mount leads out of the build context; name a path in it"
+                    f"the source {source} of a mount points outside the build context; name a path in it"
                 )
             return name
         if (index := self._stage_called(name, state.index)) is not None:

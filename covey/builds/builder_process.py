@@ -112,8 +112,8 @@ def tell(line: str) -> None:
 def build_failed(what: str, program: str, code: int, remedy: str = "") -> FailedPrecondition:
     """Return the error for a build that the builder has ended."""
     return FailedPrecondition(
-        f"the build of {what} failed ({program} ended with exit code {code}), so nothing was changed in the cluster; "
-        + (remedy or "fix what the builder says above, and try again")
+        f"the build of {what} failed ({program} exited with code {code}), so nothing was changed in the cluster; "
+        + (remedy or "fix the build error above, and try again")
     )
 
 

@@ -35,5 +35,5 @@ class CacheGenerations:
                 unfinished.replace(path)
         except OSError as error:
             raise FailedPrecondition(
-                f"cannot write to {self._folder}: {error.strerror}; mend that, and build with --no-cache again"
+                f"cannot write to {self._folder}: {error.strerror}; fix that, and build with --no-cache again"
             ) from error

@@ -29,7 +29,7 @@ class IgnoreRules:
             try:
                 expression = re.compile("".join(_expression(pattern)) + "(/.*)?", re.DOTALL)
             except re.error as error:
-                raise InvalidArgument(f"{line!r} in {source} is no valid pattern: {error.msg}") from error
+                raise InvalidArgument(f"{line!r} in {source} is not a valid pattern: {error.msg}") from error
             self._rules.append((expression, ignores))
             if not ignores:
                 self._exceptions.append(re.split(r"[*?[\\]", pattern)[0])

@@ -34,7 +34,7 @@ _SECTIONS = {
         ),
         "run": LazyCommand("container.run", "Run a command once, in a new container on some node."),
         "logs": LazyCommand(
-            "container.one_off_logs", "Show the logs of a one-off task, a service or a single task."
+            "container.one_off_logs", "Show the logs of a single container, a service or a task."
         ),
         "exec": LazyCommand("container.sessions", "Run a command in the container of a task."),
         "info": LazyCommand(
@@ -67,33 +67,31 @@ _SECTIONS = {
         "unlock-key": LazyCommand("host.autolock", "Show the key that unlocks managers after a restart."),
     },
     "Inspect and debug": {
-        "events": LazyCommand("events", "Print what happens in the cluster, as it happens."),
+        "events": LazyCommand("events", "Stream the events of the cluster."),
         "stats": LazyCommand(
             "container.stats", "Show the CPU, memory, network and disk use of running tasks."
         ),
         "inspect": LazyCommand("inspect_anything", "Show the details of objects of any kind as JSON."),
         "top": LazyCommand("container.sessions", "List the processes in a container."),
-        "attach": LazyCommand("container.sessions", "Show what a container writes from now on."),
+        "attach": LazyCommand("container.sessions", "Attach to the output of a running container."),
         "diff": LazyCommand(
             "container.file_changes", "List the files that a container has added, changed or deleted."
         ),
         "cp": LazyCommand("container.copy_files", "Copy files between a task and this machine."),
         "port-forward": LazyCommand("container.port_forward", "Forward ports of this machine to a task."),
     },
-    "One-off tasks (containers started by `covey run`)": {
-        "ps": LazyCommand("container.one_offs", "List running one-off tasks."),
-        "stop": LazyCommand("container.one_offs", "Stop one-off tasks, and wait until they have ended."),
-        "start": LazyCommand("container.one_offs", "Start one-off tasks again after they have ended."),
-        "rm": LazyCommand("container.one_offs", "Remove one-off tasks, with their containers and logs."),
-        "rename": LazyCommand("container.one_off_changes", "Give a one-off task another name, also in DNS."),
+    "Single containers (started by `covey run`)": {
+        "ps": LazyCommand("container.one_offs", "List running single containers."),
+        "stop": LazyCommand("container.one_offs", "Stop containers, and wait until they have exited."),
+        "start": LazyCommand("container.one_offs", "Start stopped containers."),
+        "rm": LazyCommand("container.one_offs", "Remove containers, with their logs."),
+        "rename": LazyCommand("container.one_off_changes", "Rename a container. Its DNS name changes too."),
         "update": LazyCommand(
-            "container.one_off_changes", "Change the restart policy or the limits of one-off tasks."
+            "container.one_off_changes", "Change the restart policy or the limits of single containers."
         ),
-        "pause": LazyCommand("container.one_off_changes", "Freeze the processes of one-off tasks."),
-        "unpause": LazyCommand("container.one_off_changes", "Resume paused one-off tasks."),
-        "container": LazyCommand(
-            "container.one_offs", "Manage one-off tasks with the commands of `docker container`."
-        ),
+        "pause": LazyCommand("container.one_off_changes", "Pause all processes of containers."),
+        "unpause": LazyCommand("container.one_off_changes", "Resume paused containers."),
+        "container": LazyCommand("container.one_offs", "Manage single containers, like `docker container`."),
     },
     _MORE: {
         "completion": LazyCommand("completion", "Print the script for Tab completion in bash, zsh or fish."),

@@ -9,10 +9,10 @@ BACKUP_OPTIONS = (
     SingleOption(
         "--backup",
         ParsedType("settings", BACKUP.checked),
-        "Save the named local volumes at these times, as in '30 2 * * * keep-daily=7 keep-weekly=4'. Also: keep-last, "
-        "-hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h, shrink-guard=off, check-data=off, "
-        "dump-covers=/PATH for the volumes that a dump replaces, and data=external for dumps of data that outlives the "
-        "task without a named volume. none ends it.",
+        "Back up the named local volumes on this cron schedule, as in '30 2 * * * keep-daily=7 keep-weekly=4'. Also: "
+        "keep-last, -hourly, -monthly and -yearly, zone=Europe/Berlin, time-limit=6h, shrink-guard=off, "
+        "check-data=off, dump-covers=/PATH for the volumes that a dump replaces, and data=external for dumps of data "
+        "that outlives the task without a named volume. none disables backups.",
     ),
     SingleOption(
         "--backup-database",

@@ -11,13 +11,13 @@ COMPOSE_INSTEAD = {
     "compose commit": "write the changes in a Dockerfile, and use covey compose up --build",
     "compose convert": "use covey compose config",
     "compose cp": f"use covey cp shop_web:/path . ({_TASK})",
-    "compose create": "use covey compose up -d, with --scale SERVICE=0 for what shall not start yet",
+    "compose create": "use covey compose up -d, with --scale SERVICE=0 for services that should not start yet",
     "compose events": "use covey events",
     "compose export": f"use covey cp shop_web:/ - for a tar archive of its files ({_TASK})",
     "compose images": "use covey compose ps, which shows the image of each task, or covey image ls",
     "compose kill": "use covey compose stop; stop_signal and stop_grace_period in the file say how",
     "compose pause": "a paused container would still get requests; use covey compose stop",
-    "compose port": "use covey compose ps, which shows where the services answer",
+    "compose port": "use covey compose ps, which shows the addresses of the services",
     "compose publish": "Covey publishes no projects; covey compose config prints one as a single file",
     "compose pull": "nodes pull what they need; covey compose up --pull always looks for newer images",
     "compose push": "use covey image push IMAGE; the cluster itself needs no registry for what it has built",
@@ -42,7 +42,7 @@ _BY_NAMES = {
     "-f --file -p --project-name --project-directory --env-file --profile": DockerFlag(
         "write this before the command, as in covey compose -f FILE -p NAME up"
     ),
-    "-w --watch": _switch("only up has it; or use covey compose watch"),
+    "-w --watch": _switch("only covey compose up has this option; or use covey compose watch"),
     "--abort-on-container-exit --abort-on-container-failure": _switch(_JOB),
     "--exit-code-from": DockerFlag(_JOB),
     "--attach --no-attach": DockerFlag("use covey compose up -d, and then covey compose logs -f SERVICE..."),
@@ -50,13 +50,15 @@ _BY_NAMES = {
     "--no-recreate": _switch(
         "only what has changed is replaced; covey compose start starts services as they are"
     ),
-    "--no-start": _switch("use --scale SERVICE=0 for what shall not start yet"),
+    "--no-start": _switch("use --scale SERVICE=0 for services that should not start yet"),
     "--no-deps": _switch("only the services that you name are meant; leave it out"),
-    "-t --timeout": DockerFlag("write stop_grace_period into the file"),
+    "-t --timeout": DockerFlag("write stop_grace_period in the file"),
     "--wait-timeout": DockerFlag(
         "the wait ends by itself; for a shorter one, use timeout SECONDS covey compose up -d"
     ),
-    "--dry-run": _switch("only up has it; covey compose ps shows what a command would act on"),
+    "--dry-run": _switch(
+        "only covey compose up has this option; covey compose ps shows what a command would act on"
+    ),
     "--rmi": DockerFlag("images stay; remove them with covey image rm"),
     "--status --filter": DockerFlag("use covey stack ps --filter KEY=VALUE PROJECT"),
     "--until": DockerFlag("use --timestamps, and cut the output"),
@@ -66,14 +68,14 @@ _BY_NAMES = {
     ),
     "--cap-add --cap-drop": DockerFlag("write cap_add or cap_drop into the file, or use covey run"),
     "--use-aliases": _switch(
-        "a one-off task must not get the service's requests; give it a --name, by which it is found"
+        "a single container must not get the service's requests; give it a --name, by which it is found"
     ),
     "--env-from-file": DockerFlag("use -e NAME=VALUE, or env_file in the file"),
-    "--pull": DockerFlag("write pull_policy into the file", ("policy", "missing")),
+    "--pull": DockerFlag("write pull_policy in the file", ("policy", "missing")),
     "--remove-orphans": _switch("use covey compose up --remove-orphans"),
     "--push": _switch("use covey image push IMAGE after the build"),
     "--with-dependencies": _switch("name these services too, or none to build all"),
-    "--ssh": DockerFlag("write ssh into build in the file"),
+    "--ssh": DockerFlag("write ssh in build in the file"),
     "--builder -m --memory --provenance --sbom --check --print": DockerFlag(
         "build with that builder yourself, and load the image with covey image load"
     ),

@@ -134,12 +134,12 @@ def allowed_s(moment: Progress | None, timeout_s: float) -> float:
 
 def _too_late(moment: Progress | None, assess: Callable[[Progress], Convergence], timeout_s: float) -> str:
     if moment is None:
-        return f"no news of the service for {timeout_s:.0f} s; the operation continues in the background"
+        return f"no status update from the service for {timeout_s:.0f} s; the operation continues in the background"
     state = assess(moment)
     name = moment.detail.service.name
     return (
-        f"not done after {timeout_s:.0f} s ({state.summary or 'not all tasks are running'}); the operation continues "
-        f"in the background, and `covey service why {name}` says what it is waiting for"
+        f"not done after {timeout_s:.0f} s ({state.summary or 'not all tasks are running'}); the operation "
+        f"continues in the background, and `covey service why {name}` shows what it is waiting for"
     )
 
 

@@ -43,7 +43,7 @@ async def converse(
             if interrupts >= INTERRUPTS_TO_KILL:
                 number = signal.SIGKILL
             elif interrupts == INTERRUPTS_TO_KILL - 1:
-                print_notes(["the command goes on; press Ctrl-C once more to kill it"])
+                print_notes(["the command is still running; press Ctrl-C once more to kill it"])
         on_linux = signal_number(signal.Signals(number).name)  # macOS has other numbers
         if not await within(EXEC_SIGNAL_S, call.signal(on_linux)):
             talking.cancel()  # the command reads nothing, and the signal waits behind its input
@@ -107,4 +107,4 @@ async def print_output(call: NodeCall, *, detached: bool = False) -> Exited:
                 return response.exited
             case _:
                 pass
-    raise Interrupted("the node ended the call before the command; run it again")
+    raise Interrupted("the node closed the connection before the command finished; run it again")

@@ -27,7 +27,7 @@ def _read(path: str) -> DestinationFile:
     except OSError as error:
         raise InvalidArgument(f"cannot read {path} ({error.strerror}); give the file of the secret") from None
     except InvalidArgument as error:
-        raise InvalidArgument(f"{path} names no destination for backups: {error}") from None
+        raise InvalidArgument(f"{path} is not a valid backup destination: {error}") from None
 
 
 DESTINATION_FILE = ParsedType("file", _read)

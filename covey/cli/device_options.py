@@ -26,9 +26,9 @@ def _disk_limits(verb: str) -> tuple[RepeatedOption, ...]:
             f"--device-{verb}-iops",
             ParsedType("path:number", devices.operations_rate),
             str,
-            f"Limit how often per second a task may {verb} on a disk of its node: /dev/sda:1000.",
+            f"Limit a task's {verb} operations per second on a disk of its node: /dev/sda:1000.",
             "PATH",
-            f"Remove the limit on how often to {verb} on a disk.",
+            f"Remove the limit on {verb} operations per second on a disk.",
         ),
     )
 

@@ -46,9 +46,9 @@ INSTEAD = {
     "builder": "covey build uses buildah or Docker on this machine, and has no builder of its own",
     "builder prune": "the build cache belongs to the builder; use buildah rmi --prune, or docker builder prune",
     "buildx": "use covey build, which runs buildah or Docker on this machine",
-    "checkpoint": "Covey makes no checkpoints; keep the data in a volume, which covey volume backup saves",
+    "checkpoint": "Covey does not support checkpoints; keep the data in a volume, which covey volume backup saves",
     "manifest": "use skopeo inspect --raw docker://IMAGE to see one, and buildah manifest to make one",
-    "plugin": "Covey runs no plugins of Docker; covey volume create --opt mounts NFS and other file systems",
+    "plugin": "Covey does not support Docker plugins; covey volume create --opt mounts NFS and other file systems",
     "trust": "sign images with skopeo or cosign, and demand signatures in /etc/containers/policy.json of the nodes",
     "search": "use the registry's web site, such as hub.docker.com, and skopeo list-tags docker://IMAGE for the tags",
     "history": _HISTORY,
@@ -61,8 +61,8 @@ INSTEAD = {
     "wait": "covey run without -d waits, and exits with the task's code; covey logs -f NAME waits for one that runs",
     "context": _HOSTS,
     "create": "use covey run, which creates a container and starts it, or covey service create",
-    "restart": "use covey service restart, or for a one-off task covey stop and covey start",
-    "kill": "use covey service stop, or for a one-off task covey stop -t 0",
+    "restart": "use covey service restart, or for a single container covey stop and covey start",
+    "kill": "use covey service stop, or for a single container covey stop -t 0",
 }
 """Commands without a counterpart of the same meaning."""
 
@@ -99,7 +99,7 @@ _OF_RUN = {
     "--add-host": DockerFlag("use --host"),
     "--cpus": DockerFlag("use --limit-cpu"),
     "--gpus": DockerFlag("use --generic-resource gpu=1 to reserve one, or --device with a CDI name"),
-    "--blkio-weight-device": DockerFlag("use --blkio-weight, which counts for all disks"),
+    "--blkio-weight-device": DockerFlag("use --blkio-weight, which applies to all disks"),
     "--device-cgroup-rule": DockerFlag("name the devices themselves, with --device"),
     "--expose": DockerFlag("tasks on one network reach all ports of each other; leave it out"),
     "--interactive": _INPUT,
@@ -138,7 +138,7 @@ FLAGS = {
             "run `covey network create NET`, and start both with --network NET; they then reach each other by name"
         ),
         **{flag: _OF_RUN[flag] for flag in ("--blkio-weight-device", "--device-cgroup-rule")},
-        "--mac-address": DockerFlag("it follows from the IP address; for one that stays, use --ip"),
+        "--mac-address": DockerFlag("it is derived from the IP address; for a fixed one, use --ip"),
         **dict.fromkeys(("--uts", "--userns", "--cgroupns", "--cgroup-parent"), _ISOLATED),
         "-c": DockerFlag("write --cpu-shares"),
         "--cpu-quota": DockerFlag("use --cpus"),

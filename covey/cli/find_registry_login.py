@@ -36,7 +36,7 @@ def find_registry_login(image: str) -> tuple[RegistryAuth | None, str]:
             contents[path] = Path(path).read_bytes()
     try:
         found = find_login(image, contents, ask_helper)
-        problem = f"none is kept in {', '.join(looked)}"
+        problem = f"no login is stored in {', '.join(looked)}"
     except InvalidArgument as error:
         found, problem = None, str(error)
     registry = reference.parse(image).registry

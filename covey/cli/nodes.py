@@ -46,7 +46,7 @@ def those_that_answered(answers: Sequence[NodeAnswer]) -> list[NodeAnswer]:
     print_warnings(_problem(each) for each in answers if each.error is not None)
     good = [each for each in answers if each.error is None]
     if answers and not good:
-        raise Unavailable("no node has answered; covey node ls shows their states")
+        raise Unavailable("no node has responded; covey node ls shows their states")
     return good
 
 

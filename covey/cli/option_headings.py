@@ -89,7 +89,7 @@ COMPOSE_RUN: Headings = {
 }
 BUILD: Headings = {
     COMMON: "tag file build-arg target platform no-cache pull",
-    "What the steps can use": "secret ssh build-context network add-host shm-size",
+    "Resources for build steps": "secret ssh build-context network add-host shm-size",
     OTHER_OPTIONS: "label iidfile quiet",
 }
 MIGRATE_IMPORT: Headings = {

@@ -152,7 +152,7 @@ def _warn_of_several_labels(context: click.Context, _option: click.Parameter, gi
         if len(labels := sorted({value for key, value in given if key == name})) > 1:
             print_warnings(
                 [
-                    f"--filter {name} selects what has any of {', '.join(labels)}; Docker would need all of them"
+                    f"--filter {name} matches objects with any of {', '.join(labels)}; Docker would require all of them"
                 ]
             )
     return given

@@ -46,8 +46,8 @@ async def check_gone(
     running, left = {task.id for task in await cluster.tasks() if _may_have_data(task)}, list[str]()
     if names := sorted(each.name for each in holders if each.task.id in running):
         left.append(
-            f"these tasks still run with it: {', '.join(names)}; "
-            "`covey service why SERVICE` says why, `covey service stop SERVICE` and `covey stop NAME` end them"
+            f"these tasks still run with it: {', '.join(names)}; `covey service why SERVICE` "
+            "shows why, `covey service stop SERVICE` and `covey stop NAME` stop them"
         )
     if is_login and (nodes := await old_passwords_text(cluster)):
         left.append(f"{nodes}; to check again: covey secret update --revoke {file_name}")
@@ -81,8 +81,8 @@ async def old_passwords_text(cluster: ClusterClient) -> str:
     if not found:
         return ""
     return (
-        f"these nodes may still take the old passwords: {listed(sorted(found), 20)}; until they work again, shut them "
-        "down or keep clients from them"
+        f"these nodes may still accept the old passwords: {listed(sorted(found), 20)}; until "
+        "they work again, shut them down or block clients from reaching them"
     )
 
 

@@ -72,7 +72,7 @@ def run_one_off(
 def check_terminal(spec: ServiceSpec, *, stdin: bool) -> None:
     """Refuse to pass a file or a pipe on to a terminal, which would echo it, and never see its end."""
     if spec.task.container.tty and stdin and not terminal.is_terminal(0):
-        raise click.UsageError("-t needs a terminal, and stdin is none; use -i alone")
+        raise click.UsageError("-t needs a terminal, but stdin is not a terminal; use -i alone")
 
 
 def with_exit_code(work: Callable[[], Awaitable[int]]) -> int:
@@ -211,7 +211,7 @@ class TaskRun:
             break
         task = await ending
         if task is None:
-            raise FailedPrecondition(f"{self.spec.name} was removed before it was known how it ended")
+            raise FailedPrecondition(f"{self.spec.name} was removed before its exit code was known")
         if task.status.exit_code is None:
             raise NotStarted(f"{self.spec.name} has no exit code: {why_ended(task)}", exit_code_of(task))
         return self._outcome(task.status.exit_code, why_ended(task), lost)

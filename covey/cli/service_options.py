@@ -168,28 +168,29 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--autoscale",
         ParsedType("settings", AUTOSCALE.checked),
-        "Let the service choose its number of replicas, as in min=2,max=10,cpu=70%. Targets for each task: cpu and "
-        "memory (an amount, or a percentage of the reservation), connections. Also window (5m) and warmup (15s). "
-        "none ends it.",
+        "Scale the number of replicas automatically, as in min=2,max=10,cpu=70%. Targets for "
+        "each task: cpu and memory (an amount, or a percentage of the reservation), "
+        "connections. Also window (5m) and warmup (15s). none disables autoscaling.",
     ),
     SingleOption(
         "--update-canary",
         ParsedType("settings", CANARY.checked),
-        "Let updates start this many new tasks (or all) beside the old ones, and wait for `covey service promote`. "
-        "With ,promote=5m they go on after 5 healthy minutes; with ,preview=NAME the new tasks get traffic only by "
-        "that name. 0 for none.",
+        "Let updates start this many new tasks (or all) beside the old ones, and wait for "
+        "`covey service promote`. With ,promote=5m they continue after 5 healthy minutes; with "
+        ",preview=NAME the new tasks get traffic only by that name. 0 for none.",
     ),
     SingleOption(
         "--place",
         ParsedType("rules", PLACE.checked),
-        "Which nodes new tasks prefer: pack (the fullest), near=SERVICE, away=SERVICE, with commas between them. "
-        "[default: spread]",
+        "Which nodes new tasks prefer: pack (the fullest), near=SERVICE, away=SERVICE, "
+        "separated by commas. [default: spread]",
     ),
     SingleOption(
         "--schedule",
         ParsedType("times", SCHEDULE.checked),
-        "Run a job at these times and not at once, as in '30 2 * * * zone=Europe/Berlin'. If the run before has not "
-        "ended: overlap=skip (default), wait or replace. none ends it, and runs the job once more.",
+        "Run a job on this cron schedule instead of immediately, as in '30 2 * * * "
+        "zone=Europe/Berlin'. If the previous run has not ended: overlap=skip (default), wait "
+        "or replace. none removes the schedule, and runs the job once more.",
     ),
     SingleOption(
         "--time-limit",
@@ -200,7 +201,8 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--network-of",
         ParsedType("service", str),
-        "Run as a sidecar: in the network of this other service, and on its node. Both have one replica. '' ends that.",
+        "Run as a sidecar: in the network of this other service, and on its node. Both have "
+        "one replica. '' turns this off.",
     ),
     *BACKUP_OPTIONS,
     SingleOption(
@@ -212,8 +214,8 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--route-login",
         ParsedType("secret", ROUTE_LOGIN.checked),
-        "Let all routes ask for a password. The secret has a line of USER:PASSWORD for each user. none removes the "
-        "login.",
+        "Require a password (HTTP basic authentication) on all routes. The secret has a line "
+        "of USER:PASSWORD for each user. none removes the login.",
     ),
     SingleOption(
         "--health-cmd",
@@ -369,7 +371,7 @@ REPEATED_OPTIONS = (
         "Start the first tasks only when another service is up: db, or db:service_healthy, "
         "db:service_completed_successfully.",
         "NAME",
-        "Wait for a service no more.",
+        "Remove a dependency on a service.",
         short_in_update=True,
     ),
     RepeatedOption(
@@ -464,8 +466,8 @@ SHARED_OPTIONS = (
         "--allow-from",
         type=ParsedType("cidr", ALLOW_FROM.checked),
         multiple=True,
-        help="Admit only these addresses and subnets to all published ports and routes. Repeat it, or use commas. It "
-        "replaces the whole list; any admits everybody.",
+        help="Allow only these addresses and subnets to reach all published ports and routes. "
+        "Repeat it, or use commas. It replaces the whole list; any allows all clients.",
     ),
     click.option("--cap-add", multiple=True, metavar="CAP", help="Add a Linux capability."),
     click.option(

@@ -112,9 +112,9 @@ def _reached(detail: ServiceDetail) -> str:
     if detail.awaited_promotions:
         return f"Service {name} {detail.service.update_status.message}"
     if detail.service.trial is not None:
-        return f"Service {name} is on trial: {detail.service.update_status.message}"
+        return f"Service {name} is running canaries: {detail.service.update_status.message}"
     if detail.revision.spec.schedule is not None:
-        return f"Job {name} has its schedule; `covey service runs {name}` lists the next and the last runs"
+        return f"Job {name} is scheduled; `covey service runs {name}` lists the next and the last runs"
     if detail.revision.spec.mode.kind.job:
         return f"Job {name} is complete: {detail.completed} of {wanted_completions(detail)} tasks"
     return f"Service {name} converged"

@@ -51,7 +51,9 @@ def _why(host: Host, info: DaemonInfo, error: CoveyError) -> str:
         if info.under_way:
             return f"{info.under_way} is in progress on this host, so its agent is not running; {_AGAIN}"
         died = f" ({agent.last_error})" if agent.last_error else ""
-        return f"its agent is not running{died}; coveyd restarts it automatically, and its log says more"
+        return (
+            f"its agent is not running{died}; coveyd restarts it automatically, and its log has the details"
+        )
     if isinstance(error, Unreachable):
         return f"its agent has just been started and does not listen at {host.agent_socket} yet; {_AGAIN}"
     if isinstance(error, Interrupted):

@@ -23,7 +23,7 @@ async def missing_blobs(
     async with _unless_stalled(), call_node(channel, request) as call:
         answers = [response async for response in call.responses]
     if not answers:
-        raise Unavailable("the node ended the call without an answer; run the command again")
+        raise Unavailable("the node closed the connection without a response; run the command again")
     return list(answers[0].missing_blobs.blobs)
 
 

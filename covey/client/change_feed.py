@@ -46,4 +46,4 @@ async def _next(changes: Changes, silence_s: float | None) -> StateChange | None
         async with asyncio.timeout(silence_s):
             return await anext(changes, None)
     except TimeoutError:
-        raise Unavailable("the manager's change feed is silent") from None
+        raise Unavailable("the manager's change feed has stopped responding") from None

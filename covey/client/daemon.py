@@ -138,7 +138,7 @@ class DaemonClient:
         """
         if encrypt_networks and not (info := await self.info()).feature_level:
             raise FailedPrecondition(
-                f"coveyd {info.version} does not know --encrypt-networks; upgrade and restart it first"
+                f"coveyd {info.version} does not support --encrypt-networks; upgrade and restart it first"
             )
         request = pb.InitRequest(
             advertise_address=advertise_address,

@@ -168,8 +168,8 @@ def _with_registry(name: str, wanted: str) -> str:
     # Docker Hub's library takes nobody's pushes, and `localhost` is what podman puts before a name that has no registry.
     if "/" not in name or name.startswith("localhost/"):
         raise InvalidArgument(
-            f"{name or wanted} does not say to which registry or account it goes; name that, as in "
-            f"`covey image push {wanted} registry.example.com/team/{name.rpartition('/')[2] or 'web:1'}`"
+            f"{name or wanted} does not include a registry or account; specify a target, as in `covey image "
+            f"push {wanted} registry.example.com/team/{name.rpartition('/')[2] or 'web:1'}`"
         )
     return name
 

@@ -181,7 +181,7 @@ class _Upload:
                     stack.push_async_exit(attempt.pop_all())
                     break
         for node_id, error in self._failed.items():
-            said = f"{node_names.get(node_id, node_id)} did not take the image, so another node did: {error}"
+            said = f"{node_names.get(node_id, node_id)} could not store the image, so another node was used: {error}"
             self._progress(BlobProgress(SENDING, warning=said))
         return loads
 

@@ -29,8 +29,8 @@ async def log_responses(
                     resumable = response.resumable
                     if request.resumed and not resumable:
                         raise Unavailable(
-                            "a manager of an older release leads now, which cannot go on where the logs were; run the "
-                            "command again"
+                            "the new leader runs an older release, and cannot resume the log "
+                            "stream; run the command again"
                         )
                     if lost is not None:  # the first response has all tasks that still exist
                         positions, lost = {}, None

@@ -64,7 +64,7 @@ class NodeCall:
             if not receiving.done():
                 await sending
             if (response := await receiving) is None:
-                raise Unavailable("the node ended the call without an answer; run the command again")
+                raise Unavailable("the node closed the connection without a response; run the command again")
             return response
         finally:
             await cancel_and_wait(sending, receiving)

@@ -213,7 +213,7 @@ class OneOffs:
         """Attach to a container that is prepared or runs. The responses have all that it writes from now on."""
         async with call_node(self._channel, attach_request(task_id, stdin=stdin, terminal=terminal)) as call:
             if await anext(call.responses, None) is None:
-                raise Unavailable("the node ended the call without an answer; run the command again")
+                raise Unavailable("the node closed the connection without a response; run the command again")
             yield call
 
     # --- leases ---
@@ -262,14 +262,14 @@ class OneOffs:
 
         task = await self._wait(service_id, task_id, is_decided, on_wait)
         if task is None:
-            raise NotStarted("the task was removed before its start")
+            raise NotStarted("the container was removed before it started")
         if reached(task):
             return task
         if task.status.state.terminal:
             raise NotStarted(why_ended(task), exit_code_of(task))
         raise NotStarted(
             task.status.err
-            or "the task was stopped, or its node was drained or lost; `covey node ls` shows the nodes"
+            or "the container was stopped, or its node was drained or lost; `covey node ls` shows the nodes"
         )
 
     async def wait_ended(self, service_id: str, task_id: str) -> Task | None:
@@ -395,8 +395,8 @@ class OneOffs:
                 )
         except (TimeoutError, Unavailable) as error:
             raise Unavailable(
-                f"{found.name} is removed, but not its anonymous volumes on node {node_id}; when that answers, use "
-                f"`covey volume rm --node {node_id} {' '.join(names)}`"
+                f"{found.name} is removed, but not its anonymous volumes on node {node_id}; when the node is "
+                f"reachable, use `covey volume rm --node {node_id} {' '.join(names)}`"
             ) from error
 
     # --- reading ---
@@ -416,13 +416,13 @@ class OneOffs:
 
     async def get(self, text: str) -> OneOffTask:
         """Return a one-off task by name or id. Raises `IsService` for an ordinary service."""
-        missing = NotFound(f"there is no one-off task {text!r}; `covey ps --all` lists them")
+        missing = NotFound(f"there is no single container {text!r}; `covey ps --all` lists them")
         try:
             detail = await self._cluster.get_service(text)
         except NotFound:
             raise missing from None
         if detail.revision.spec.one_off is None:
-            raise IsService(f"{detail.service.name} is a service, not a one-off task")
+            raise IsService(f"{detail.service.name} is a service, not a single container")
         task = deciding_task(await self._cluster.tasks(service_id=detail.service.id))
         if task is None or detail.service.pending_delete:
             raise missing
@@ -464,7 +464,10 @@ def _obstacle(moment: Progress, task: Task) -> _Obstacle | None:
         return _Obstacle(Unavailable(text), limits.one_off_reconnect_s)
     if not task.node_id and (why := service.allocation_error or task.status.err):
         if node_with_files(moment.tasks):
-            why += ". It runs only on the node with its files: stop what is in its way there, or move its volumes back"
+            why += (
+                ". It runs only on the node with its files: free the ports or resources that "
+                "it needs there, or move its volumes back"
+            )
         return _Obstacle(NotStarted(f"{service.name} cannot be placed: {why}"), limits.one_off_placement_s)
     if task.status.reason == TaskReason.NO_ADDRESS:
         return _Obstacle(NotStarted(f"{service.name} {task.status.err}"), limits.one_off_reconnect_s)

@@ -83,14 +83,14 @@ class _Readers:
             if node.status.state is not NodeState.READY:
                 raise Unavailable("it is not ready")
             if node.description.feature_level < _LEVEL:
-                raise Unavailable("its release keeps no requests; upgrade it")
+                raise Unavailable("its release has no request log; upgrade it")
             async with asyncio.timeout(_ANSWER_S) as timeout, call_node(self._channel, request) as call:
                 async for response in call.responses:
                     timeout.reschedule(None)
                     self._failing.discard(node.id)
                     await self.answers.put(NodeLog(node_name(node), response.route_log))
             if self._asked.follow or timeout.when() is not None:
-                raise Unavailable("it has ended the call")
+                raise Unavailable("it closed the connection")
         except TimeoutError:
             await self._report(node.id, node_name(node), Unavailable(f"no answer within {_ANSWER_S:g} s"))
         except CoveyError as error:

@@ -113,7 +113,7 @@ class UsageWatch:
     def problems(self) -> list[str]:
         """Name the nodes that do not answer."""
         return [
-            f"no figures from node {self._names.get(node, node)}: {problem}"
+            f"no statistics from node {self._names.get(node, node)}: {problem}"
             for node in sorted(self.tasks)
             if (problem := self._problem(node))
         ]

@@ -83,19 +83,19 @@ class VolumeMover:
             copies = await self._cluster.list_volume_locations(self._move.volumes[0], self._source.id)
         except CoveyError as error:
             self.outcome = (
-                f"The managers could not be told ({error}). Unless the move is complete, they call it off by "
-                f"themselves; `covey volume ls` shows which copy of {names} counts."
+                f"Cannot notify the managers ({error}). Unless the move is complete, they cancel it "
+                f"automatically; `covey volume ls` shows which copy of {names} is active."
             )
             return False
         if complete:
             self.outcome = f"The move is complete: volume {names} is on node {node_name(self._target)}."
         elif all(each.superseded for each in copies):
             self.outcome = (
-                f"The move is called off, and the tasks have left node {source} since; see `covey volume ls`."
+                f"The move was cancelled, and the tasks have left node {source} since; see `covey volume ls`."
             )
         else:
             self.outcome = (
-                f"The move is called off: volume {names} stays on node {source}, and so do its tasks."
+                f"The move was cancelled: volume {names} stays on node {source}, and so do its tasks."
             )
         return complete
 
@@ -154,9 +154,9 @@ class VolumeMover:
         if warnings:
             source, target = node_name(self._source), node_name(self._target)
             raise FailedPrecondition(
-                f"node {target} cannot keep all of volume {name}: {'; '.join(warnings)}. Choose another node. To do "
-                f"without them, stop the service, then: covey volume backup --node {source} {name} | covey volume "
-                f"restore --node {target} {name} && covey volume use {name} --node {target}"
+                f"node {target} cannot preserve all attributes of volume {name}: {'; '.join(warnings)}. Choose another "
+                f"node. To move it anyway, stop the service, then: covey volume backup --node {source} {name} | covey "
+                f"volume restore --node {target} {name} && covey volume use {name} --node {target}"
             )
         return copied
 

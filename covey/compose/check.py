@@ -128,14 +128,12 @@ def _check_build(stack: Stack, service: ComposeService, path: Path, problems: Pr
         if service.pull_policy == "build":
             at = (*path, "pull_policy")
             problems.warn(
-                problems.place_of(at), at, "build has no effect without the key build; leave it out"
+                problems.place_of(at), at, "build has no effect without a build section; leave it out"
             )
         return
     own, at = problems.of_builds, (*path, "build")
     if service.build.dockerfile and service.build.dockerfile_inline:
-        own.error(
-            problems.place_of(at), at, "dockerfile and dockerfile_inline contradict each other; leave one out"
-        )
+        own.error(problems.place_of(at), at, "dockerfile and dockerfile_inline conflict; leave one out")
     for name in (secret.source for secret in service.build.secrets):
         if name not in stack.secrets or stack.secrets[name].external:
             remedy = "add it to the secrets of the stack, with file or environment"
@@ -178,7 +176,7 @@ def _check_restart(service: ComposeService, path: Path, problems: Problems) -> N
     elif (policy.condition or "any") == condition and int(times or 0) in (0, policy.max_attempts):
         return
     else:
-        outcome = "deploy.restart_policy counts instead; say it there"
+        outcome = "deploy.restart_policy takes precedence; set it there"
     problems.warn(
         problems.place_of(path), path, f"{service.restart!r} has no effect, as in Docker's stacks: {outcome}"
     )
@@ -189,7 +187,7 @@ def _check_label(option: LabelledOption, service: ComposeService, path: Path, pr
     if option.label in service.labels:
         own = (*path, "labels", option.label)
         problems.warn(
-            problems.place_of(own), own, "this has no effect on containers; write it into deploy.labels"
+            problems.place_of(own), own, "this has no effect on containers; write it in deploy.labels"
         )
     if (text := service.deploy.labels.get(option.label)) is None:
         return

@@ -107,7 +107,7 @@ def check_convertible(loaded: LoadedStack, *, whole: bool = False) -> None:
     problems.check()
     check_services(services, problems)
     if not whole:
-        problems.errors_to_warnings("a deploy refuses this: ")
+        problems.errors_to_warnings("a deploy would fail: ")
     check_as_managers(services, networks, problems)
     problems.check()
 

@@ -43,7 +43,7 @@ def parse_dotenv(
         except LimitExceeded as error:
             raise StackError.at(place, (key,), str(error)) from None
         except InvalidArgument as error:
-            problems.warn(place, (), f"{key} is left out: {error}")
+            problems.warn(place, (), f"{key} is ignored: {error}")
             continue
         found[key] = filled.text
         if filled.unset:  # not named: it can be a part of a password
@@ -67,7 +67,7 @@ def _statements(text: str, file: str, problems: Problems) -> Iterator[tuple[Plac
             raise StackError.at(place, (last_quoted,), f"there is text after the closing quote; {remedy}")
         last_quoted = ""
         if name is None:
-            problems.warn(place, (), "this line is not NAME=VALUE, so it is left out")
+            problems.warn(place, (), "this line is not NAME=VALUE, so it is ignored")
             at = _end(_REST_OF_LINE, text, start)
         elif not name["equals"]:
             at = name.end()

@@ -68,9 +68,7 @@ def _granted(
 def _on_host_network(service: ComposeService, path: Path, problems: Problems) -> ComposeService:
     mode, ports = (*path, "network_mode"), (*path, "ports")
     if service.networks:
-        problems.error(
-            problems.place_of(mode), mode, "this and networks contradict each other; leave one out"
-        )
+        problems.error(problems.place_of(mode), mode, "this and networks conflict; leave one out")
     if service.ports:
         problems.warn(
             problems.place_of(ports),

@@ -123,7 +123,7 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
         elif not key.startswith("x-"):
             close = get_close_matches(key, [*known, *no_effect], 1)
             remedy = f"did you mean {close[0]}?" if close else "check its name and its indentation"
-            item.problems.error(place, entry.path, f"there is no such key; {remedy}")
+            item.problems.error(place, entry.path, f"unknown key; {remedy}")
         elif item.path[:1] == ("services",) and (option := option_like(key.removeprefix("x-"))):
             if option in CHECKED_EVERYWHERE:
                 continue  # `stray_limits` looks for these everywhere
@@ -188,9 +188,9 @@ def text(item: StackItem) -> str:
     if isinstance(value, str):
         return value
     if isinstance(value, list | dict):
-        raise InvalidArgument(f"{_shown(item)} stands where text should be")
+        raise InvalidArgument(f"{_shown(item)} is not a string")
     if isinstance(value, bool) or as_text(value) != item.node.source:
-        raise InvalidArgument(f"{item.node.source} is not text in YAML; put it in quotes")
+        raise InvalidArgument(f"{item.node.source} is not a string in YAML; put it in quotes")
     return item.node.source
 
 
@@ -201,7 +201,7 @@ def stored_text(item: StackItem) -> str:
     """
     value = item.node.value
     if isinstance(value, list | dict):
-        raise InvalidArgument(f"{_shown(item)} stands where text should be")
+        raise InvalidArgument(f"{_shown(item)} is not a string")
     stored = as_text(value)
     if value is not None and not isinstance(value, str) and stored != item.node.source:
         item.warn("this number is stored in another form, as in Docker; put it in quotes to keep it")
@@ -270,7 +270,7 @@ def word(*known: str) -> Callable[[StackItem], str]:
     def reader(item: StackItem) -> str:
         found = text(item).lower()
         if found not in known and found:
-            raise InvalidArgument(f"{found!r} is none of {', '.join(known)}")
+            raise InvalidArgument(f"{found!r} is not one of {', '.join(known)}")
         return found
 
     return reader

@@ -76,7 +76,7 @@ def with_one_autoscale(layers: Sequence[Layer]) -> list[Layer]:
         item.problems.warn(
             said[last].place,
             (*item.path, key),
-            f"the earlier min, {least}, is above this max and does not count; write min here",
+            f"the earlier min, {least}, is above this max and is ignored; write min here",
         )
         merged = merged.without(("min",))
     assert isinstance(item.node.value, dict), "it has the key"
@@ -117,9 +117,7 @@ class Layers:
         if root.node.value is None:  # such as an override file that is commented out
             return
         if not isinstance(root.node.value, dict):
-            raise InvalidArgument(
-                f"{root.place}: a stack file is a map with services; this is something else"
-            )
+            raise InvalidArgument(f"{root.place}: a stack file must be a map with the key services")
         found: dict[str, StackItem] = fields(root, _KEYS, _NO_EFFECT)
         if include := found.get("include"):
             for entry in include.items() if isinstance(include.node.value, list) else (include,):
@@ -169,7 +167,7 @@ class Layers:
         if key not in self._parsed:
             if len(self._parsed) >= limits.stack_files_max:
                 raise LimitExceeded(
-                    f"{source.shown}: a stack can have {limits.stack_files_max} files; join some"
+                    f"{source.shown}: a stack can have {limits.stack_files_max} files; merge some"
                 )
             data = self._read(source.path)
             assert data is not None
@@ -202,12 +200,10 @@ class Layers:
                 return layers[::-1]
             name, source = self._base(StackItem(node, (*item.path, "extends"), item.scope), source)
             if (this := f"{source.shown} {name}") in chain:
-                raise InvalidArgument(
-                    f"services extend each other in a circle: {' -> '.join((*chain, this))}"
-                )
+                raise InvalidArgument(f"services extend each other in a cycle: {' -> '.join((*chain, this))}")
             if len(chain) > limits.stack_chain_max:
                 raise LimitExceeded(
-                    f"more than {limits.stack_chain_max} services extend each other in a row; join some"
+                    f"more than {limits.stack_chain_max} services extend each other in a row; merge some"
                 )
             chain.append(this)
             services = self._tree(source).get("services")
@@ -235,10 +231,10 @@ class Layers:
         for source in _included(entry):
             if source.path in including:
                 names = " -> ".join(map(basename, (*including, source.path)))
-                raise InvalidArgument(f"files include each other in a circle: {names}")
+                raise InvalidArgument(f"files include each other in a cycle: {names}")
             if len(including) > limits.stack_chain_max:
                 raise LimitExceeded(
-                    f"more than {limits.stack_chain_max} files include each other in a row; join some"
+                    f"more than {limits.stack_chain_max} files include each other in a row; merge some"
                 )
             self._includes += 1
             if self._includes > limits.stack_includes_max:

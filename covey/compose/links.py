@@ -61,7 +61,7 @@ def _alias_fault(alias: str, target: str, meanings: set[str], shared: set[str]) 
     if not is_alias(alias):
         return "it is not a DNS name; choose another one"
     if len(meanings) > 1:
-        return f"it stands for {' and '.join(sorted(meanings))}, and all services would see both; use the name {target}"
+        return f"it refers to {' and '.join(sorted(meanings))}, and all services would see both; use the name {target}"
     return "" if shared else f"this service and {target} share no network; give them one"
 
 

@@ -26,7 +26,7 @@ def with_literal_variables(spec: ServiceSpec, key: str, problems: Problems) -> S
         except InvalidArgument:
             if _OWN_FIELD.search(value):
                 path = ("services", key, "environment", name)
-                said = f"this is no template of Covey's, so it stays as it is; there are {', '.join(template.FIELDS)}"
+                said = f"this is not a Covey template, so it is kept as text; valid fields: {', '.join(template.FIELDS)}"
                 problems.warn(problems.place_of(path), path, said)
             value = template.escaped(value)
         env.append(f"{name}{equals}{value}")

@@ -210,8 +210,8 @@ def _services(
         if own and chosen.isdisjoint((*own, "*")):
             left_out.append(name)
             if not as_compose:
-                remedy = f"to have it, set COMPOSE_PROFILES={own[0]}"
-                problems.warn(problems.place_of(path), path, f"this is left out; {remedy}")
+                remedy = f"to enable it, set COMPOSE_PROFILES={own[0]}"
+                problems.warn(problems.place_of(path), path, f"this is ignored; {remedy}")
             continue
         with problems.collect(layers[-1].item.place, path):
             merged = None

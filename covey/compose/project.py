@@ -107,7 +107,11 @@ def _usual_files(folder: str, read: ReadFile, problems: Problems) -> Iterator[st
     def first_of(names: Sequence[str]) -> list[str]:
         found = [name for name in names if read(join(folder, name), False) is not None]
         for name in found[1:]:
-            problems.warn(Place(join(folder, name)), (), f"this is not read, as {found[0]} is; remove one")
+            problems.warn(
+                Place(join(folder, name)),
+                (),
+                f"this file is ignored, because {found[0]} takes precedence; remove one",
+            )
         return [join(folder, name) for name in found[:1]]
 
     while not (main := first_of(FILE_NAMES)):

@@ -109,15 +109,13 @@ def device(item: StackItem, capabilities: tuple[str, ...] = ()) -> ComposeGeneri
                 wanted = count(entry)
             case "device_ids":
                 wanted = len(texts(entry))
-                entry.warn("which devices a task gets is the scheduler's choice; write count instead")
+                entry.warn("the scheduler chooses the devices of a task; write count instead")
             case "driver":
                 pass
             case "options":
                 entry.warn("this has no effect; leave it out")
             case _ if not key.startswith("x-"):
-                raise InvalidArgument(
-                    f"there is no key {key!r}; there are capabilities, count and device_ids"
-                )
+                raise InvalidArgument(f"unknown key {key!r}; valid keys: capabilities, count and device_ids")
     if not capabilities:
         raise InvalidArgument("this has no capabilities; write them like [gpu]")
     return generic("gpu" if "gpu" in capabilities else capabilities[0], wanted or 1)
@@ -128,7 +126,7 @@ _AMOUNTS: dict[str, Reader] = {"cpus": cpus, "memory": size}
 
 def _reservations(item: StackItem) -> ComposeAmounts:
     keys = {**_AMOUNTS, "generic_resources": each(_generic), "devices": each(device)}
-    found = fields(item, keys, {"pids": "it is a limit; write it into limits"})
+    found = fields(item, keys, {"pids": "it is a limit; write it in limits"})
     generic_resources = (*found.pop("generic_resources", ()), *found.pop("devices", ()))
     return ComposeAmounts(**found, generic_resources=generic_resources)
 

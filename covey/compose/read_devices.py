@@ -60,6 +60,6 @@ DEVICE_KEYS: Mapping[str, Reader] = {
             "device_read_iops": _rates(count),
             "device_write_iops": _rates(count),
         },
-        {"weight_device": "use weight, which counts for all disks"},
+        {"weight_device": "use weight, which applies to all disks"},
     ),
 }

@@ -59,7 +59,7 @@ def _short_volume(item: StackItem) -> ComposeServiceVolume:
     said = text(item)
     if _WINDOWS.match(said):
         raise InvalidArgument(
-            f"{said!r} begins with a path of Windows, and nodes run Linux; write it like /data"
+            f"{said!r} begins with a Windows path, and nodes run Linux; write it like /data"
         )
     parts = said.split(":")
     if "" in parts or len(parts) > 3:
@@ -99,7 +99,7 @@ _BIND = part(
 _VOLUME = part(
     ComposeVolumeOptions,
     {"nocopy": truth, "subpath": text},
-    {"labels": "write them into the volumes of the stack"},
+    {"labels": "write them in the volumes of the stack"},
 )
 _TMPFS = part(ComposeTmpfsOptions, {"size": lambda item: int(size(item)), "mode": mode})
 _LONG_VOLUME = part(
@@ -142,7 +142,7 @@ def tmpfs(item: StackItem) -> tuple[ComposeServiceVolume, ...]:
             elif key == "mode" and re.fullmatch("[0-7]{1,5}", value):
                 mode_of = FileMode(int(value, 8))
             else:
-                item.warn(f"the option {option!r} of a tmpfs has no effect; there are size and mode")
+                item.warn(f"the option {option!r} of a tmpfs has no effect; supported options: size and mode")
         limits = ComposeTmpfsOptions(size_of, mode_of) if options else None
         found.append(ComposeServiceVolume("tmpfs", target=target, tmpfs=limits))
     return tuple(found)
@@ -186,7 +186,7 @@ def _long_port(item: StackItem) -> tuple[ComposePort, ...]:
         elif key == "app_protocol":
             entry.warn("this has no effect; leave it out")
         elif not key.startswith("x-"):
-            raise InvalidArgument(f"there is no key {key!r}; there are {', '.join(_PORT_KEYS)}")
+            raise InvalidArgument(f"unknown key {key!r}; valid keys: {', '.join(_PORT_KEYS)}")
     said = ",".join(f"{key}={value}" for key, value in fields)
     return tuple(_port(each) for each in ports.publish_fields([each for each in fields if each[1]], said))
 

@@ -93,7 +93,9 @@ def _network_options(item: StackItem) -> dict[str, str]:
         path = (*item.path, key)
         remedy = _INSTEAD_OF_BRIDGE_OPTIONS.get(key.removeprefix(_OF_BRIDGES), "leave it out")
         item.problems.warn(
-            item.problems.place_of(path), path, f"this has no effect, as the network is no bridge; {remedy}"
+            item.problems.place_of(path),
+            path,
+            f"this has no effect, as the network is not a bridge; {remedy}",
         )
     return found
 
@@ -145,7 +147,7 @@ def volume(item: StackItem) -> ComposeVolume:
     """Read a volume of the stack."""
     found = _with_name(item, _VOLUME)
     if found.external and (found.driver or found.driver_opts or found.labels):
-        raise InvalidArgument("an external volume exists already; leave out driver, driver_opts and labels")
+        raise InvalidArgument("an external volume already exists; leave out driver, driver_opts and labels")
     return found
 
 
@@ -156,6 +158,6 @@ def stack_file(item: StackItem) -> ComposeFile:
     if found.external and sources:
         raise InvalidArgument(f"an external one has its data already; leave out {sources[0]}")
     if not found.external and len(sources) != 1 and found.content is None:
-        said = f"{' and '.join(sources)} contradict each other" if sources else "there is no data"
+        said = f"{' and '.join(sources)} conflict" if sources else "there is no data"
         raise InvalidArgument(f"{said}; write one of file, content and environment, or external: true")
     return found

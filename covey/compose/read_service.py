@@ -72,7 +72,7 @@ from .stack import (
 )
 
 _NO_SUCH_NETWORK = "services reach each other by name on their networks"
-_LIMITS = "write it into deploy.resources"
+_LIMITS = "write it in deploy.resources"
 
 NO_EFFECT: Mapping[str, str] = {
     "annotations": "use labels",
@@ -90,18 +90,18 @@ NO_EFFECT: Mapping[str, str] = {
     "cpuset": _LIMITS,
     "credential_spec": "it is for Windows; leave it out",
     "device_cgroup_rules": "name the devices themselves, in devices",
-    "domainname": "write the whole name into hostname",
-    "driver_opts": "write them into the networks of the stack",
+    "domainname": "write the whole name in hostname",
+    "driver_opts": "write them in the networks of the stack",
     "expose": "services on the same network reach all ports of each other; leave it out",
     "external_links": _NO_SUCH_NETWORK,
     "isolation": "it is for Windows; leave it out",
-    "label_file": "write the labels into labels",
+    "label_file": "write the labels in labels",
     "mac_address": "leave it out",
     "mem_swappiness": _LIMITS,
     "memswap_limit": _LIMITS,
     "models": "run the model as a service",
     "oom_kill_disable": "use oom_score_adj",
-    "post_start": "write it into command",
+    "post_start": "write it in command",
     "pre_stop": "use stop_signal and stop_grace_period",
     "provider": "leave it out",
     "runtime": "leave it out",
@@ -110,7 +110,7 @@ NO_EFFECT: Mapping[str, str] = {
     "userns_mode": "leave it out",
     "uts": "leave it out",
     "volumes_from": "name the same volumes in both services",
-    "volume_driver": "write it into the volumes of the stack",
+    "volume_driver": "write it in the volumes of the stack",
 }
 """Keys that people write and that do nothing here, with what to use instead."""
 
@@ -168,7 +168,7 @@ _HEALTH = part(
 def _health(item: StackItem) -> ComposeHealthCheck:
     found = _HEALTH(item)
     if found.disable and found.test:
-        raise InvalidArgument("test and disable contradict each other; leave one out")
+        raise InvalidArgument("test and disable conflict; leave one out")
     return found
 
 
@@ -193,7 +193,7 @@ _NETWORK = part(
         "mac_address": "leave it out",
         "interface_name": "leave it out",
         "priority": "leave it out",
-        "driver_opts": "write them into the networks of the stack",
+        "driver_opts": "write them in the networks of the stack",
     },
 )
 
@@ -211,7 +211,7 @@ def _network_mode(item: StackItem) -> str:
     if isinstance(said, str) and said.startswith((SERVICE_MODE, CONTAINER)) and said != SERVICE_MODE:
         return said
     counting = "service:NAME, none and host" if as_compose else "service:NAME and host"
-    item.warn(f"this has no effect, so the service has a network of its own; only {counting} can count")
+    item.warn(f"this has no effect, so the service has a network of its own; only {counting} are supported")
     return ""
 
 
@@ -248,7 +248,7 @@ def _restart(item: StackItem) -> str:
     said = text(item) if item.node.value is not False else "no"
     if not _RESTART.fullmatch(said):
         raise InvalidArgument(
-            f"{said!r} is none of no, always, unless-stopped, on-failure and on-failure:TIMES"
+            f"{said!r} is not one of no, always, unless-stopped, on-failure and on-failure:TIMES"
         )
     return said
 
@@ -459,7 +459,7 @@ def _warn_of_short_keys(item: StackItem, deploy: ComposeDeploy, found: Mapping[s
         if key in found and value not in (None, found[key]):
             path = (*item.path, key)
             item.problems.warn(
-                item.problems.place_of(path), path, f"this has no effect; deploy.{other} counts instead"
+                item.problems.place_of(path), path, f"this has no effect; deploy.{other} takes precedence"
             )
 
 

@@ -205,7 +205,7 @@ class _Builder:
                 self._problems.warn(
                     item.place,
                     (),
-                    f"{item.tag} takes back no single entry of a list; write !override before the whole list",
+                    f"{item.tag} cannot remove a single entry of a list; write !override before the whole list",
                 )
             if item.tag != _RESET:
                 items.append(item)
@@ -220,10 +220,12 @@ class _Builder:
             value = self.build(events, next(events), depth + 1)
             name = key.value
             if not isinstance(name, str):
-                self._problems.error(at, (), f"the key {key.source or 'here'} is not text; put it in quotes")
+                self._problems.error(
+                    at, (), f"the key {key.source or 'here'} is not a string; put it in quotes"
+                )
             elif name in keys:
                 before = f"{keys[name].line}:{keys[name].column}"
-                self._problems.error(at, (), f"the key {name} is there twice, first at {before}; remove one")
+                self._problems.error(at, (), f"the key {name} appears twice, first at {before}; remove one")
             else:
                 keys[name] = at
                 if name == _MERGE and not key.quoted:

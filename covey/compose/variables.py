@@ -51,7 +51,7 @@ def bounded(lookup: VariableLookup) -> VariableLookup:
         if given > limits.stack_variables_chars_max:
             raise LimitExceeded(
                 f"variables fill in more than {limits.stack_variables_chars_max} characters; "
-                "does one contain itself again and again?"
+                "check for recursive variables"
             )
         return value
 

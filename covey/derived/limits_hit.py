@@ -32,7 +32,7 @@ def completion_warnings(service: Service, spec: ServiceSpec, tasks: Collection[T
 def oom_text(kills: int, spec: ServiceSpec) -> str:
     """Say that processes of a running container were killed."""
     size = spec.task.resources.limits.memory_bytes
-    limit = f"limit {memory_text(size)}" if size else "it has no limit, so the node ran out"
+    limit = f"limit {memory_text(size)}" if size else "it has no limit, so the node ran out of memory"
     return f"the kernel killed {counted(kills, 'process', 'processes')} for lack of memory ({limit})"
 
 

@@ -47,7 +47,9 @@ class Execution:
     def _spend(self, work: int, at: int = -1) -> None:
         self._work_left -= work
         if self._work_left < 0:
-            raise GoTemplateFault("this is too much work; use fewer or smaller loops and texts", at)
+            raise GoTemplateFault(
+                "the template is too expensive to evaluate; use fewer or smaller loops and strings", at
+            )
 
     def _body(self, parts: Sequence[Part], dot: Any) -> str:
         """Write the parts. Returns `break` or `continue` if one of these ended it."""
@@ -108,7 +110,7 @@ class Execution:
 
     def _variable(self, name: str, at: int) -> list[Any]:
         if not (values := self._values.get(name)):
-            raise GoTemplateFault(f"{name} is set only in a part that was left out; set it before that", at)
+            raise GoTemplateFault(f"{name} is set only in a branch that did not run; set it before that", at)
         return values
 
     def _leave_scope(self, outer: int) -> None:
@@ -134,7 +136,7 @@ class Execution:
             )
         if arguments or piped:
             raise GoTemplateFault(
-                "only functions take values; leave out what follows or precedes this", first.at
+                "only functions take arguments; leave out what follows or precedes this", first.at
             )
         return value
 
@@ -144,7 +146,8 @@ class Execution:
         call = self._functions[function.name]
         if not call.least <= len(arguments) + len(piped) <= call.most:
             raise GoTemplateFault(
-                f"{function.name} takes another number of values; write it like {call.example}", function.at
+                f"{function.name} has the wrong number of arguments; write it like {call.example}",
+                function.at,
             )
         values = list[Any]()
         for argument in arguments:
@@ -198,7 +201,7 @@ def _called(run: Any, name: str, at: int, values: Sequence[Any]) -> Any:
     except GoTemplateFault as fault:
         raise type(fault)(str(fault), at) from None
     except TypeError:
-        raise GoTemplateFault(f"{name} takes other values", at) from None
+        raise GoTemplateFault(f"{name} has arguments of the wrong type", at) from None
     except UnicodeError:
         raise GoTemplateFault(f"{name} takes text, but these bytes are not UTF-8", at) from None
 

@@ -27,7 +27,7 @@ class TemplateFunction(Struct, frozen=True):
 def _text(value: Any) -> str:
     if not isinstance(value, str):
         raise GoTemplateFault(
-            f'a text is needed, but this is {described(value)}; turn it into one with (printf "%v" ...)'
+            f'a string is needed, but this is {described(value)}; turn it into one with (printf "%v" ...)'
         )
     return value
 
@@ -81,7 +81,7 @@ def _cut(text: Any, start: int, end: int) -> str:
 def _slice(value: Any, *bounds: Any) -> Any:
     """Return a part of a list, or of a text by its bytes."""
     if not isinstance(value, str) and not _is_list(value):
-        raise GoTemplateFault(f"slice takes a text or a list, but this is {described(value)}")
+        raise GoTemplateFault(f"slice takes a string or a list, but this is {described(value)}")
     length = _len(value)
     start, end = (*map(_whole, bounds), *(0, length)[len(bounds) :])
     if not 0 <= start <= end <= length:
@@ -94,7 +94,7 @@ def _len(value: Any) -> int:
         return len(value.encode())  # as in Go
     if _is_list(value) or isinstance(value, Mapping):
         return len(value)
-    raise GoTemplateFault(f"len takes a text, a list or a map, but this is {described(value)}")
+    raise GoTemplateFault(f"len takes a string, a list or a map, but this is {described(value)}")
 
 
 def _index(value: Any, *keys: Any) -> Any:
@@ -127,7 +127,7 @@ def _comparable(first: Any, second: Any) -> None:
         return
     if _kind(first) is not _kind(second) or _kind(first) is type(None):
         raise GoTemplateFault(
-            f"{described(first)} cannot be compared with {described(second)}; use two texts or two numbers"
+            f"{described(first)} cannot be compared with {described(second)}; use two strings or two numbers"
         )
 
 
@@ -142,7 +142,7 @@ def _ordered(compare: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
         _comparable(first, second)
         if _kind(first) in (bool, type(None)) or _kind(second) is type(None):
             raise GoTemplateFault(
-                f"{described(first)} and {described(second)} have no order; use two texts or two numbers"
+                f"{described(first)} and {described(second)} have no order; use two strings or two numbers"
             )
         return compare(first, second)
 

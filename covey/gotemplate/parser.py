@@ -179,14 +179,14 @@ class Parser:
                     if word[0].isupper()
                     else f"use one of {', '.join(self._functions)}"
                 )
-                reason = "is not supported here" if word in _MISSING else "is no function"
+                reason = "is not supported here" if word in _MISSING else "is not a function"
                 raise GoTemplateFault(f"{word} {reason}; {hint}", token.at)
             case "number", number:
                 return Literal(token.at, _number(number, token.at))
             case "quoted" | "raw", _:
                 return Literal(token.at, self._string(token))
             case _, sign:
-                raise GoTemplateFault(f"{sign} has no place here; leave it out", token.at)
+                raise GoTemplateFault(f"{sign} is unexpected here; leave it out", token.at)
 
     def _string(self, token: Token) -> str:
         text = unescaped(token.text) if self._backslashes and token.kind == "raw" else token.text
@@ -204,14 +204,12 @@ class Parser:
     def _enter(self, at: int) -> None:
         self._depth += 1
         if self._depth > _DEPTH_MAX:
-            raise GoTemplateFault(
-                f"more than {_DEPTH_MAX} blocks or brackets are inside each other; use fewer", at
-            )
+            raise GoTemplateFault(f"more than {_DEPTH_MAX} blocks or brackets are nested; use fewer", at)
 
     def _close(self) -> None:
         token = self._take()
         if token.kind != "close":
-            raise GoTemplateFault(f"{token.text} has no place here; write }}}} before it", token.at)
+            raise GoTemplateFault(f"{token.text} is unexpected here; write }}}} before it", token.at)
 
     def _peek(self) -> Token:
         return self._tokens[self._next]

@@ -16,7 +16,7 @@ def printf(form: Any, *values: Any) -> str:
     """Fill in the verbs of `form`, such as `%-10s`, with the values."""
     if not isinstance(form, str):
         raise GoTemplateFault(
-            f'printf takes a text first, but this is {described(form)}; write printf "%v" ...'
+            f'printf takes a string first, but this is {described(form)}; write printf "%v" ...'
         )
     left = list(values)
 
@@ -25,7 +25,7 @@ def printf(form: Any, *values: Any) -> str:
         if verb == "%":
             return "%"
         if verb not in _FORMATS:
-            raise GoTemplateFault(f"printf does not know {found[0]!r}; there are {_VERBS}")
+            raise GoTemplateFault(f"printf does not support {found[0]!r}; valid verbs: {_VERBS}")
         if not left:
             raise GoTemplateFault(f"printf has no value for {found[0]}; write one after the text")
         return _FORMATS[verb](left.pop(0), flags, width, precision, verb)
@@ -40,7 +40,7 @@ def _as_text(value: Any, flags: str, width: str, precision: str, verb: str) -> s
     if verb in "sq" and isinstance(value, bytes):  # such as the data of a config
         value = value.decode(errors="replace")
     if verb == "s" and isinstance(value, bool | int | float):
-        raise GoTemplateFault(f"%s takes a text, but this is {shown(value)}; write %v")
+        raise GoTemplateFault(f"%s takes a string, but this is {shown(value)}; write %v")
     text = _quoted(value) if verb == "q" else shown(value)
     if precision and isinstance(value, float):
         return _as_float(value, flags, width, precision, "g")
@@ -52,7 +52,7 @@ def _quoted(value: Any) -> str:
         return json.dumps(value, ensure_ascii=False)
     if isinstance(value, list | tuple):
         return "[" + " ".join(map(_quoted, value)) + "]"
-    raise GoTemplateFault(f"%q takes a text, but this is {described(value)}; write %v")
+    raise GoTemplateFault(f"%q takes a string, but this is {described(value)}; write %v")
 
 
 def _as_whole(value: Any, flags: str, width: str, precision: str, verb: str) -> str:

@@ -98,9 +98,11 @@ def _token(text: str, at: int, start: int, *, digit_fields: bool) -> Token:
     found = (_DIGIT_FIELDS.match(text, at) if digit_fields else None) or _TOKEN.match(text, at)
     if found is None or found.lastgroup is None:
         if text[at] in "\"'`":
-            raise LexerFault("character", 'this text has no end; write it in double quotes: "text"', at)
+            raise LexerFault(
+                "character", 'this string is not terminated; write it in double quotes: "text"', at
+            )
         raise LexerFault(
-            "character", f"{text[at]!r} means nothing here; write a field such as {{{{.Name}}}}", at
+            "character", f"{text[at]!r} is unexpected here; write a field such as {{{{.Name}}}}", at
         )
     return Token(found.lastgroup, found[0], at)
 
@@ -124,6 +126,6 @@ def _character(escape: re.Match[str]) -> str:
     byte = escape["u"] is None and escape["U"] is None
     if escape["bad"] or surrogate or number > (0x7F if byte else _CODE_POINT_MAX):
         raise GoTemplateFault(
-            f"has the escape {escape[0]!r}, which no text can hold; write the character itself"
+            f"has the escape {escape[0]!r}, which is not valid in a string; write the character itself"
         )
     return chr(number)

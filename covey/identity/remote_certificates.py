@@ -24,8 +24,8 @@ _UNITS = {ClientRole.OPERATOR: "covey-operator", ClientRole.VIEWER: "covey-viewe
 _PIPELINE_UNIT = "covey-pipeline"  # likewise, none takes it for a viewer of the whole cluster
 _ROLES = {unit: role for role, unit in _UNITS.items()} | {_PIPELINE_UNIT: ClientRole.VIEWER}
 NEW_CERTIFICATE = (
-    "`covey cluster client-certificate NAME`, adding --deploys STACK for a pipeline or --role viewer for a viewer: "
-    "without either, it owns the cluster"
+    "`covey cluster client-certificate NAME`, adding --deploys STACK for a pipeline or --role "
+    "viewer for a viewer: without either, it has full control of the cluster"
 )
 _SERVER_UNIT = "covey-docker-api"
 

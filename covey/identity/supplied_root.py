@@ -31,7 +31,7 @@ _UNREADABLE = (
     x509.UnsupportedGeneralNameType,
     UnsupportedAlgorithm,
 )
-_ANOTHER = "make another root, or leave out --ca-cert and --ca-key to have one made"
+_ANOTHER = "make another root, or leave out --ca-cert and --ca-key to generate one"
 
 
 def read_root_certificate(text: str) -> bytes:
@@ -124,7 +124,7 @@ def _kind_problems(certificate: x509.Certificate) -> Iterator[str]:
         if isinstance(each.value, x509.NameConstraints):
             yield "has name constraints, which the names of nodes would break"
         if each.critical and not isinstance(each.value, _KNOWN_CRITICAL):
-            yield f"has the critical extension {each.oid.dotted_string}, which nodes do not know"
+            yield f"has the critical extension {each.oid.dotted_string}, which nodes do not support"
 
 
 def _likeness_problems(certificate: x509.Certificate, trusted: Iterable[x509.Certificate]) -> Iterator[str]:

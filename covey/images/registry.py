@@ -222,7 +222,7 @@ async def _mirrors_first(
         try:
             return await ask(mirror, None, most_s)
         except (CoveyError, OSError) as error:
-            log.info("the mirror %s of %s does not help: %s", mirror.registry, reference.registry, error)
+            log.info("the mirror %s of %s failed: %s", mirror.registry, reference.registry, error)
     return await ask(reference, auth, most_s)
 
 
@@ -317,7 +317,9 @@ def _check_ping(registry: str, said: str) -> None:
         raise Unavailable(f"registry {registry}: {_SILENT.remedy}")
     if answered[1] == "status 403":
         raise _wrong_login(registry)
-    raise Unavailable(f"registry {registry}: this is no registry ({answered[1]} at /v2/); check the address")
+    raise Unavailable(
+        f"registry {registry}: this is not a registry ({answered[1]} at /v2/); check the address"
+    )
 
 
 def _wrong_login(registry: str) -> Unauthenticated:
@@ -340,7 +342,7 @@ _STATUS = r"(?:status|statuscode:|status:|from registry|http) "
 _RATE_LIMIT = _Cause(
     rf"toomanyrequests|too many requests|{_STATUS}429",
     Unavailable,
-    "the registry has a rate limit, which is reached; log in with `covey login`, or wait",
+    "the registry rate limit was reached; log in with `covey login`, or wait",
 )
 _SILENT = _Cause(
     "no such host|server misbehaving|connection refused|connection reset|timeout|deadline exceeded|unreachable"
@@ -354,7 +356,7 @@ _DISK_FULL = _Cause(
     "the disk for images is full; free some space: covey system df shows what uses it",
 )
 _SERVER_ERROR = _Cause(
-    rf"{_STATUS}5\d\d", Unavailable, "the registry has an error of its own; try again later"
+    rf"{_STATUS}5\d\d", Unavailable, "the registry reported an internal error; try again later"
 )
 _CERTIFICATE = _Cause(
     "server gave http response to https client|x509:|tls:|certificate",
@@ -364,7 +366,7 @@ _CERTIFICATE = _Cause(
 _NO_TOKEN_SERVER = _Cause(
     rf"bearer token.*{_STATUS}404",
     Unavailable,
-    "the server that it names for logins is not there; tell its operator",
+    "its authentication server was not found; tell its operator",
 )
 # The first match counts, because an error often quotes another one.
 _CAUSES = (
@@ -403,7 +405,7 @@ _OF_THE_PROXY = (
     ("proxyconnect", "cannot be reached; check HTTPS_PROXY and HTTP_PROXY of coveyd"),
     (
         "proxy authentication required|status 407",
-        "wants a login; give coveyd HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT",
+        "requires a login; give coveyd HTTPS_PROXY=http://USER:PASSWORD@HOST:PORT",
     ),
     (
         r'//\S+": forbidden|ping(?:ing container registry.* registry| http:\S+ status) 403',

@@ -80,7 +80,7 @@ def decrypt(path: Path, passphrase: str) -> Iterator[bytes]:
         if not 1 <= (cost := header[len(FIRST_LINE)]) <= limits.passphrase_scrypt_cost_max:
             raise Corrupt(
                 f"{path}: the backup asks for scrypt with N = 2**{cost}, and the maximum is "
-                f"2**{limits.passphrase_scrypt_cost_max}; take another copy of it, or an earlier backup"
+                f"2**{limits.passphrase_scrypt_cost_max}; use another copy of it, or an earlier backup"
             )
         cipher = _cipher(passphrase, header)
         try:
@@ -115,5 +115,5 @@ def _cipher(passphrase: str, header: bytes) -> AESGCM:
 
 def _damaged(path: Path) -> Corrupt:
     return Corrupt(
-        f"{path}: the backup is cut short or damaged; take another copy of it, or an earlier backup"
+        f"{path}: the backup is truncated or damaged; use another copy of it, or an earlier backup"
     )

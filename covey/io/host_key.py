@@ -94,8 +94,8 @@ def decrypt(data: bytes, path: Path) -> bytes:
         return AESGCM(key).decrypt(body[:_NONCE_BYTES], body[_NONCE_BYTES:], path.name.encode())
     except (InvalidTag, ValueError):
         raise Corrupt(
-            f"{path} is damaged, or was encrypted on another host; put this host's file back, or run "
-            "`covey leave --force` and join again"
+            f"{path} is damaged, or was encrypted on another host; restore this host's file, "
+            "or run `covey leave --force` and join again"
         ) from None
 
 

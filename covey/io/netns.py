@@ -72,7 +72,7 @@ class PinnedProcess:
         folder = os.open(f"/proc/{self.pid}", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:  # this directory belongs to one process, and is empty after its end
             if _start_ticks(folder) != self.start_ticks:
-                raise OSError(errno.ESRCH, f"process {self.pid} has ended, and its number is another's")
+                raise OSError(errno.ESRCH, f"process {self.pid} has exited, and its pid was reused")
             fd = os.open("ns/net", os.O_RDONLY | os.O_CLOEXEC, dir_fd=folder)
         finally:
             os.close(folder)

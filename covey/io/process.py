@@ -126,7 +126,7 @@ async def run(
             on_start(child.pid)
             code = await _wait_advancing(child, err, timeout_s, advances)
         except TimeoutError:
-            message = f"{argv[0]} did not end within {timeout_s:g} s and was killed"
+            message = f"{argv[0]} did not finish within {timeout_s:g} s and was killed"
             raise ProcessTimeout(message, _content(err)) from None
         finally:
             if child.returncode is None:

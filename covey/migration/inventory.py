@@ -140,7 +140,8 @@ class Inventory:
             asked = (service["Spec"].get("EndpointSpec") or {}).get("Ports") or ()
             if port.get("PublishedPort") not in {each.get("PublishedPort") for each in asked}:
                 self.notes.append(
-                    f"port {port['PublishedPort']} of service {found.name}: the swarm chose it, and Covey chooses anew"
+                    f"port {port['PublishedPort']} of service {found.name}: the swarm chose "
+                    "it, and Covey will choose a new one"
                 )
         try:
             return self._with_image(found, tasks, earlier, save=save)
@@ -360,7 +361,7 @@ def host_notes(node: str, host: DockerHost) -> Iterator[str]:
     """Yield notes on what a host has outside the swarm's state, and so will not move."""
     plain = (each for each in host.containers if _TASK_LABEL not in (each.get("Labels") or {}))
     if names := sorted(each["Names"][0].lstrip("/") for each in plain):
-        yield f"containers on {node} that are of no service: {', '.join(names)}"
+        yield f"containers on {node} that do not belong to a service: {', '.join(names)}"
     if labels := host.info.get("Labels"):
         yield f"the engine labels of {node} ({', '.join(labels)}): set them in its coveyd.toml"
     if (driver := host.info.get("LoggingDriver", "local")) not in ("json-file", "local"):
@@ -379,7 +380,7 @@ def volume_notes(export: SwarmExport) -> Iterator[str]:
         copies, current, users = export.copies(name), export.current_nodes(name), export.users(name)
         driver = next((each.driver for each in copies.values() if each.driver != "local"), "")
         if not users:
-            yield f"volume {name} on {', '.join(copies)}: no service has it"
+            yield f"volume {name} on {', '.join(copies)}: no service uses it"
         elif driver:
             yield f"volume {name}: Covey has no driver {driver}"
         elif (
@@ -389,6 +390,6 @@ def volume_notes(export: SwarmExport) -> Iterator[str]:
             # A volume with options is created anew and not copied; an anonymous one has its note above.
             continue
         elif not current:
-            yield f"volume {name} on {', '.join(copies)}: no task shows which copy counts; import it with --volume"
+            yield f"volume {name} on {', '.join(copies)}: no task shows which copy is current; import it with --volume"
         elif others := [node for node in copies if node not in current]:
             yield f"volume {name} on {', '.join(others)}: its tasks have the copy on {', '.join(current)}"

@@ -201,9 +201,9 @@ class WayBack:
     def notes(self) -> Iterator[str]:
         """Say what the commands do besides, and what they leave to people."""
         if self.started or self.returning:
-            yield "After a failure, go on with the command that has failed."
+            yield "After a failure, continue with the command that has failed."
         if ending := [each.name for each in self._off_nodes()]:
-            yield f"It ends Covey on {listed(ending)}, with all that runs there, so go back with all its stacks at once."
+            yield f"It stops Covey on {listed(ending)}, with all that runs there, so roll back all its stacks at once."
         if removed := [each.name for each in self._needed_nodes() if each.name in self.swarm.removed]:
             yield f"{listed(removed)} was removed from the swarm; join it again while the last command waits."
         if gone := [
@@ -231,7 +231,7 @@ class WayBack:
             leaves = f"It leaves {service.name} stopped"
             if self._no_manager:
                 leaves = f"Docker starts {service.name} at once, unless it was stopped"
-            yield f"{leaves}. First see that {', and that '.join(needs)}; then: {start}"
+            yield f"{leaves}. First make sure that {', and that '.join(needs)}; then: {start}"
 
 
 def _login(node: str, address: str) -> str:

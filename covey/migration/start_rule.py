@@ -248,16 +248,16 @@ def _spec_obstacles(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obst
             else "for the earlier release, update it"
         )
         yield Obstacle(
-            "its update in the swarm is under way or has failed, so tasks have run another release than its spec's; "
-            f"{remedy} there, and export again. For the spec's release, use {facts.last_resort}"
+            "its update in the swarm is under way or has failed, so tasks have run a different release from "
+            f"its spec's; {remedy} there, and export again. For the spec's release, use {facts.last_resort}"
         )
     elif facts.source.unpinned_image and last_run.image not in ("", facts.source.unpinned_image):
         yield Obstacle(
-            "its tasks have got another image by its tag; export again, and to a new file if it is stopped"
+            "its tasks have run a different image with the same tag; export again, to a new file if it is stopped"
         )
     if facts.image_problem:
         yield Obstacle(
-            f"its image cannot be had ({facts.image_problem}); use `covey login` if it is private, export again with "
+            f"cannot pull its image ({facts.image_problem}); use `covey login` if it is private, export again with "
             f"--save-image {name} while a node with it is up, or give it another with `covey service update --image`"
         )
     # A service that had no tasks in the swarm needs no node in the cluster either.
@@ -268,7 +268,7 @@ def _spec_obstacles(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[Obst
             "`covey service update`"
         )
     elif facts.source.nodes and facts.no_node:
-        yield Obstacle(f"no node would take its tasks ({facts.no_node}); change the nodes, or the service")
+        yield Obstacle(f"no node can run its tasks ({facts.no_node}); change the nodes, or the service")
 
 
 # --- its data ---
@@ -302,7 +302,7 @@ def _volume_obstacles(facts: StartFacts, mount: MountedVolume, allowed: Sequence
     """Yield why a task could not run where a named volume is, or might start on a node without its files."""
     volume = facts.volumes[mount.name]
     if volume.problem:
-        yield Obstacle(f"volume {mount.name} has not moved", volume.waits_for_stop)
+        yield Obstacle(f"volume {mount.name} has not been copied", volume.waits_for_stop)
     if volume.problem and not volume.waits_for_stop:
         return
     # The copies that this service's tasks had in the swarm; all copies if it had none of them.
@@ -320,14 +320,14 @@ def _volume_obstacles(facts: StartFacts, mount: MountedVolume, allowed: Sequence
             )
         elif node.spec.availability is not Availability.ACTIVE:
             yield Obstacle(
-                f"node {node_name(node)}, which has volume {mount.name}, takes no tasks; use `covey node update "
-                f"--availability active {node_name(node)}`"
+                f"node {node_name(node)}, which has volume {mount.name}, does not accept "
+                f"tasks; use `covey node update --availability active {node_name(node)}`"
             )
     having = {each.id for each in own.values()} | volume.also_on
     lacking = [each for each in allowed if each.id not in having]
     remedy = _constraint_remedy(facts, lacking, allowed)
     if others := [node_name(each) for each in lacking if each in volume.copies.values()]:
-        yield Obstacle(f"volume {mount.name} on {listed(others)} is another service's; {remedy}")
+        yield Obstacle(f"volume {mount.name} on {listed(others)} belongs to another service; {remedy}")
         return
     # The scheduler sends a task to the node that has its data, except in these two cases: a volume with options, and a
     # global service whose volume has the same name on all nodes.
@@ -339,14 +339,14 @@ def _volume_obstacles(facts: StartFacts, mount: MountedVolume, allowed: Sequence
 
 def _constraint_remedy(facts: StartFacts, lacking: Sequence[Node], allowed: Sequence[Node]) -> str:
     """Advise constraints that exclude the `lacking` nodes, if any node would remain, or a start by hand."""
-    anyway = f"if it can do without, use {facts.last_resort}"
+    anyway = f"if it does not need the files, use {facts.last_resort}"
     if len(rest := [each for each in allowed if each not in lacking]) == 1:
         rules = [f"node.hostname=={node_name(rest[0])}"]
     else:
         rules = [f"node.hostname!={node_name(each)}" for each in lacking]
     flags = [word for rule in rules for word in ("--constraint-add", rule)]
     command = shlex.join(["covey", "service", "update", *flags, facts.spec.name])
-    return f"keep it from there with `{command}`, or, {anyway}" if rest else anyway
+    return f"exclude those nodes with `{command}`, or, {anyway}" if rest else anyway
 
 
 def _unclear_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[Node]) -> Iterator[Obstacle]:
@@ -356,7 +356,8 @@ def _unclear_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[No
     others = {node for node, each in folder.in_swarm.items() if each and each not in had.values()}
     if "{{" in path:
         yield Obstacle(
-            f"its bind mount {path} is a template; see that its nodes have the files, then use {facts.last_resort}"
+            f"its bind mount {path} is a template; make sure that its nodes have the files, "
+            f"then use {facts.last_resort}"
         )
     elif folder.is_in_docker_volumes:
         yield Obstacle(
@@ -366,8 +367,8 @@ def _unclear_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[No
     elif folder.writes and (others or len(set(filter(None, had.values()))) > len(allowed) > 0):
         # Either an earlier task has left other files, or there are more different folders than nodes to take them.
         yield Obstacle(
-            f"its tasks have had different files in {path} on {listed(sorted({*others, *had}))}; give its nodes those "
-            f"that count, and use {facts.last_resort}",
+            f"its tasks have had different files in {path} on {listed(sorted({*others, *had}))}; copy the "
+            f"correct files to its nodes, and use {facts.last_resort}",
             # A folder that all hosts share can change between two listings, until the service is stopped.
             waits_for_stop=not others and facts.spec.name in facts.swarm.running,
         )
@@ -416,7 +417,7 @@ def _folder_obstacles(facts: StartFacts, folder: FolderFacts, allowed: Sequence[
     elif other:
         rsync = f"{_RSYNC} --delete -b --backup-dir={shlex.quote(path.rstrip('/'))}.old-$(date +%s)"
         yield Obstacle(
-            f"{differs}; once that writes no more, copy it there{source} with `{rsync}`, or "
+            f"{differs}; once nothing writes to it any more, copy it there{source} with `{rsync}`, or "
             + _constraint_remedy(facts, other, allowed),
             waits_for_stop=facts.spec.name in facts.swarm.running,
         )
@@ -446,7 +447,7 @@ def _differs(facts: StartFacts, folder: FolderFacts, had: Mapping[str, str | Non
 def _unknowns(facts: StartFacts, allowed: Sequence[Node]) -> Iterator[str]:
     """Yield what could not be checked. Each text continues the words "it is not known"."""
     if _may_have_ended(facts) and not _why_at_rest(facts):
-        yield "whether it had ended in the swarm, and so runs once too often"
+        yield "whether it had ended in the swarm, and so would run a second time"
     for folder in facts.folders:
         had = _listings_with_files(facts, folder)
         unread = [node for node, listing in had.items() if listing is None]

@@ -114,7 +114,7 @@ class Translation:
         spec = replace(spec, task=replace(spec.task, container=container, placement=placement))
         check_service(spec)
         self.notes += (
-            f"the setting {path} of service {spec.name}: Covey does not have it"
+            f"the setting {path} of service {spec.name}: Covey does not support it"
             for path in _unknown_fields(service.spec, given)
         )
         return spec

@@ -25,7 +25,7 @@ def address_conditions(config: NodeConfig, has_address: Callable[[str], bool]) -
         NodeCondition(
             ADDRESS_GONE,
             f"the host does not have the node's address {' and '.join(gone)}{harm}",
-            f"give it back, or run on the host: covey node set-address {command}",
+            f"restore that address, or run on the host: covey node set-address {command}",
             effect=EFFECT_UNREACHABLE if data in gone else EFFECT_RANK_LAST,
         ),
     )

@@ -197,9 +197,9 @@ def _deciding_series(some: list[BackupSeries]) -> BackupSeries:
 def unloaded_text(service: str) -> str:
     """Say that a service waits for a dump to be loaded, and what the user can do about it."""
     return (
-        f"service {service} gets no clients and no backups, as the restore of its dump is under way or has failed. To "
-        f"try again, stop it and restore with --force; to go on with the files that it has, as after `covey volume "
-        f"revert`, run `covey service start --empty {service}`, which deletes nothing"
+        f"service {service} accepts no connections and is not backed up, because the restore of its dump is under way "
+        "or has failed. To try again, stop it and restore with --force; to keep its current files, for example after "
+        f"`covey volume revert`, run `covey service start --empty {service}`, which deletes nothing"
     )
 
 

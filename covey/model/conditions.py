@@ -157,7 +157,7 @@ def should_serve_routes(node: Node) -> bool:
 def why_no_routes(node: Node) -> str:
     """Say why a node does not serve the cluster's routes; empty if it does."""
     if node.spec.routes_denied:
-        return "it is denied routes; to change that: covey node update --routes allow NODE"
+        return "it is not allowed to serve routes; to change that: covey node update --routes allow NODE"
     if not node.description.networking.serves_routes:
         return "it has the setting no-routes, or runs an older release"
     found = (each for each in node.description.conditions if each.kind in _NO_ROUTES)

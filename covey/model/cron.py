@@ -48,7 +48,11 @@ def next_instant_ns(schedule: Schedule, after_ns: int) -> int:
             if instant.timestamp() > after_s:
                 return int(instant.timestamp()) * _SECOND_NS
     except CronSimError as error:
-        why = "no month of it has that day" if str(error) == "Bad day-of-month" else str(error).lower()
+        why = (
+            "that day does not exist in any of its months"
+            if str(error) == "Bad day-of-month"
+            else str(error).lower()
+        )
         raise InvalidArgument(f"schedule: {schedule.cron!r} cannot be used ({why}); {_REMEDY}") from None
     raise InvalidArgument(f"schedule: {schedule.cron!r} is never due; {_REMEDY}")
 

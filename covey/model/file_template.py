@@ -84,8 +84,7 @@ def _parsed(noun: str, name: str, data: bytes) -> Template:
     except GoTemplateFault as fault:
         reason = f": {fault}" if noun == "config" else " is not valid"
         raise InvalidArgument(
-            f"{noun} {name}: the template{_line(text, fault.at)}{reason}; write {{{{`{{{{`}}}} for braces that are to "
-            "stay"
+            f"{noun} {name}: the template{_line(text, fault.at)}{reason}; write {{{{`{{{{`}}}} for literal braces"
         ) from None
 
 

@@ -42,7 +42,9 @@ def shortage_words(view: StoredObjects, image: ClusterImage) -> tuple[str, str]:
     down = [node_name(each) for each in holders_of(view, image) if not is_available(each)]
     if up:
         remedy = (
-            f"start {listed(down)}, or add a node" if down else "check that another node is up and has room"
+            f"start {listed(down)}, or add a node"
+            if down
+            else "check that another node is up and has free disk space"
         )
         return f"image {image.title} has only one copy available, on {up[0]}", remedy
     again = "load it again (`covey image load`, or `covey build`)"

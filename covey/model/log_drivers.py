@@ -147,7 +147,7 @@ def _check_together(log: LogConfig, address: CollectorAddress) -> None:
         for option in log.options:
             if option.startswith(prefix) and address.scheme != scheme:
                 raise InvalidArgument(
-                    f"log-opt: {option} does not go with {address}; leave it out, or use {scheme}://"
+                    f"log-opt: {option} cannot be used with {address}; leave it out, or use {scheme}://"
                 )
 
 

@@ -101,10 +101,10 @@ def lost_text(service: str, missing: MissingData, wait_ns: int) -> str:
     """Say that a task waits for a volume whose files have vanished from its node, and the ways out."""
     volume, node = missing.volume, missing.node_name
     return (
-        f"{_waits(wait_ns)} the files of volume {volume} have vanished from node {node}, or their directory was "
-        "replaced (covey volume ls says which); hint: if you have copied them there, accept them "
-        f"(covey volume use {volume} --node {node}); otherwise mount their disk, or restore a backup "
-        f"(covey volume restore --node {node} {volume} FILE), or start empty (covey service start --empty {service})"
+        f"{_waits(wait_ns)} the files of volume {volume} have vanished from node {node}, or their directory "
+        "was replaced (covey volume ls shows which); hint: if you have copied them there, accept them (covey "
+        f"volume use {volume} --node {node}); otherwise mount their disk, or restore a backup (covey volume "
+        f"restore --node {node} {volume} FILE), or start empty (covey service start --empty {service})"
     )
 
 

@@ -215,7 +215,8 @@ def check_takes_tasks(node: Node, name: str) -> None:
         )
     if node.spec.availability is not Availability.ACTIVE:
         raise FailedPrecondition(
-            f"{where}, which takes no tasks; use `covey node update --availability active {node_name(node)}` first"
+            f"{where}, which does not accept tasks; use `covey node update --availability "
+            f"active {node_name(node)}` first"
         )
 
 

@@ -24,6 +24,6 @@ def pause_words(cluster: Cluster) -> tuple[str, str] | None:
     if not (work := paused_work(cluster)):
         return None
     return (
-        f"{' and '.join(work)} are paused, because the cluster was restored and may be a drill",
-        f"if this is the cluster that serves, run `{RESUME_COMMAND}`",
+        f"{' and '.join(work)} are paused, because the cluster was restored and may be a test",
+        f"if this is the production cluster, run `{RESUME_COMMAND}`",
     )

@@ -14,8 +14,8 @@ AHEAD = "it has seen changes that the managers have lost; its tasks keep running
 """The message in the status of a node that is ahead."""
 
 LOSS_REMEDIES = (
-    "Put back a newer disk, etcd or backup. Or run `covey cluster accept-loss`: nodes then follow this state, and stop "
-    "the tasks that it does not have"
+    "Restore a newer disk, etcd or backup. Or run `covey cluster accept-loss`: nodes then "
+    "follow this state, and stop the tasks that it does not have"
 )
 
 CLONE_REMEDY = "On the refused host, run `covey leave --force`, then `covey join`"

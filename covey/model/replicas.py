@@ -39,6 +39,6 @@ def check_not_autoscaled(spec: ServiceSpec, replicas: int) -> None:
     """Raise InvalidArgument if the service chooses its number itself. It may be given 0, which suspends that."""
     if spec.autoscale and scales_itself(spec) and replicas:
         raise InvalidArgument(
-            f"{spec.name} scales itself ({autoscale_text(spec.autoscale)}), so it cannot be given {replicas} "
-            f"replicas; change min and max with `covey service update --autoscale`, or add `--autoscale none` there"
+            f"{spec.name} autoscales ({autoscale_text(spec.autoscale)}), so it cannot be given {replicas} replicas; "
+            "change min and max with `covey service update --autoscale`, or add `--autoscale none` there"
         )

@@ -70,8 +70,8 @@ def line_end_warning(reference: FileReference, data: bytes) -> str:
     if not data.endswith(b"\n") or b"\n" in data.rstrip(b"\r\n"):
         return ""
     return (
-        f"secret {reference.name} ends with a line end, which is part of the variable {reference.env}; if that is "
-        "not meant, store it again without, for example with printf %s instead of echo"
+        f"secret {reference.name} ends with a newline, which is part of the variable {reference.env}; if "
+        "that is not intended, store it again without, for example with printf %s instead of echo"
     )
 
 

@@ -73,13 +73,14 @@ def own_networking(spec: ServiceSpec) -> str:
 def why_not_single(spec: ServiceSpec) -> str:
     """Say why a service is not one task that keeps running, as what follows its name; empty if it is."""
     reasons = {
-        "is a one-off task": spec.one_off is not None,
+        "is a single container": spec.one_off is not None,
         "is a job": spec.mode.kind.job,
         "is a global service": spec.mode.kind is ServiceModeKind.GLOBAL,
-        "scales itself": spec.autoscale is not None,
+        "autoscales": spec.autoscale is not None,
         f"has {spec.mode.replicas} replicas": spec.mode.replicas > 1,
         "has canaries": spec.canary is not None,
-        "has the order start-first": UpdateOrder.START_FIRST in (spec.update.order, spec.rollback.order),
+        "has the update order start-first": UpdateOrder.START_FIRST
+        in (spec.update.order, spec.rollback.order),
     }
     return next((text for text, holds in reasons.items() if holds), "")
 

@@ -603,9 +603,9 @@ class Autoscale(Spec, frozen=True):
     memory_bytes: Annotated[int, Option(label="autoscale memory", bounds=_NO_TARGET)] = 0
     memory_percent: Annotated[int, Option(label="autoscale memory %", bounds=_NO_TARGET)] = 0
     connections: Annotated[int, Option(label="autoscale connections", bounds=_NO_TARGET)] = 0
-    window_ns: Annotated[int, Option(label="autoscale window", bounds=not_negative("0 shrinks at once"))] = (
-        limits.autoscale_window_ns
-    )
+    window_ns: Annotated[
+        int, Option(label="autoscale window", bounds=not_negative("0 scales down at once"))
+    ] = limits.autoscale_window_ns
     warmup_ns: Annotated[int, Option(label="autoscale warmup", bounds=not_negative("0 counts at once"))] = (
         limits.autoscale_warmup_ns
     )

@@ -157,7 +157,7 @@ def decode(data: bytes, source: str) -> StoreAccess:
     try:
         access = msgspec.msgpack.decode(data, type=StoreAccess)
     except msgspec.DecodeError as error:
-        raise Corrupt(f"{source}: cannot read the access to etcd ({error})") from error
+        raise Corrupt(f"{source}: cannot read the connection settings for etcd ({error})") from error
     if access.format != 1:
         raise Corrupt(
             f"{source}: format {access.format} is not supported by this version; run the version that wrote it"

@@ -167,7 +167,7 @@ def _refusal(text: str, kind: LexerFaultKind, at: int) -> TemplateFault:
         case "comment":
             return TemplateFault("has a comment that does not end its action; write {{/* ... */}}")
         case "unclosed":
-            return TemplateFault(f"does not end what {text[at : at + 22]!r} begins; close it with }}}}")
+            return TemplateFault(f"has an unclosed {text[at : at + 22]!r}; close it with }}}}")
         case "character":
             return TemplateFault(
                 f"has {text[at : at + 10]!r} in an action, which is not understood; use one of {_KNOWN}"
@@ -190,7 +190,7 @@ def _part(action: list[Token]) -> Part:
         case [Token("word", "index"), *_]:
             raise TemplateFault(f"has an index that is not like {_INDEX}")
         case [Token("word", word), *_]:
-            raise TemplateFault(f"calls {word!r}, which is no function here; use one of {_KNOWN}")
+            raise TemplateFault(f"calls {word!r}, which is not a function here; use one of {_KNOWN}")
         case _:
             raise TemplateFault(
                 f"has several values in one pair of braces; give each its own, or use {_INDEX}"
@@ -210,7 +210,7 @@ def _field(chain: str) -> Part:
             if "." in key:
                 raise TemplateFault(f'names {chain}, whose key has dots in it; write index {labels} "{key}"')
             return Label(labels, key)
-    raise TemplateFault(f"names {chain}, which does not exist; there are {_KNOWN}")
+    raise TemplateFault(f"names {chain}, which does not exist; valid fields: {_KNOWN}")
 
 
 def go_string(kind: str, literal: str) -> str:

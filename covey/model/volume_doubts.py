@@ -68,13 +68,16 @@ def choice_text(copies: Sequence[VolumeLocation], nodes: Iterable[Node]) -> str:
     there = [each for each in copies if not is_gone(each)]
     there.sort(key=lambda each: not each.unconfirmed)
     commands = [f"covey volume use {name} --node {names.typed(each.node_id)}" for each in there]
-    hint = f"choose the copy that counts: {', or '.join(commands)}"
+    hint = f"choose which copy to use: {', or '.join(commands)}"
     if not there:
         hint = (
             f"join the node that has it and choose that (covey volume use {name} --node NODE), or start empty "
             f"(covey service start --empty {copies[0].claims[0].service})"
         )
-    return f"volume {name} is in doubt since the cluster was restored: {', and '.join(filter(None, facts))}; hint: {hint}"
+    return (
+        f"volume {name} may be out of date since the cluster was restored: "
+        f"{', and '.join(filter(None, facts))}; hint: {hint}"
+    )
 
 
 def doubt_texts(volumes: Iterable[Sequence[VolumeLocation]], nodes: Iterable[Node]) -> list[str]:
@@ -102,9 +105,9 @@ def unheard_text(node_ids: Sequence[str], nodes: Iterable[Node], copy: VolumeLoc
     what = "volumes" if copy is None else f"volume {copy.name}"
     hint = f"start it, or remove it if it is lost (covey node rm {names.typed(absent[0])})"
     if copy is not None:
-        hint += f", or go on with the backup's copy (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
+        hint += f", or continue with the backup's copy (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
     who = listed(sorted(map(names.shown, absent)))
-    return f"node {who} may have newer data of {what} than the restored backup knows; hint: {hint}"
+    return f"node {who} may have newer data for {what} than the restored backup records; hint: {hint}"
 
 
 class NodeNames:

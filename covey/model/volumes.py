@@ -150,7 +150,7 @@ def options_fault(options: Mapping[str, str]) -> tuple[str, str] | None:
     """Say what is wrong with the options of a volume: the value, and the problem with what to do. None if all is well."""
     for option, value in options.items():
         if option not in ("type", "device", "o") or "\0" in value:
-            return option, "is not an option of volumes; use type, device and o"
+            return option, "is not a volume option; use type, device and o"
     for option in ("type", "device"):
         if options and not options.get(option):
             example = "type=nfs, device=:/export and o=addr=10.1.0.9"

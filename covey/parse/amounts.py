@@ -18,7 +18,7 @@ def nano_cpus(text: str) -> int:
         raise InvalidArgument(f"{text!r} is not a number of CPUs: write one such as 0.5 or 2")
     billionths = cpus * 1_000_000_000
     if billionths != int(billionths):
-        raise InvalidArgument(f"{text!r} is too fine a part of a CPU: at most nine decimals are kept")
+        raise InvalidArgument(f"{text!r} is too precise: at most nine decimals are kept")
     return int(billionths)
 
 

@@ -25,12 +25,12 @@ def backup_policy(text: str) -> BackupPolicy | None:
             times.append(word)
         elif key not in (*_KEEP, *_OTHERS):
             raise InvalidArgument(
-                f"{text!r}: {key!r} is no setting of backups; there are {', '.join((*_KEEP, 'zone', *_OTHERS))}"
+                f"{text!r}: {key!r} is not a backup setting; valid settings: {', '.join((*_KEEP, 'zone', *_OTHERS))}"
             )
         elif settings.setdefault(key, value) != value:
             raise InvalidArgument(f"{text!r} has {key} twice; give it once")
     if all("=" in word for word in times) or (when := schedule(" ".join(times))) is None:
-        raise InvalidArgument(f"{text!r} has no times; write it like '30 2 * * * keep-daily=7', or none")
+        raise InvalidArgument(f"{text!r} has no schedule; write it like '30 2 * * * keep-daily=7', or none")
     keep = Retention(*(_count(key, settings[key]) if key in settings else 0 for key in _KEEP))
     if settings.get("data", "external").lower() != "external":
         raise InvalidArgument(

@@ -17,7 +17,7 @@ def tag(text: str) -> str:
     """Parse the name that an image gets: `web` is `web:latest`."""
     image = reference.parse(text)
     if image.digest:
-        raise InvalidArgument(f"image {text!r}: the digest follows from the build; leave it out")
+        raise InvalidArgument(f"image {text!r}: the digest is determined by the build; leave it out")
     return image.familiar
 
 
@@ -32,5 +32,5 @@ def familiar_name(text: str) -> str:
 def platform(text: str) -> str:
     """Check the platform of a build."""
     if not _PLATFORM.fullmatch(text):
-        raise InvalidArgument(f"{text!r} is not one platform of Linux; write it like linux/arm64")
+        raise InvalidArgument(f"{text!r} is not a single Linux platform; write it like linux/arm64")
     return text

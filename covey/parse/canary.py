@@ -27,5 +27,5 @@ def canary(text: str) -> Canary | None:
         settings[key] = value
     promote_ns = duration_ns(settings.get("promote", "0"))
     if "promote" in settings and not promote_ns:
-        raise InvalidArgument(f"{text!r}: promote is 0; use 1s or more, or leave it out to promote by hand")
+        raise InvalidArgument(f"{text!r}: promote is 0; use 1s or more, or leave it out to promote manually")
     return Canary(int(count) if is_number else 0, settings.get("preview", ""), promote_ns)

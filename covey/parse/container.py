@@ -77,5 +77,5 @@ def ulimit(text: str) -> Ulimit:
     soft = int(form[2])
     hard = int(form[3]) if form[3] else soft
     if min(soft, hard) < -1 or (hard != -1 and (soft > hard or soft == -1)):
-        raise InvalidArgument(f"{text!r}: the soft limit is over the hard one; the second number is the hard")
+        raise InvalidArgument(f"{text!r}: the soft limit exceeds the hard limit; write SOFT:HARD")
     return Ulimit(form[1].lower().removeprefix("rlimit_"), soft, hard)

@@ -50,7 +50,7 @@ def _with(found: FileReference, key: str, value: str, text: str) -> FileReferenc
         case "gid":
             return replace(found, gid=_number(key, value, text, "; write the id of a group"))
         case "version":
-            return replace(found, version=_number(key, value, text, "; `inspect` shows which there are"))
+            return replace(found, version=_number(key, value, text, "; `inspect` lists the versions"))
         case "mode":
             if not _OCTAL.fullmatch(value):
                 raise InvalidArgument(f"{text!r}: mode {value!r} is not a file mode; write one like 0440")
@@ -58,7 +58,7 @@ def _with(found: FileReference, key: str, value: str, text: str) -> FileReferenc
         case "source" | "src" | "target":
             raise InvalidArgument(f"{text!r}: {key} has no value; write it like source=NAME,target=PATH")
         case _:
-            raise InvalidArgument(f"{text!r}: unknown key {key!r}; there are {_KEYS}")
+            raise InvalidArgument(f"{text!r}: unknown key {key!r}; valid keys: {_KEYS}")
 
 
 def _number(key: str, value: str, text: str, remedy: str) -> int:

@@ -36,7 +36,7 @@ def mount(text: str, absolute: Callable[[str], str] = str) -> Mount:
     for key, value in pairs(text):
         found = _with(found, key, value, text, only_for)
     if not found.target.startswith("/"):
-        raise InvalidArgument(f"{text!r}: target {found.target!r} is no absolute path; {_EXAMPLE}")
+        raise InvalidArgument(f"{text!r}: target {found.target!r} is not an absolute path; {_EXAMPLE}")
     for key, kind in only_for.items():
         if found.kind is not kind:
             name = kind.name.lower()
@@ -68,7 +68,7 @@ def volume(text: str, absolute: Callable[[str], str] = str) -> Mount:
             others = ", ".join(_PROPAGATIONS) if is_path else "nocopy"
             raise InvalidArgument(f"{text!r}: there is no option {option!r}; use ro, rw, {others}")
     if "/" in source and not is_path:
-        raise InvalidArgument(f"{text!r}: {source!r} is no volume name; for a path, write ./{source}")
+        raise InvalidArgument(f"{text!r}: {source!r} is not a volume name; for a path, write ./{source}")
     return _checked_source(found, text)
 
 
@@ -76,7 +76,9 @@ def tmpfs(text: str) -> Mount:
     """Parse `--tmpfs` of `docker run`: `TARGET[:OPTIONS]`, such as `/run:size=64m,mode=1777`."""
     target, _, options = text.partition(":")
     if not target.startswith("/"):
-        raise InvalidArgument(f"{text!r}: target {target!r} is no absolute path; write it like /run:size=64m")
+        raise InvalidArgument(
+            f"{text!r}: target {target!r} is not an absolute path; write it like /run:size=64m"
+        )
     found, read_only = TmpfsOptions(), False
     for option in filter(None, options.split(",")):
         key, _, value = option.partition("=")
@@ -108,7 +110,7 @@ def _with(found: Mount, key: str, value: str | None, text: str, only_for: dict[s
         case "type":
             kind = _KINDS.get(value.lower())
             if kind is None:
-                raise InvalidArgument(f"{text!r}: type {value!r} is none of {', '.join(_KINDS)}")
+                raise InvalidArgument(f"{text!r}: type {value!r} is not one of {', '.join(_KINDS)}")
             return replace(found, kind=kind)
         case "source" | "src":
             return replace(found, source=value)
@@ -117,7 +119,7 @@ def _with(found: Mount, key: str, value: str | None, text: str, only_for: dict[s
         case "bind-propagation":
             only_for[key] = MountKind.BIND
             if value not in _PROPAGATIONS:
-                raise InvalidArgument(f"{text!r}: {key} {value!r} is none of {', '.join(_PROPAGATIONS)}")
+                raise InvalidArgument(f"{text!r}: {key} {value!r} is not one of {', '.join(_PROPAGATIONS)}")
             return replace(found, propagation=value)
         case "bind-recursive":
             only_for[key] = MountKind.BIND
@@ -141,7 +143,7 @@ def _with(found: Mount, key: str, value: str | None, text: str, only_for: dict[s
             only_for[key] = MountKind.TMPFS
             return replace(found, tmpfs=_tmpfs(found.tmpfs or TmpfsOptions(), key, value, text))
         case _:
-            raise InvalidArgument(f"{text!r}: unknown key {key!r}; there are {_KEYS}")
+            raise InvalidArgument(f"{text!r}: unknown key {key!r}; valid keys: {_KEYS}")
 
 
 def _tmpfs(options: TmpfsOptions, key: str, value: str, text: str) -> TmpfsOptions:
@@ -152,7 +154,7 @@ def _tmpfs(options: TmpfsOptions, key: str, value: str, text: str) -> TmpfsOptio
     except ValueError:
         mode = -1
     if not 0 <= mode <= 0o7777:
-        raise InvalidArgument(f"{text!r}: tmpfs-mode {value!r} is no permission mode; write it like 1770")
+        raise InvalidArgument(f"{text!r}: tmpfs-mode {value!r} is not a permission mode; write it like 1770")
     return replace(options, mode=mode)
 
 
@@ -160,11 +162,11 @@ def _checked_source(found: Mount, text: str) -> Mount:
     match found.kind:
         case MountKind.BIND if not found.source.startswith("/"):
             raise InvalidArgument(
-                f"{text!r}: source {found.source!r} is no absolute path, which a bind needs on every node"
+                f"{text!r}: source {found.source!r} is not an absolute path, which a bind needs on every node"
             )
         case MountKind.VOLUME if "/" in found.source:
             raise InvalidArgument(
-                f"{text!r}: source {found.source!r} is no volume name; for a host path say type=bind"
+                f"{text!r}: source {found.source!r} is not a volume name; for a host path say type=bind"
             )
         case MountKind.TMPFS if found.source:
             raise InvalidArgument(f"{text!r}: a tmpfs has no source; leave {found.source!r} out")

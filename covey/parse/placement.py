@@ -10,7 +10,7 @@ from .pairs import pairs
 
 _SPREAD = re.compile(r"(node|engine)\.labels\.\S+")
 
-_REMEDY = "write pack, near=SERVICE or away=SERVICE, with commas between them; or spread for none"
+_REMEDY = "write pack, near=SERVICE or away=SERVICE, separated by commas; or spread for none"
 
 
 def constraint(text: str) -> str:
@@ -36,8 +36,8 @@ def generic_resource(text: str) -> GenericResource:
     kind, equals, count = text.partition("=")
     if not equals or not kind.strip() or not re.fullmatch(r"[1-9]\d{0,8}", count):
         raise InvalidArgument(
-            f"{text!r} is not a generic resource: write KIND=COUNT, such as gpu=2; which of them a task gets "
-            "is the scheduler's to choose"
+            f"{text!r} is not a generic resource: write KIND=COUNT, such as gpu=2; the "
+            "scheduler chooses which ones a task gets"
         )
     return GenericResource(kind=kind.strip(), count=int(count))
 

@@ -83,7 +83,7 @@ def publish_fields(fields: Iterable[tuple[str, str | None]], text: str) -> tuple
                 mesh = _MESH.get(value.lower())
                 if mesh is None:
                     raise InvalidArgument(
-                        f"{text!r}: mesh {value!r} is none of preserve, masquerade and local"
+                        f"{text!r}: mesh {value!r} is not one of preserve, masquerade and local"
                     )
                 port = replace(port, mesh=mesh)
             case "health-port" | "health_port":
@@ -95,7 +95,7 @@ def publish_fields(fields: Iterable[tuple[str, str | None]], text: str) -> tuple
                 port = replace(port, name=value)
             case _:
                 known = "target, published, published-address, protocol, mode, mesh, health-port and name"
-                raise InvalidArgument(f"{text!r}: unknown key {key!r}; there are {known}")
+                raise InvalidArgument(f"{text!r}: unknown key {key!r}; valid keys: {known}")
     if target_ports is None:
         raise InvalidArgument(f"{text!r} names no target port: {_EXAMPLE}")
     return _paired(published, target_ports, port, text)

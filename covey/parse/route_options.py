@@ -21,7 +21,7 @@ def route_options(words: Iterable[str], host: Callable[[str], str]) -> dict[str,
     for word in words:
         name, _, value = word.strip().partition("=")
         if (name := name.lower()) not in OPTION_EXAMPLES:
-            raise InvalidArgument(f"{word!r} is no option; {OPTIONS_TEXT}")
+            raise InvalidArgument(f"{word!r} is not an option; {OPTIONS_TEXT}")
         if name in seen:
             raise InvalidArgument(f"{word!r}: the route has {name} twice; give it once")
         seen.add(name)
@@ -58,7 +58,7 @@ def _field(name: str, value: str, host: Callable[[str], str]) -> dict[str, Any]:
         case _:
             if switch or "/" in value or ":" in value:
                 raise InvalidArgument(
-                    "the value is a host name alone, as scheme, port and path stay as they are"
+                    "the value must be only a host name, as scheme, port and path are preserved"
                 )
             return {"redirect_host": host(value)}
 

@@ -100,5 +100,5 @@ def _in_ascii(label: str) -> str:
     except UnicodeError:
         pass
     raise InvalidArgument(
-        f"{label!r} has no certain form in ASCII; write the name as DNS has it, which begins with xn--"
+        f"{label!r} has no unambiguous ASCII form; write the name as DNS has it, which begins with xn--"
     )

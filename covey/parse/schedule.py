@@ -25,12 +25,12 @@ def schedule(text: str) -> Schedule | None:
             fields.append(word.lower() if word.startswith("@") else word)
         elif (name := _KEYS.get(key.lower())) is None:
             raise InvalidArgument(
-                f"{text!r}: {key!r} is no setting of a schedule; there are zone and overlap"
+                f"{text!r}: {key!r} is not a schedule setting; valid settings: zone and overlap"
             )
         elif settings.setdefault(name, value) != value:
             raise InvalidArgument(f"{text!r} has {name} twice; give it once")
     if not fields:
-        raise InvalidArgument(f"{text!r} has no times; write them like '30 2 * * *' or @daily, or none")
+        raise InvalidArgument(f"{text!r} has no schedule; write it like '30 2 * * *' or @daily, or none")
     if (overlap := _OVERLAPS.get(settings.get("overlap", "skip").lower())) is None:
         raise InvalidArgument(
             f"{text!r}: overlap is {settings['overlap']!r}, but a job has one run at a time; use skip, wait or replace"

@@ -37,7 +37,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             ProblemSeverity.WARNING,
             "Backups have no destination",
             "services have --backup, but nothing is saved",
-            "name a destination: covey backup destination SECRET",
+            "set a destination: covey backup destination SECRET",
         )
         return
     for series in all_series:
@@ -48,7 +48,9 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         if is_overdue(series, facts.now_ns) or series.schedule.error:
             last = age((facts.now_ns - series.good_at_ns) / 1e9).lower()
             good = (
-                f"the last good one was made {last} ago" if series.good_at_ns else "there is no good one yet"
+                f"the last successful backup was made {last} ago"
+                if series.good_at_ns
+                else "no backup has succeeded yet"
             )
             yield ClusterProblem(
                 key,
@@ -64,7 +66,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 node_id=series.node_id,
             )
         elif error and not series.failures:  # the backup succeeded, so the error is from removing old ones
-            title, kind = f"Old backups of {what} pile up", ProblemKind.BACKUP_RETENTION
+            title, kind = f"Old backups of {what} are not being removed", ProblemKind.BACKUP_RETENTION
             yield ClusterProblem(key, kind, ProblemSeverity.WARNING, title, error, service=service)
 
 
@@ -76,7 +78,7 @@ def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         problem = partial(ClusterProblem, severity=ProblemSeverity.WARNING, service=series.source.service)
         # Damage is critical until a new backup has been made. After that it is a warning, while the finding is recent.
         if (found := series.damage) and ((is_open := awaits_whole_backup(series)) or found.at_ns > since_ns):
-            since = f"{'no' if is_open else 'a'} whole one has been made since"
+            since = f"{'no' if is_open else 'a'} complete backup has been made since"
             yield problem(
                 f"{ProblemKind.BACKUP_DAMAGED}:{name}",
                 ProblemKind.BACKUP_DAMAGED,
@@ -93,8 +95,8 @@ def findings(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 f"{ProblemKind.BACKUP_SHRUNK}:{name}:{found.backup_id}",
                 ProblemKind.BACKUP_SHRUNK,
                 title=f"The backup of {what} has shrunk to less than half",
-                cause=f"it went {found.text}; the last one before, {name}:{found.backup_id}, stays for {days} days",
-                remedy="if data was lost, restore that one; if this is usual, add shrink-guard=off to --backup",
+                cause=f"it went {found.text}; the previous backup, {name}:{found.backup_id}, is kept for {days} days",
+                remedy="if data was lost, restore that backup; if this is expected, add shrink-guard=off to --backup",
                 began_at_ns=found.at_ns,
             )
         yield from _omissions(series, since_ns)
@@ -148,9 +150,9 @@ def without_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 f"backup:{service.id}",
                 ProblemKind.BACKUP_OVERDUE,
                 ProblemSeverity.WARNING,
-                f"Nothing of {service.name} is saved",
+                f"No data of {service.name} is backed up",
                 "it has --backup, but its tasks use no volume on a node's disk, only on a file server or in memory",
-                "give it a --backup-database or --backup-command, or end its backups: "
+                "give it a --backup-database or --backup-command, or disable its backups: "
                 f"covey service update --backup none {service.name}",
                 began_at_ns=min(starts),
                 service=service.name,
@@ -165,9 +167,9 @@ def unloaded_dumps(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 f"dump:{service.id}",
                 ProblemKind.DUMP_NOT_LOADED,
                 ProblemSeverity.CRITICAL,
-                f"Service {service.name} gets no clients",
+                f"Service {service.name} accepts no connections",
                 "the restore of its dump is under way, or has not succeeded",
-                f"if it has failed, stop the service and restore again with --force, or go on with what it has: "
-                f"covey service start --empty {service.name}",
+                "if it has failed, stop the service and restore again with --force, or keep "
+                f"its current data: covey service start --empty {service.name}",
                 service=service.name,
             )

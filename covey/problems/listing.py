@@ -47,8 +47,8 @@ _SEVERITIES: Mapping[str, int] = {each: rank for rank, each in enumerate(Problem
 _KINDS: Mapping[str, int] = {each: rank for rank, each in enumerate(ProblemKind)}
 _MORE: Mapping[str, str] = {
     ProblemKind.NODE_CONDITION: "nodes have {} more conditions; `covey system audit` lists them",
-    ProblemKind.IMAGE_COPIES: "{} more images lack copies; `covey image ls` lists them",
-    ProblemKind.VOLUME_IN_DOUBT: "{} more volumes are in doubt; `covey volume ls` lists them",
+    ProblemKind.IMAGE_COPIES: "{} more images have too few copies; `covey image ls` lists them",
+    ProblemKind.VOLUME_IN_DOUBT: "{} more volumes may be out of date; `covey volume ls` lists them",
 }
 
 

@@ -28,7 +28,7 @@ def of_managers(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         )
     elif managers.store != "raft":
         if managers.leader is None:
-            words = (f"no manager leads: {managers.problem}", "") if managers.problem else _ELECTING
+            words = (f"the cluster has no leader: {managers.problem}", "") if managers.problem else _ELECTING
             yield _no_leader(*words)
     else:
         yield from _of_disk(managers)
@@ -48,9 +48,9 @@ def expiring_root(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemKind.ROOT_EXPIRING,
                 ProblemKind.ROOT_EXPIRING,
                 ProblemSeverity.WARNING,
-                "The root certificate ends soon",
+                "The root certificate expires soon",
                 f"the root certificate expires on {end:%Y-%m-%d}, and then no node can connect",
-                "replace it before: `covey cluster ca --rotate`",
+                "replace it before then: `covey cluster ca --rotate`",
                 began_at_ns=began_at_ns,
             )
 
@@ -60,7 +60,7 @@ def _not_joined(cause: str, remedy: str = "") -> ClusterProblem:
     return ClusterProblem(kind, kind, ProblemSeverity.WARNING, "This manager has not joined", cause, remedy)
 
 
-def _no_leader(cause: str, remedy: str, title: str = "No manager leads") -> ClusterProblem:
+def _no_leader(cause: str, remedy: str, title: str = "The cluster has no leader") -> ClusterProblem:
     return ClusterProblem(
         ProblemKind.QUORUM, ProblemKind.QUORUM, ProblemSeverity.CRITICAL, title, cause, remedy
     )
@@ -69,14 +69,18 @@ def _no_leader(cause: str, remedy: str, title: str = "No manager leads") -> Clus
 def _of_disk(managers: ClusterFacts) -> Iterator[ClusterProblem]:
     if managers.write_error:
         is_needed = len(managers.voters) <= 2
-        effect = "Containers keep running, but nothing can be changed" if is_needed else "It takes no part"
+        effect = (
+            "Containers keep running, but nothing can be changed"
+            if is_needed
+            else "It does not count toward the quorum"
+        )
         yield ClusterProblem(
             f"log-unwritable:{managers.answered_by}",
             ProblemKind.LOG_UNWRITABLE,
             ProblemSeverity.CRITICAL if is_needed else ProblemSeverity.WARNING,
             "This manager cannot write its log",
             f"this manager cannot write its log: {managers.write_error}. {effect} until it can",
-            "then it goes on by itself",
+            "it then recovers automatically",
             node_id=managers.answered_by,
         )
 
@@ -87,7 +91,7 @@ def _of_quorum(facts: ProblemFacts, managers: ClusterFacts) -> Iterator[ClusterP
     if not voters:
         yield _not_joined(
             "this manager has not joined the other managers yet",
-            "if that lasts, read its log: journalctl -u coveyd",
+            "if this persists, read its log: journalctl -u coveyd",
         )
     elif not managers.has_quorum:
         back = needed - (len(voters) - len(missing))
@@ -128,7 +132,7 @@ def _cut_off(manager: ManagerInfo, managers: ClusterFacts) -> ClusterProblem:
         ProblemSeverity.WARNING,
         f"Manager {manager.hostname or manager.node_id} is cut off from the leader",
         f"the path between {manager} and the leader {managers.leader} is broken. The others have a quorum without it",
-        "Check the routes and firewalls between the two, both ways. Until then, give commands at another manager",
+        "Check the routes and firewalls between the two, both ways. Until then, run commands on another manager",
         node_id=manager.node_id,
     )
 
@@ -180,7 +184,7 @@ def _changing(manager: ManagerInfo, what: str, remedy: str = "") -> ClusterProbl
         f"manager-changing:{manager.node_id}",
         ProblemKind.MANAGER_CHANGING,
         ProblemSeverity.ADVICE,
-        f"Node {manager.hostname or manager.node_id} changes its role",
+        f"Node {manager.hostname or manager.node_id} is changing its role",
         f"{manager} {what}",
         remedy,
         node_id=manager.node_id,

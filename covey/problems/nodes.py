@@ -54,8 +54,8 @@ def mass_silence(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         ProblemKind.MASS_SILENCE,
         ProblemKind.MASS_SILENCE,
         ProblemSeverity.CRITICAL,
-        "Most workers are silent",
-        "most workers went silent at once, so the tasks of these are not replaced for now: "
+        "Most workers are not responding",
+        "most workers stopped responding at once, so their tasks are not replaced for now: "
         + listed(sorted(map(node_name, silent))),
         f"Check the network between them and the managers. After {hold} their tasks are replaced, a few nodes every "
         f"{step}; to replace those of a node now, run `covey node update --availability drain NODE`",
@@ -71,9 +71,9 @@ def lost_log(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             ProblemKind.LOG_LOST,
             ProblemSeverity.CRITICAL,
             "The managers have lost changes",
-            "the managers have lost their latest changes, as after a start from an old disk or a restore of etcd: "
-            f"{listed(sorted(map(node_name, ahead)))} {'has' if len(ahead) == 1 else 'have'} seen newer ones. "
-            "Services may be missing or outdated here. Those nodes keep their tasks, and follow no changes",
+            "the managers have lost their latest changes, for example after a start from an old disk or a restore of "
+            f"etcd: {listed(sorted(map(node_name, ahead)))} {'has' if len(ahead) == 1 else 'have'} seen newer ones. "
+            "Services may be missing or outdated here. Those nodes keep their tasks, and ignore further changes",
             LOSS_REMEDIES,
             began_at_ns=min(map(_down_since, ahead)),
         )
@@ -151,7 +151,7 @@ def audits(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             ProblemKind.AUDIT,
             ProblemKind.AUDIT,
             ProblemSeverity.ADVICE,
-            "The audit has findings",
+            "The audit found problems",
             f"the last audit found problems on {listed(places)}",
             "`covey system audit` lists them",
         )

@@ -25,7 +25,7 @@ def failing_deliveries(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.WARNING,
                 f"Notifications to {each.name} fail",
                 f"the URL in {each.name} of secret {secret} cannot be notified: {each.error}",
-                f"Mend the receiver, or the URL with `covey secret update {secret} FILE`; "
+                f"Fix the receiver, or the URL with `covey secret update {secret} FILE`; "
                 "`covey cluster test-notifications` tries it at once",
                 began_at_ns=each.failing_since_ns,
             )

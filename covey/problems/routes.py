@@ -32,8 +32,8 @@ _FAULTS: Mapping[str, tuple[str, str]] = {
     ),
     RouteFaultReason.ERRORS: (
         "most requests to port {port} of the tasks of {service} end with a status of 500 or more",
-        "read `covey service logs {service}`, and check that the route says what the program speaks on that port: "
-        "protocol=h2c for gRPC, protocol=https for TLS, neither for plain HTTP",
+        "read `covey service logs {service}`, and check that the route has the protocol that the program "
+        "uses on that port: protocol=h2c for gRPC, protocol=https for TLS, neither for plain HTTP",
     ),
 }
 _OTHER_FAULT = "requests to port {port} of the tasks of {service} fail", "read `covey service logs {service}`"
@@ -96,7 +96,7 @@ def certificates(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemKind.ROUTE_CERTIFICATE,
                 ProblemSeverity.CRITICAL if has_ended else ProblemSeverity.WARNING,
                 f"Certificate of {each.id}: {each.problem.kind}",
-                f"certificate of {each.id} (ends {minute_text(ends_ns)}): {each.problem.cause}",
+                f"certificate of {each.id} (expires {minute_text(ends_ns)}): {each.problem.cause}",
                 each.problem.remedy,
                 each.problem.detail,
                 began_at_ns=ends_ns if has_ended else each.meta.updated_at_ns,
@@ -114,7 +114,7 @@ def _left_records(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.WARNING,
                 f"Record {each.name} is left in DNS",
                 f"the record {each.name} TXT {each.value} cannot be removed",
-                "remove it by hand, or mend the secret of --dns; after a week the leader no longer tries",
+                "remove it manually, or fix the secret of --dns; after a week the leader no longer tries",
                 each.detail,
                 began_at_ns=each.ordered_at_ns,
             )
@@ -146,7 +146,7 @@ def older_nodes(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     )
     texts = withheld_texts(facts.nodes, endpoints)
     for number, text in enumerate(texts):
-        title = "Older nodes do not serve everything"
+        title = "Older nodes do not serve all routes and ports"
         yield ClusterProblem(
             f"older-nodes:{number}", ProblemKind.OLDER_NODES, ProblemSeverity.WARNING, title, text
         )

@@ -231,7 +231,7 @@ class ServiceCheck:
         cause = (
             f"a task has failed: {_how(self.failures[0])}"
             if self.failures
-            else "its tasks end soon after their start"
+            else "its tasks exit soon after they start"
         )
         found = self._problem(ProblemKind.SERVICE_FAILING, "failing", cause, self._failing_since(looping))
         return replace(found, caused_by=self._outage(self.failures))
@@ -315,7 +315,7 @@ class ServiceCheck:
         name, mode = self._name, self.stable.spec.mode
         failure = failure or next(iter(self.failures), None)
         if not (mode.kind.job or mode.kind.everywhere):
-            cause = f"{self._running} of {mode.replicas} tasks run; {cause}"
+            cause = f"{self._running} of {mode.replicas} tasks are running; {cause}"
         is_served = any(serves(self._facts.view, t) and is_stable(t, self._facts.now_ns) for t in self._live)
         is_down = not (is_served or mode.kind.job) and bool(mode.kind.everywhere or mode.replicas)
         has_log = failure is not None and failure.status.state is TaskState.FAILED

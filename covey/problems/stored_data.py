@@ -25,7 +25,7 @@ def images_without_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             f"image:{image.id}",
             ProblemKind.IMAGE_COPIES,
             ProblemSeverity.ADVICE if copies else ProblemSeverity.WARNING,
-            f"Image {image.title} lacks copies",
+            f"Image {image.title} has too few copies",
             cause,
             remedy,
             caused_by=facts.outage_of(image.holders),
@@ -76,7 +76,7 @@ def volumes_in_doubt(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         return
     if unheard := awaited_nodes(facts.view):
         text = f"new tasks with volumes wait: {unheard_text(unheard, facts.nodes)}"
-        yield _doubt("volumes-unheard", "Volumes wait for reports of nodes", text)
+        yield _doubt("volumes-unheard", "Tasks with volumes are waiting for nodes to report", text)
     doubted = {each.name for each in facts.view.all(VolumeLocation) if copy_state(each) in IN_DOUBT}
     copies = defaultdict[str, list[VolumeLocation]](list)
     for each in facts.view.all(VolumeLocation) if doubted else ():
@@ -84,7 +84,7 @@ def volumes_in_doubt(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             copies[each.name].append(each)
     for name in sorted(copies):
         for text in doubt_texts([copies[name]], facts.nodes):
-            yield _doubt(f"volume:{name}", f"Volume {name} is in doubt", text)
+            yield _doubt(f"volume:{name}", f"Volume {name} may be out of date", text)
 
 
 def _doubt(key: str, title: str, text: str) -> ClusterProblem:

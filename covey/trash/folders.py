@@ -148,7 +148,7 @@ class TrashFolders:
         """Take out of the stage what must outlive it. Unless this returns, the stage must not be deleted."""
         has = names_in(stage)
         if "ready" in has:
-            raise OSError(errno.EBUSY, "the exchange of its files is not complete")
+            raise OSError(errno.EBUSY, "its files were only partly replaced")
         # After an exchange, the old files. Otherwise those of an entry that has not been restored after all.
         prefix, sources = ("keep-", {"away"}) if "done" in has else ("back-", {"new", "refused"})
         for entry in (stage / each for each in has if each.startswith(prefix)):

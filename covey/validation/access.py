@@ -29,7 +29,7 @@ def check_access(spec: ServiceSpec) -> None:
         )
     for text in subnets:
         if (usual := _usual(text)) != text:
-            raise invalid("allow-from", text, f"is not in its usual form; write {usual}")
+            raise invalid("allow-from", text, f"is not in its canonical form; write {usual}")
     check_unique("allow-from", subnets, "is given twice; give it once")
     if spec.endpoint.route_login and not is_secret_name(spec.endpoint.route_login):
         raise InvalidArgument(f"route-login: {NOT_A_NAME}", field="route-login")

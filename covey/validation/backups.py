@@ -28,7 +28,7 @@ def check_backup(spec: ServiceSpec) -> None:
         return
     text = policy_text(policy)
     if spec.one_off is not None:
-        raise invalid("backup", text, "is not for one-off tasks; use a service")
+        raise invalid("backup", text, "is not supported for single containers; use a service")
     check_times("backup", policy.schedule)
     _check_covers(spec, policy)
     if has_dump(spec):
@@ -46,18 +46,18 @@ def check_backup(spec: ServiceSpec) -> None:
 def _check_dump(spec: ServiceSpec) -> None:
     command, database = spec.backup_command, spec.backup_database
     if "\0" in command or command != command.strip():
-        raise invalid("backup-command", command, "has a NUL, or spaces at its ends; remove them")
+        raise invalid("backup-command", command, "contains a NUL, or leading or trailing spaces; remove them")
     try:
         plain = database_setting(database)
     except InvalidArgument as error:
         raise InvalidArgument(f"backup-database: {error}", field="backup-database") from None
     if plain != database:
-        raise invalid("backup-database", database, f"is written in another way; write {plain!r}")
+        raise invalid("backup-database", database, f"is not in canonical form; write {plain!r}")
     if command and database:
         raise invalid(
             "backup-database",
             database,
-            "takes the place of backup-command; remove that (--backup-command none), or this (--backup-database none)",
+            "conflicts with backup-command; set --backup-command none or --backup-database none",
         )
 
 
@@ -67,7 +67,7 @@ def _check_covers(spec: ServiceSpec, policy: BackupPolicy) -> None:
         if path != "none" and not any(f"{path}/".startswith(f"{target}/") for target in targets):
             there = f"those are at {listed(targets)}" if targets else "it has none"
             raise invalid(
-                "backup", f"dump-covers={path}", f"is in no named local volume of the service; {there}"
+                "backup", f"dump-covers={path}", f"is not in a named local volume of the service; {there}"
             )
 
 
@@ -89,7 +89,7 @@ def backup_doubts(spec: ServiceSpec) -> list[str]:
     """Say what the backups of a service do not do, although one might think so."""
     if (policy := spec.backup) is None:
         label = "backup-database" if spec.backup_database else "backup-command"
-        return [f"{label} has no effect without times; add --backup"] if has_dump(spec) else []
+        return [f"{label} has no effect without a schedule; add --backup"] if has_dump(spec) else []
     doubts = step_doubts(policy.schedule.cron)
     if not spec.backup_command and (left_out := _left_out(spec)):
         doubts.append(f"not saved{' as files' if has_dump(spec) else ''}: {'; '.join(left_out)}")
@@ -97,7 +97,7 @@ def backup_doubts(spec: ServiceSpec) -> list[str]:
         if is_set and not has_dump(spec):
             doubts.append(f"{name} has no effect without --backup-database or --backup-command")
     if policy.keep == Retention():
-        doubts.append("all backups are kept for ever; add settings like keep-daily=7 to remove old ones")
+        doubts.append("all backups are kept forever; add settings like keep-daily=7 to remove old ones")
     return doubts + _command_doubts(spec, policy)
 
 
@@ -111,8 +111,8 @@ def _command_doubts(spec: ServiceSpec, policy: BackupPolicy) -> list[str]:
     targets = {each.source: each.target for each in saved_mounts(spec)}
     if spec.backup_command and len(targets) > 1 and not policy.dump_covers:
         doubts.append(
-            f"only the dump is saved, and its restore empties {listed(list(targets.values()))}; add dump-covers=PATH to "
-            "--backup to say which volumes it stands for, and the others are saved as files"
+            f"only the dump is saved, and its restore empties {listed(list(targets.values()))}; add dump-covers=PATH "
+            "to --backup to say which volumes the dump replaces, and the others are saved as files"
         )
     return doubts
 

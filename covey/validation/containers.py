@@ -306,7 +306,9 @@ def _check_mount(mount: Mount) -> None:
         raise invalid("volume-opt", *fault)
     if mount.subpath.startswith("/") or ".." in mount.subpath.split("/") or "\0" in mount.subpath:
         raise invalid(
-            "volume-subpath", mount.subpath, "leaves the volume; give a path in it, without .. and leading /"
+            "volume-subpath",
+            mount.subpath,
+            "points outside the volume; give a path in it, without .. and leading /",
         )
     if mount.not_recursive and mount.kind is not MountKind.BIND:
         raise invalid("bind-recursive", "disabled", "only works for bind mounts; use type=bind, or remove it")
@@ -383,4 +385,4 @@ def log_doubts(log: LogConfig | None) -> Iterator[str]:
             try:
                 searcher(value)
             except InvalidArgument as error:
-                yield f"{option} chooses nothing ({error}); write it in the syntax of RE2, as for Docker"
+                yield f"{option} matches nothing ({error}); write it in the syntax of RE2, as for Docker"

@@ -35,7 +35,7 @@ def overlap_fault(spec: ServiceSpec) -> str:
     at_once = extent(mode)[1] if mode.kind.job else mode.replicas
     causes = (
         (mode.kind.everywhere, "runs on every node; use one replica"),
-        (spec.autoscale is not None, "scales itself; turn autoscaling off"),
+        (spec.autoscale is not None, "autoscales; turn autoscaling off"),
         (at_once > 1, f"has {at_once} replicas; use one"),
         (spec.canary is not None, "starts canaries beside it; turn them off"),
         (spec.update.order is UpdateOrder.START_FIRST, "has the update order start-first; use stop-first"),

@@ -16,7 +16,7 @@ def check_network(spec: NetworkSpec) -> None:
     """Check a network's spec."""
     check_name("name", spec.name)
     if predefined.find(spec.name) is not None:
-        raise invalid("name", spec.name, "is the name of a network that every node has; use another name")
+        raise invalid("name", spec.name, "is the name of a predefined network; use another name")
     check_labels("labels", spec.labels)
     _check_kind(spec)
     check_ipam(spec)

@@ -26,19 +26,20 @@ def check_one_off(spec: ServiceSpec) -> None:
         return
     if spec.mode != mode_for(spec.task.restart) or spec.autoscale is not None:
         raise InvalidArgument(
-            "mode: a one-off task is a single task; for more, use `covey service create`", field="mode"
+            "mode: a single container cannot have replicas; for those, use `covey service create`",
+            field="mode",
         )
     if unknown := set(spec.one_off.made_sources) - {each.source for each in container.mounts}:
         raise InvalidArgument(
-            f"made-sources: {min(unknown)!r} is the source of no mount; leave it out", field="mount"
+            f"made-sources: {min(unknown)!r} is not the source of any mount; leave it out", field="mount"
         )
     if spec.depends_on:
         raise InvalidArgument(
-            "depends-on: a one-off task waits for no services; start those first", field="depends-on"
+            "depends-on: a single container cannot wait for services; start those first", field="depends-on"
         )
     if spec.one_off.auto_remove and not starts_once(spec):
         raise InvalidArgument(
-            "--rm and --restart: a task cannot be removed and restarted; leave out one of them",
+            "--rm and --restart: a container cannot be both removed and restarted; leave out one of them",
             field="restart",
         )
 
@@ -49,7 +50,7 @@ def _check_limits(spec: ServiceSpec) -> None:
         given = {"cpu-shares": each.cpu_shares, "cpuset-cpus": each.cpuset_cpus, "swap": each.swap_bytes}
         for label, value in given.items():
             if value:
-                raise invalid(label, value, "can only be a limit of a single container; leave it out")
+                raise invalid(label, value, "is supported only for single containers; leave it out")
     if limits.cpu_shares and not CPU_SHARES_MIN <= limits.cpu_shares <= CPU_SHARES_MAX:
         raise invalid(
             "cpu-shares", limits.cpu_shares, f"is out of range; use {CPU_SHARES_MIN} to {CPU_SHARES_MAX}"

@@ -54,7 +54,7 @@ def check_redirects(routes: Iterable[HttpRoute], before: Iterable[HttpRoute]) ->
 def route_doubts(spec: ServiceSpec) -> list[str]:
     """Warn of hosts that were probably meant as options."""
     return [
-        f"{each.host!r} is taken for a host name; write the option like {OPTION_EXAMPLES[each.host]}"
+        f"{each.host!r} is interpreted as a host name; write the option like {OPTION_EXAMPLES[each.host]}"
         for each in spec.endpoint.routes
         if each.host in OPTION_EXAMPLES
     ]
@@ -124,7 +124,7 @@ def _host_problem(host: str, *, may_be_wildcard: bool) -> str:
     if any("*" in each for each in labels):
         return "has a wildcard that is not the first word before a domain; write it like *.example.com"
     if is_address(host.strip("[]")) or labels[-1].isdecimal():
-        return "is an address, but routes go by host names; use a name, or publish a port"
+        return "is an address, but routes match host names; use a name, or publish a port"
     if ":" in host:
         return "has a port; write the port of the container after =, as in shop.example.com=8080"
     if len(host) > limits.alias_length_chars_max or not all(map(_LABEL.fullmatch, labels)):
@@ -155,7 +155,9 @@ def check_route_settings(settings: RouteSettings) -> None:
             raise invalid(field, port, "is used by Covey for the managers; use another port")
         if first <= port <= last:
             raise invalid(
-                field, port, f"is among the ports that services are given; use one outside {first} to {last}"
+                field,
+                port,
+                f"is in the range of ports assigned to services; use one outside {first} to {last}",
             )
     if settings.http_port == settings.https_port:
         raise invalid("route-https-port", settings.https_port, "is the port for HTTP, too; use two ports")

@@ -32,8 +32,8 @@ def _unserved_port(stable: ServiceSpec, candidate: ServiceSpec) -> str:
     for source, protocol, number in asked:
         if (protocol, number) not in served:
             return (
-                f"{source} would send them requests at port {number}, which the update gives up; keep that port "
-                f"until the promotion, use previews (--update-canary all,preview={stable.name}-next)"
+                f"{source} would send them requests at port {number}, which the update removes; keep that "
+                f"port until the promotion, use previews (--update-canary all,preview={stable.name}-next)"
             )
     return ""
 

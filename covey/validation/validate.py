@@ -101,9 +101,7 @@ def _check_sidecar(spec: ServiceSpec) -> None:
     for target in (
         each.target for each in spec.task.networks if each.target.startswith((CONTAINER, "service:"))
     ):
-        problem = (
-            "is no network; use `covey run --network container:NAME`, or for a service --network-of SERVICE"
-        )
+        problem = "is not a network; use `covey run --network container:NAME`, or for a service --network-of SERVICE"
         raise invalid("network", target, problem)
     if pid_mode.startswith(OWNERS_PROCESSES) and not (owner and spec.one_off):
         raise invalid("pid", pid_mode, "is only for `covey run --network container:NAME`; leave it out")
@@ -226,7 +224,9 @@ def _check_published_address(text: str) -> None:
         problem = "is not an IP address; use one of your nodes, like 192.0.2.1"
         raise invalid("published-address", text, problem) from error
     if text != str(address):
-        raise invalid("published-address", text, f"is not in the usual form of addresses; write {address}")
+        raise invalid(
+            "published-address", text, f"is not in the canonical form of addresses; write {address}"
+        )
     if address.is_unspecified:
         raise invalid("published-address", text, "means all addresses, which is the default; remove it")
     # a link-local address is valid on one link only, and a mapped one stands for an IPv4 address

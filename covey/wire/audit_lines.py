@@ -117,7 +117,7 @@ class AuditLine:
         if error is None:
             result = self._result or "ok"
         elif isinstance(error, asyncio.CancelledError | GeneratorExit):
-            result = self._result or "the caller hung up"
+            result = self._result or "the client has disconnected"
         else:
             result = _failure(error)
         log.info("%s: %s", self._text, result)

@@ -78,7 +78,7 @@ def authenticate(
     shown = context.auth_context().get("x509_pem_cert")
     host = peer_host(context.peer())
     if not shown:
-        raise Unauthenticated(f"{host}: no certificate was shown")
+        raise Unauthenticated(f"{host}: no certificate was presented")
     metadata = request_metadata(context)
     stale, user = metadata.get(READ) == STALE, read_user(metadata)
     if operator := _operator(shown[0]):

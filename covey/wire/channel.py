@@ -161,7 +161,7 @@ class Channel:
 
     def _error(self, error: Any) -> CoveyError:
         if error.details() == _SENDING_FAILED:
-            return Interrupted(f"{self.address} ended the call")
+            return Interrupted(f"{self.address} closed the connection")
         sent = dict(tuple(error.trailing_metadata() or ()))
         return from_status(
             error.code(),

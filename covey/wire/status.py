@@ -45,14 +45,14 @@ _TLS_REASONS = {
     "certificate has expired": "its certificate has expired by the clock of this host; check the clocks of both hosts",
     "certificate is not yet valid": "its certificate is not valid yet; check the clocks of both hosts",
     "CERTIFICATE_VERIFY_FAILED": (
-        "its certificate has a root that this host does not trust; is it another cluster? If the root was rotated, "
-        "people need a new client certificate, and nodes the command that `covey join-token` prints"
+        "its certificate has a root that this host does not trust; is it another cluster? If the root was "
+        "rotated, users need a new client certificate, and nodes the command that `covey join-token` prints"
     ),
 }
 _CLOSED = "Socket closed"
 _CLOSED_AT_ONCE = (
-    "it closed the connection: it is stopping, or refuses this host's certificate; "
-    "if this lasts, check the clocks of both hosts"
+    "it closed the connection: it is stopping, or refuses this host's certificate; if this "
+    "persists, check the clocks of both hosts"
 )
 
 _CODES: dict[type[CoveyError], StatusCode] = {
@@ -115,12 +115,12 @@ def from_status(
     if code is StatusCode.DEADLINE_EXCEEDED:
         return Interrupted(f"{address} did not answer in time")
     if code is StatusCode.CANCELLED:
-        return Interrupted(f"{address} ended the call")
+        return Interrupted(f"{address} closed the connection")
     if code is StatusCode.UNIMPLEMENTED:
         return Unsupported(
             f"{address} does not support this request ({details}); if an older release of Covey runs there, upgrade it"
         )
-    return Bug(f"{address} answered {code.name}: {details}; its log says more")
+    return Bug(f"{address} answered {code.name}: {details}; its log has the details")
 
 
 def _reason(details: str, address: str) -> str:

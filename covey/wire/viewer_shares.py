@@ -28,13 +28,13 @@ class ViewerShares:
             return
         if self._calls[viewer] >= self._of_one:
             raise ResourceExhausted(
-                f"this viewer has {self._of_one} calls in progress {self._where}, which is the limit for one; "
-                "end some of them"
+                f"this viewer has {self._of_one} requests in progress {self._where}, which is "
+                "the limit for one; close some of them"
             )
         if self._calls.total() >= self._of_all:
             raise ResourceExhausted(
-                f"viewers have {self._of_all} calls in progress {self._where}, and the rest is kept for operators; "
-                "end some of them, or revoke the certificate of a program that leaves them open"
+                f"viewers have {self._of_all} requests in progress {self._where}, and the rest is kept for "
+                "operators; close some of them, or revoke the certificate of a program that leaves them open"
             )
         self._calls[viewer] += 1
         try:

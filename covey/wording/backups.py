@@ -30,7 +30,7 @@ def series_table(
         )
         status = "paused" if paused and name in active else status_text(active.get(name), now_ns)
         if name not in active and cluster_id and name != series_name(cluster_id, entries[name].source):
-            status = "of another cluster"
+            status = "from another cluster"
         rows.append((name, str(len(backups)), *last, "unknown" if written is None else status))
     return table(("SERIES", "BACKUPS", "LAST", "SIZE", "STATUS"), rows)
 
@@ -54,12 +54,12 @@ def backups_table(listed: Sequence[SeriesEntry], now_ns: int) -> str:
 def _notes(series: SeriesEntry, backup: Backup, now_ns: int) -> str:
     kept = protections(series.backups, now_ns).get(backup.id)
     notes = (
-        "by hand" if backup.by_hand else "",
+        "manual" if backup.by_hand else "",
         "without the database" if backup.partial else "",
         f"last before a {kept.cause.replace('-', ' ')}, kept for {age((kept.until_ns - now_ns) / 1e9).lower()}"
         if kept
         else "",
-        "of an earlier task, kept" if backup.task_id != series.backups[-1].task_id else "",
+        "from an earlier task, kept" if backup.task_id != series.backups[-1].task_id else "",
         "may be damaged" if backup.repository < series.damaged_repositories else "",
         "made while a clock was ahead" if backup.at_ns > now_ns + _CLOCKS_DIFFER_NS else "",
     )

@@ -81,7 +81,7 @@ def changes_of(entry: HistoryEntry) -> tuple[list[str], list[FieldChange]]:
         return [*lines, "(the revision before this one is no longer kept)"], []
     visible = [change for change in entry.changed if change.path != FORCE]
     if len(visible) < len(entry.changed) and not revision.restores:
-        what = "a run was asked for" if revision.spec.schedule else "all tasks replaced"
+        what = "a run was requested" if revision.spec.schedule else "all tasks replaced"
         lines.append(f"{what} (restart, or update --force)")
     return (lines if lines or visible else ["(no visible changes)"]), visible
 

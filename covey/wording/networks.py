@@ -12,7 +12,7 @@ from covey.model.quantity import counted
 from . import text
 from .text import enum_text
 
-ATTACHABLE = "attachable has no effect: services and one-off tasks can join any network"
+ATTACHABLE = "attachable has no effect: services and single containers can join any network"
 
 HEADERS = ("NETWORK ID", "NAME", "DRIVER", "SCOPE", "SUBNET", "STATE")
 

@@ -12,7 +12,7 @@ from covey.model.states import NodeRole, NodeState
 from . import text
 from .text import enum_text
 
-JOIN_AGAIN = "run there the `covey join` command that `covey join-token worker` prints"
+JOIN_AGAIN = "on each such node, run the `covey join` command that `covey join-token worker` prints"
 
 
 def manager_word(manager: ManagerStatus) -> str:

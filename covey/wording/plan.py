@@ -139,7 +139,7 @@ def _step(step: PlanStep, name: str, kind: ServiceModeKind) -> str:
         case PlanAction.STOP:
             return f"stop   {place}{where}{_task(step)}{why}"
         case PlanAction.WAIT | PlanAction.KEEP:
-            raise AssertionError("what waits is told by its reason, and what stays is counted")
+            raise AssertionError("pending tasks are grouped by reason, and unchanged tasks are only counted")
 
 
 def _task(step: PlanStep) -> str:

@@ -108,7 +108,7 @@ class VolumeCopies:
         warnings = list[str]()
         for name in sorted(set(wanted) - present):
             close = get_close_matches(name, present, 1)
-            remedy = f"did you mean {close[0]}?" if close else "`covey volume ls` lists those that there are"
+            remedy = f"did you mean {close[0]}?" if close else "`covey volume ls` lists all volumes"
             warnings.append(
                 f"volume {name} is external, but no node has it, so tasks get an empty one; {remedy}"
             )

@@ -90,8 +90,8 @@ def set_aside_notes(before: NodeVolume | None, after: NodeVolume) -> list[str]:
         return []
     choice = " --newest" if len(after.set_aside) > 1 else ""
     return [
-        "the files that it had are set aside in the trash; "
-        f"to get them back: covey volume revert --node {after.node}{choice} {after.name}",
+        "its previous files are set aside in the trash; to get them back: covey volume revert "
+        f"--node {after.node}{choice} {after.name}",
     ]
 
 
@@ -117,7 +117,7 @@ def forgotten_lines(node: str, volumes: Sequence[VolumeLocation]) -> Iterator[st
     """Say which data has left the cluster with a node, and who goes on without it."""
     if volumes:
         names = ", ".join(f"{each.name} (old copy)" if each.superseded else each.name for each in volumes)
-        yield f"the cluster forgets the volumes of {node}, whose files stay on that host: {names}"
+        yield f"the cluster no longer tracks the volumes of {node}, whose files stay on that host: {names}"
     for each in volumes:
         if slots := claimants(each):
             yield f"{', '.join(slots)} will start without the data of {each.name}: empty, unless another node has a copy"

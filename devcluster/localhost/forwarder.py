@@ -111,7 +111,7 @@ class LocalhostForwarder:
                 await self._open_fabric(services)
                 await self._forward(services, nodes)
             except (CoveyError, TimeoutError) as error:
-                _log.info("the ports stay as they are: %r", error)
+                _log.info("the ports are unchanged: %r", error)
                 self._turn += 1
                 return False
             return True

@@ -28,7 +28,7 @@ def unpack_context(archive: IO[bytes], folder: Path, dockerfile: str) -> Path:
         for name in each.files:
             if stat.S_IFMT(os.lstat(name, dir_fd=each.fd).st_mode) in (stat.S_IFBLK, stat.S_IFCHR):
                 raise InvalidArgument(
-                    f"{Path(each.path, name)} in the build context is a device; name it in .dockerignore"
+                    f"{Path(each.path, name)} in the build context is a device; add it to .dockerignore"
                 )
     return _find_dockerfile(folder, dockerfile.lstrip("/") or "Dockerfile")
 
@@ -38,7 +38,7 @@ def _find_dockerfile(folder: Path, name: str) -> Path:
         name = "dockerfile"
     for each in (name, ".dockerignore", f"{name}.dockerignore"):
         if not Path(os.path.realpath(folder / each)).is_relative_to(folder.resolve()):
-            raise InvalidArgument(f"{each} leads out of the build context; put the file itself there")
+            raise InvalidArgument(f"{each} points outside the build context; put the file itself there")
     if not (folder / name).is_file():  # programs look for the first words, which are Docker's
         raise InvalidArgument(
             f"Cannot locate specified Dockerfile: {name}; name a file of the context with -f"

@@ -33,9 +33,9 @@ class BuildFolders:
         free = shutil.disk_usage(self.root).free
         if free < limits.build_disk_free_bytes:
             raise DiskShort(
-                f"the build was stopped: the disk of {self.root} had only {data_size(free)} free, and builds leave "
-                f"{data_size(limits.build_disk_free_bytes)} to the manager; make room (`docker system prune`), or use "
-                "`covey build` on another machine"
+                f"the build was stopped: the disk of {self.root} had only {data_size(free)} free, and builds "
+                f"leave {data_size(limits.build_disk_free_bytes)} to the manager; free some space (`docker "
+                "system prune`), or use `covey build` on another machine"
             )
 
     @contextmanager

@@ -137,7 +137,7 @@ def main() -> int:
         return report(BuildOutcome(error=str(error)))
     except OSError as error:
         return report(
-            BuildOutcome(error=f"this manager cannot build: {error}; mend that, or use `covey build`")
+            BuildOutcome(error=f"this manager cannot build: {error}; fix that, or use `covey build`")
         )
     return 0
 

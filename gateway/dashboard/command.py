@@ -16,12 +16,12 @@ from covey.io.collector import resume_collections
     default=0,
     help="Port on 127.0.0.1 to listen on. [default: a free one]",
 )
-@click.option("--read-only", is_flag=True, help="Offer no actions, and refuse them.")
+@click.option("--read-only", is_flag=True, help="Disable all actions that change the cluster.")
 @click.option(
     "--name",
     default="",
-    help="What the menu and the browser's tab call the cluster. [default: the manager's name, and the start of the "
-    "cluster's id]",
+    help="Name of the cluster in the menu and the browser tab. [default: the manager's name, "
+    "and the start of the cluster's id]",
 )
 @click.pass_obj
 def dashboard(host: Host, port: int, read_only: bool, name: str) -> None:
@@ -36,7 +36,8 @@ def dashboard(host: Host, port: int, read_only: bool, name: str) -> None:
 
     def announce(url: str) -> None:
         click.echo(
-            "Open this URL in a browser on this machine, and keep it to yourself. Ctrl-C ends it.", err=True
+            "Open this URL in a browser on this machine, and keep it to yourself. Press Ctrl-C to stop.",
+            err=True,
         )
         click.echo(url)
 

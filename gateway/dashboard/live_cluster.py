@@ -90,7 +90,7 @@ class LiveCluster:
                     if asking.done():
                         asking.result()  # raises its error
                     if (change := coming.result()) is None:
-                        raise Unavailable("the manager has ended its change feed")
+                        raise Unavailable("the manager has closed its change feed")
                     model.apply(change)
                     if change.complete:
                         self._model, self._client, self.lost, self.refused = model, client, "", False

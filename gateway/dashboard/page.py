@@ -76,7 +76,7 @@ class Visit:
             return rows
         if (key := columns.get(asked.removeprefix("-"))) is None:
             raise InvalidArgument(
-                f"sort: {asked!r} is no column of this page; use one of {', '.join(columns)}"
+                f"sort: {asked!r} is not a column of this page; use one of {', '.join(columns)}"
             )
         keyed = [(key(row), row) for row in rows]
         known = sorted((e for e in keyed if e[0] is not None), key=lambda e: e[0], reverse=asked[0] == "-")

@@ -185,7 +185,7 @@ class _Site:
             self._check_access()
             if visit.read_only and (route.acts or route.method != "GET"):
                 raise PermissionDenied(
-                    "this dashboard only reads: it runs with --read-only, or with the certificate of a viewer"
+                    "this dashboard is read-only: it runs with --read-only, or with the certificate of a viewer"
                 )
             made = route.handler(visit)
             page = await made if inspect.isawaitable(made) else made

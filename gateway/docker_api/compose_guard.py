@@ -83,7 +83,7 @@ def check_new_volume(tables: StateTables, name: str, copies: Collection[NodeVolu
         if copy.unreachable and copy.claimed_by:
             raise FailedPrecondition(
                 f"volume {name} has the data of {listed(copy.claimed_by)} on node {copy.node}, which does not answer; "
-                "bring that back, or give the project another name with -p, or the volume another `name`"
+                "bring it back, or give the project another name with -p, or the volume another `name`"
             )
 
 
@@ -91,12 +91,12 @@ def check_volume_removal(tables: StateTables, name: str, labels: Labels) -> None
     """Refuse to remove a volume that a stack has made, or that a service names, even a stopped one."""
     if owner := _owner(tables, name, labels):
         raise FailedPrecondition(
-            f"volume {name} belongs to stack {stack_of(owner)}, so it stays; `covey volume rm {name}` deletes it. "
-            f"{_hand_over(owner, name)}"
+            f"volume {name} belongs to stack {stack_of(owner)}, so it is not removed; `covey "
+            f"volume rm {name}` deletes it. {_hand_over(owner, name)}"
         )
     for spec, _ in _mounts(tables, name):
         raise FailedPrecondition(
-            f"service {spec.name} uses volume {name}, so that stays; leave out -v, or remove that service first"
+            f"service {spec.name} uses volume {name}, so the volume is kept; leave out -v, or remove that service first"
         )
 
 
@@ -115,7 +115,9 @@ def check_image_removal(tables: StateTables, name: str, digest: str) -> None:
     """Refuse to remove an image of the cluster that a service has. Builds of stacks get the same names as a project's."""
     for spec in _services(tables):
         if spec.task.container.image_digest == digest:
-            raise FailedPrecondition(f"service {spec.name} uses image {name}, so that stays; leave out --rmi")
+            raise FailedPrecondition(
+                f"service {spec.name} uses image {name}, so the image is kept; leave out --rmi"
+            )
 
 
 def _services(tables: StateTables) -> Iterator[ServiceSpec]:

@@ -107,7 +107,7 @@ def explain_no_manager(found: DaemonInfo) -> str:
     elif found.under_way:
         why = f"{found.under_way} is in progress; wait until it is done"
     else:
-        why = "it is in no cluster. Use `docker swarm init` or `docker swarm join`, then try again"
+        why = "it is not in a cluster. Use `docker swarm init` or `docker swarm join`, then try again"
     return f"This node is not a swarm manager: {why}"
 
 

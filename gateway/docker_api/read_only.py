@@ -20,8 +20,8 @@ def check_read_only(method: str, path: str) -> None:
     """Raise `PermissionDenied` unless the request reads what viewers may read, or the names and labels of secrets."""
     if method not in ("GET", "HEAD") or not (is_for_viewers(path) or _NAMES_OF_SECRETS.fullmatch(path)):
         raise PermissionDenied(
-            f"this socket only reads, and gives no files of containers, processes or join tokens away; to allow "
-            f"{method} {path}, bind /var/run/docker.sock instead of /var/run/docker-read-only.sock"
+            "this socket is read-only, and does not expose containers' files, processes or join tokens; to "
+            f"allow {method} {path}, bind /var/run/docker.sock instead of /var/run/docker-read-only.sock"
         )
 
 

@@ -14,7 +14,8 @@ BUILD = (
 _REFUSALS = (
     (
         "(GET|POST|DELETE) /containers/[^/]+/checkpoints(/[^/]+)?",
-        "Covey makes no checkpoints of containers; keep their data in a volume, which `covey volume backup` saves",
+        "Covey does not support checkpoints of containers; keep their data in a volume, which "
+        "`covey volume backup` saves",
     ),
     ("GET /containers/[^/]+/attach/ws", "Covey does not attach by WebSocket; use POST /containers/ID/attach"),
     ("POST /(session|grpc)", BUILD),
@@ -29,7 +30,7 @@ _REFUSALS = (
     ),
     (
         "(GET /plugins/privileges|(POST|DELETE) /plugins/.+)",
-        "Covey runs no plugins of Docker; `docker info` lists its drivers for volumes, networks and logs",
+        "Covey does not support Docker plugins; `docker info` lists its drivers for volumes, networks and logs",
     ),
 )
 

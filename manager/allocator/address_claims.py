@@ -50,21 +50,29 @@ def _fault(view: View, network: Network, address: str, number: int) -> str:
     cidrs = [each.cidr for each in subnets if is_ipv6(each.cidr) == is_ipv6(address)]
     if not any(ip_address(address) in ip_network(each) for each in cidrs):
         remedy = (
-            f"use an address of {listed(cidrs)}" if cidrs else "create the network with a subnet that has it"
+            f"use an address of {listed(cidrs)}"
+            if cidrs
+            else "create the network with a subnet that contains the address"
         )
-        return f"is in no subnet of network {name}; {remedy}"
+        return f"is not in any subnet of network {name}; {remedy}"
     follows = ip_address(address) in map(ip_address, addresses_of(subnets, number))
     edges = {0, 1}
     if network.spec.ipv4:
         own = next((net for each in subnets if IPv4Address(number) in (net := ip_network(each.cidr))), None)
         if own is None or not follows:
             example = "" if own is None else f" ({addresses_of(subnets, number)[-1]})"
-            return f"is not supported on network {name}, where it follows from the IPv4 address{example}; fix only that"
+            return (
+                f"is not supported on network {name}, where it is derived from the IPv4 "
+                f"address{example}; set only the IPv4 address"
+            )
         edges = {int(own.network_address), int(own.broadcast_address)}
     elif not follows:
         return f"differs from its subnet in more than the last 32 bits; use one like {addresses_of(subnets, 16)[0]}"
     if number in edges.union(*map(reserved_numbers, subnets)):
-        return f"is the gateway of network {name}, an auxiliary address, or an end of its subnet; use another one"
+        return (
+            f"is the gateway of network {name}, an auxiliary address, or the first or last "
+            "address of its subnet; use another one"
+        )
     if any(
         str(host.network_address) in addresses_of(subnets, number) for host in node_addresses(view.all(Node))
     ):
@@ -111,7 +119,7 @@ def _users(view: View, key: AddressKey, asking: ServiceSpec, together: Container
     for revision in fixing:
         service = other(revision.service_id)
         if service is not None and service.name not in together and _keeps(view, service, revision, asking):
-            verb = "stop that container" if revision.spec.one_off else "take it from that service first"
+            verb = "stop that container" if revision.spec.one_off else "remove it from that service first"
             yield f"by {service.name}; use another one, or {verb}"
     remedy = "use another one, or create the network again with an ip-range that leaves it out"
     for endpoint in view.find(Endpoint, BY_NETWORK, key[0]):
@@ -119,7 +127,7 @@ def _users(view: View, key: AddressKey, asking: ServiceSpec, together: Container
         if task is None or task.status.state.terminal or any(each.id == task.revision_id for each in fixing):
             continue
         if (service := other(task.service_id)) is not None:
-            yield f"by a task of {service.name}, for which the cluster chose it; {remedy}"
+            yield f"by a task of {service.name}, which was assigned it automatically; {remedy}"
     for each in view.find(Service, BY_NETWORK, key[0]):
         if other(each.id) and any((ip.network_id, number_of(ip.address)) == key for ip in each.virtual_ips):
             yield f"as the virtual address of {each.name}; {remedy}"

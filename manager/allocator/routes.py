@@ -55,8 +55,8 @@ def claim_routes(
         for other, number in _publishers(draft, settings):
             if counts(other):
                 raise ResourceExhausted(
-                    f"routes need port {number}/tcp of every node, which service {other.name} publishes; give that a "
-                    f"route or another port instead, or move routes with {_MOVE}"
+                    f"routes need port {number}/tcp of every node, which service {other.name} publishes; "
+                    f"give that service a route or another port instead, or move routes with {_MOVE}"
                 )
     for cluster in draft.all(Cluster):
         draft.touch(cluster)
@@ -82,7 +82,7 @@ def _check_free(spec: ServiceSpec, new: Iterable[str], taken: Mapping[str, Servi
         if key in taken:
             raise AlreadyExists(
                 f"route {key} is taken by service {taken[key].name}{until_trial_ends(taken[key])}; use another host or "
-                f"path, or take it from there with `covey service update --route-rm {key} {taken[key].name}`"
+                f"path, or remove it from that service with `covey service update --route-rm {key} {taken[key].name}`"
             )
     _check_count(len(taken) + len(spec.endpoint.routes))
 

@@ -111,7 +111,7 @@ class IssuingLoop:
             begin_orders(draft, KEYS, self._are_nodes_ready, now_ns)
         self._plan_s = time.thread_time() - begun_s
         for name, reason in self._planner.own.unreadable.items() - known.items():
-            log.warning("secret %s serves no routes: it %s", name, reason)
+            log.warning("secret %s cannot be used for routes: it %s", name, reason)
 
     async def _follow_store(self) -> None:
         while True:
@@ -145,7 +145,7 @@ class IssuingLoop:
         elif isinstance(answer, CallFailed) and isinstance(call, RemoveRecord):
             left, why = call.record, problems.one_line(answer.detail)
             is_last = left.failures + 1 >= limits.acme_dns_removals_max
-            state = "is given up; remove it by hand" if is_last else "is not removed yet"
+            state = "could not be removed; remove it manually" if is_last else "is not removed yet"
             log.warning("the record %s TXT %s %s: %s", left.name, left.value, state, why)
         elif isinstance(answer, CallFailed):
             what = "hint on renewal" if isinstance(call, AskForHint) else "certificate"

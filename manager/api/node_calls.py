@@ -117,7 +117,7 @@ class NodeCallServer:
         """Have a node answer a call, and pass on requests and responses until it ends."""
         if len(self._held) >= limits.manager_calls_max:
             raise ResourceExhausted(
-                f"this manager holds {len(self._held)} calls to nodes, which is the limit; ask another one"
+                f"this manager is handling {len(self._held)} calls to nodes, which is the limit; try another manager"
             )
         source = aiter(requests)
         first = await _within(anext(source, None), NODE_CALL_FIRST_S)
@@ -181,7 +181,7 @@ class NodeCallServer:
             raise InvalidArgument(f"task {text!r} is ambiguous; use the full id")
         if not found[0].node_id:
             raise NotFound(
-                f"task {found[0].id} has no node yet; `covey service why {found[0].service_id}` says what it waits for"
+                f"task {found[0].id} has no node yet; `covey service why {found[0].service_id}` shows what it waits for"
             )
         return found[0]
 
@@ -235,7 +235,7 @@ class NodeCallServer:
             upcoming.cancel()
         self._check_node(call.node_id)
         raise Unavailable(
-            f"the agent of {self._name(call.node_id)} has ended, and this call with it; run the command again"
+            f"the agent of {self._name(call.node_id)} exited during the request; run the command again"
         )
 
     def _check_node(self, node_id: str) -> None:
@@ -285,7 +285,7 @@ class NodeCallServer:
         first = await _within(anext(source, None), NODE_CALL_FIRST_S)
         call = self._held.get(first.call_id) if first is not None else None
         if call is None or call.answered.done():
-            raise NotFound("the caller has hung up, or is answered already")
+            raise NotFound("the client has disconnected, or already has a response")
         if call.node_id != caller.node_id:
             raise PeerFault(f"{caller} answers a call to another node")
         call.answered.set_result(source)
@@ -328,7 +328,7 @@ async def _within(coming: Awaitable[T], most_s: float) -> T:
         async with asyncio.timeout(most_s):
             return await coming
     except TimeoutError:
-        raise Unavailable(f"nothing came within {most_s:g} s") from None
+        raise Unavailable(f"no data received within {most_s:g} s") from None
 
 
 def _check_end(end: CallEnd) -> None:

@@ -54,8 +54,8 @@ class RotationServer:
         )  # `rotation` checks the nodes
         if caller.serial:
             raise FailedPrecondition(
-                f"a new root would end the client certificate {caller.certificate}, which made this request; run "
-                "`covey cluster ca --rotate` on a manager, or with -H ssh://MANAGER"
+                f"a new root would invalidate the client certificate {caller.certificate}, which made this "
+                "request; run `covey cluster ca --rotate` on a manager, or with -H ssh://MANAGER"
             )
         spec = from_message(request.spec, ClusterSpec) if request.HasField("spec") else None
         if spec is not None:

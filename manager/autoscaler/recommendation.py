@@ -92,7 +92,7 @@ def _for_target(target: UsageTarget, measured: Measured) -> Recommendation:
         if canaries:
             parts.append(f"{counted(len(canaries), 'canary', 'canaries')} {metric.text(taken)}")
         if missing:
-            parts.append(f"{missing} without a sample taken as {metric.text(missing * assumed)}")
+            parts.append(f"{missing} without a sample counted as {metric.text(missing * assumed)}")
         if starting:
             parts.append(f"{starting} starting {'taken as idle' if grows else 'left out'}")
         result = (

@@ -30,7 +30,7 @@ def destination_secret(view: View) -> StoredFile:
     """Return the secret that names the destination. Raises `FailedPrecondition` if there is none."""
     if (secret := view.get(StoredFile, settings_of(view).secret_id)) is None:
         raise FailedPrecondition(
-            "the cluster has no destination for backups; name one with `covey backup destination SECRET`"
+            "the cluster has no backup destination; set one with `covey backup destination SECRET`"
         )
     return secret
 
@@ -47,8 +47,8 @@ def check_not_paused(view: View, what: str) -> None:
     """
     if is_paused(view):
         raise FailedPrecondition(
-            f"{what} is paused since the cluster was restored, as this may be a drill; if it is the cluster that "
-            f"serves, run `{RESUME_COMMAND}`"
+            f"{what} is paused after the cluster restore, in case this is a test; if this is "
+            f"the production cluster, run `{RESUME_COMMAND}`"
         )
 
 
@@ -65,7 +65,7 @@ def destination_in(secret: StoredFile, data: bytes) -> Repository:
         return read_destination(data)
     except InvalidArgument as error:
         raise InvalidArgument(
-            f"secret {secret.spec.name} names no destination for backups: {error}"
+            f"secret {secret.spec.name} is not a valid backup destination: {error}"
         ) from None
 
 
@@ -87,13 +87,14 @@ def clear_destination(draft: Draft) -> None:
     destination_secret(draft)  # raises if there is no destination
     if names := sorted(service.name for service, _ in services_with_backups(draft)):
         raise FailedPrecondition(
-            f"the destination is in use by {listed(names)}; end their backups first: covey service update --backup none "
-            "SERVICE"
+            f"the destination is in use by {listed(names)}; disable their backups first: covey "
+            "service update --backup none SERVICE"
         )
     cluster = get_cluster(draft)
     if cluster.spec.backup is not None:
         raise FailedPrecondition(
-            "the destination is in use by the cluster itself; end its backups first: covey cluster update --backup none"
+            "the destination is in use by the cluster itself; disable its backups first: covey "
+            "cluster update --backup none"
         )
     draft.put(replace(cluster, backups=replace(cluster.backups, secret_id="", address="")))
 

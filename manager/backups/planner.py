@@ -320,12 +320,12 @@ def _obstacle(view: View, item: BackupItem) -> str:
         for each in awaited_backups(view)
     ):
         return f"{slot_name(item.source)} waits for its restore; see `covey service why {service}`"
-    no_task = f"{slot_name(item.source)} has no running task to dump; `covey service why {service}` says why"
+    no_task = f"{slot_name(item.source)} has no running task to dump; `covey service why {service}` shows why"
     if not item.node_id:
         return no_task
     if node is None or node.status.state is NodeState.DOWN:
         name = item.node_id if node is None else node_name(node)
-        return f"node {name} is down; start it, or go on from the last backup: covey backup restore {service}"
+        return f"node {name} is down; start it, or restore the last backup: covey backup restore {service}"
     needs_newer = item.without or (item.spec.backup_database and not item.source.volume)
     if too_old := node_refusal(DATABASES if needs_newer else BACKUPS, node):
         return too_old
@@ -431,14 +431,15 @@ def request_backups(draft: Draft, service: Service, rng: Random, now_ns: int) ->
     check_not_paused(draft, "making backups")
     if spec.backup is None:
         raise FailedPrecondition(
-            f"service {service.name} has no backups; add them: covey service update --backup '@daily keep-daily=7' "
-            f"{service.name}"
+            f"service {service.name} has no scheduled backups; add them: covey service update "
+            f"--backup '@daily keep-daily=7' {service.name}"
         )
     if not (asked := _ask(draft, _update_service_series(draft, cluster, service, spec, rng, now_ns))):
         if service.unloaded:
             raise FailedPrecondition(unloaded_text(service.name))
         raise FailedPrecondition(
-            f"service {service.name} has no data to save yet; `covey service why {service.name}` says what it waits for"
+            f"service {service.name} has no data to save yet; `covey service why "
+            f"{service.name}` shows what it waits for"
         )
     return asked
 
@@ -450,7 +451,8 @@ def request_cluster_backups(draft: Draft, now_ns: int) -> list[BackupSeries]:
     cluster = get_cluster(draft)
     if cluster.spec.backup is None:
         raise FailedPrecondition(
-            "the cluster has no backups of its own; add them: covey cluster update --backup '@hourly keep-daily=7'"
+            "the cluster has no scheduled backups of its own; add them: covey cluster update "
+            "--backup '@hourly keep-daily=7'"
         )
     return _ask(draft, _update_series(draft, cluster, cluster_items(draft, cluster), now_ns))
 

@@ -198,12 +198,11 @@ def _check_command(first: ChosenBackup, command: str) -> None:
     """Require `--command` for a dump that a command has made, and refuse it for the files of a volume."""
     name = first.series.name
     if command and first.series.source.volume:
-        raise InvalidArgument(
-            f"{name} has the files of a volume, which no command reads; leave out --command"
-        )
+        raise InvalidArgument(f"{name} is a volume backup, not a dump; leave out --command")
     if not (command or first.series.source.volume or first.backup.database):
         raise InvalidArgument(
-            f"{name} is a dump that a command has made; say what reads it in the task, as in --command 'psql -U postgres'"
+            f"{name} is a dump made by --backup-command; specify the command that loads it, as "
+            "in --command 'psql -U postgres'"
         )
 
 
@@ -280,7 +279,11 @@ def _by_path(
         if not path and len(files) == len(names) == 1:
             path = next(iter(names))
         if (name := names.get(path.rstrip("/"))) is None or name in found:
-            where = f"at {path}" if path else "that is known to stand for it, as its service is gone"
+            where = (
+                f"at {path}"
+                if path
+                else "that is known to match it, because the original service was removed"
+            )
             raise FailedPrecondition(
                 f"volume {volume} cannot be restored: {target.name} has no named local volume {where}; mount one"
             )
@@ -350,19 +353,19 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
     for other in target.nodes_in_use(view):
         if other.id != node.id:
             raise FailedPrecondition(
-                f"{target.shown} stays on node {node_name(other)}, which is up; leave out --node, or rehearse the "
-                "restore in another service: --into SERVICE"
+                f"{target.shown} stays on node {node_name(other)}, which is up; leave out "
+                "--node, or test the restore in another service: --into SERVICE"
             )
     if not has_volumes and not force:
         raise FailedPrecondition(
-            f"service {service.name} has no local volume that could be emptied, so the dump would be loaded over its "
-            "data, of which nothing is kept; use --force for that"
+            f"service {service.name} has no local volume that could be emptied, so the dump would be loaded "
+            "over its data, and no copy would be kept; use --force to do it anyway"
         )
     if obstacle := target.partner_obstacle(view, node):
         raise FailedPrecondition(f"{target.shown} must run on {there} to load a dump, but {obstacle}")
     if has_volumes and not target.fits(view, node):
         raise FailedPrecondition(
-            f"{there} cannot take {target.shown}; `covey service why {service.name}` says why"
+            f"{there} cannot run {target.shown}; `covey service why {service.name}` shows why"
         )
 
 
@@ -392,13 +395,13 @@ def _check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
     if not force and (filled := [each.name for each in copies if has_data(each)]):
         # The message must not advise `backup run`. That would make a new newest backup, and could make the one that
         # is to be restored expire.
-        save = f"`covey volume backup --node {node_name(node)} -o FILE {filled[0]}` saves them before"
-        fate = f"sets the present files aside, unless the volume has options; {save}"
+        save = f"`covey volume backup --node {node_name(node)} -o FILE {filled[0]}` saves them first"
+        fate = f"sets the current files aside, unless the volume has options; {save}"
         if level < SET_ASIDE.level:
-            fate = f"deletes the present files, as the node runs an older release; {save}"
+            fate = f"deletes the current files, as the node runs an older release; {save}"
         raise NodeHasData(
             node,
-            f"volume {listed(filled)} has data on {there}; --force replaces that, and {fate}"
+            f"volume {listed(filled)} has data on {there}; --force replaces it, and {fate}"
             + ("" if plan.dump else ". Or choose another node with --node"),
         )
 
@@ -410,8 +413,8 @@ def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> li
     """
     if plan.dump is None:
         return [
-            f"{plan.service} also has volume {name}, which is not restored, and has no data on that node; restore it "
-            f"too, or go on without it: covey service start --empty {plan.service}"
+            f"{plan.service} also has volume {name}, which is not restored, and has no data on that node; "
+            f"restore it too, or continue without it: covey service start --empty {plan.service}"
             for name in absent
         ]
     has_volumes = any(each.is_dumped for each in plan.volumes)
@@ -428,9 +431,9 @@ def _mismatch_warnings(plan: RestorePlan, dump: ChosenBackup) -> Iterator[str]:
     for name, (series, backup) in files.items():
         first = next((each for each in series.backups if each.at_ns >= dump.backup.at_ns), None)
         if backup != first or backup.at_ns - dump.backup.at_ns > limits.backup_time_limit_ns:
-            way = f"; for the files of its time, name it: {dump.series.name}:{dump.backup.id}"
+            way = f"; for the files from the same time, specify {dump.series.name}:{dump.backup.id}"
             yield (
-                f"{name}:{backup.id} is of {time_text(backup)}, but the dump of {time_text(dump.backup)}"
+                f"{name}:{backup.id} is from {time_text(backup)}, but the dump is from {time_text(dump.backup)}"
                 + ("" if first in (None, backup) else way)
             )
     if lacking := [name for name in dump.backup.beside if name not in files]:
@@ -445,7 +448,7 @@ def _emptied_warnings(plan: RestorePlan, spec: ServiceSpec) -> list[str]:
         return [f"volume {listed(lost)} starts empty: its files were not saved with this dump"]
     if len(emptied) > 1 and not spec.backup_database and not (spec.backup and spec.backup.dump_covers):
         return [
-            f"all of {listed([each.name for each in emptied])} start empty, and only what is in the dump comes back"
+            f"all of {listed([each.name for each in emptied])} start empty, and only what is in the dump is restored"
         ]
     return []
 

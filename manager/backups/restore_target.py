@@ -82,10 +82,10 @@ class RestoreTarget(NamedTuple):
         owner = owner_service(view, self.spec)
         group = None if owner is None or owner.stopped else read_group(view, (owner.id, owner.revision_id))
         if group is None or not group.revision.spec.mode.replicas:
-            return f"its owner {name} does not run; start that first"
+            return f"its main service {name} is not running; start that first"
         data = group.volumes and group.volumes.find(Task(service_id=group.service.id, slot=1))
         if data and data.copies and node.id not in data.nodes | data.restored_nodes:
-            return f"its owner {name} has its data elsewhere; restore that first"
+            return f"its main service {name} has its data elsewhere; restore that first"
         return ""
 
     def nodes_of_partners(self, view: View) -> list[str]:
@@ -116,11 +116,13 @@ def other_target(view: View, source: BackupSource, into: str) -> RestoreTarget:
     service = find_service(view, name)
     name, mode = service.name, stable_revision(view, service).spec.mode
     if name == source.service:
-        raise InvalidArgument(f"--into: {name} is the service that the backup is of; leave out --into")
+        raise InvalidArgument(
+            f"--into: {name} is the service that the backup was made from; leave out --into"
+        )
     if service.pending_delete:
         raise NotFound(f"service {name} is being removed; create it again")
     if not service.stopped:
-        raise FailedPrecondition(f"service {name} runs; stop it first: covey service stop {name}")
+        raise FailedPrecondition(f"service {name} is running; stop it first: covey service stop {name}")
     slots = [] if mode.kind.everywhere else [str(each + 1) for each in range(mode.replicas + mode.kind.job)]
     if (number or not mode.kind.everywhere) and (number or "1") not in slots:
         raise InvalidArgument(f"--into: service {name} has no slot {number or 1}; scale it, or name another")
@@ -169,7 +171,7 @@ def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> 
                 return node
     elif len(ready) == 1:
         return next(iter(ready.values()))
-    raise FailedPrecondition(f"it is not clear which node is to get {target.shown}; name one with --node")
+    raise FailedPrecondition(f"cannot choose a node for {target.shown}; specify one with --node")
 
 
 def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[int, int, int, str]:

@@ -46,7 +46,7 @@ def overwrite_warnings(spec: ServiceSpec, *, has_volumes: bool) -> Iterator[str]
     ]
     if sources or not has_volumes:
         where = f"in {listed(sources)}" if sources else f"of {spec.name}"
-        yield f"the dump is loaded over the present data {where}, which is not kept; this cannot be undone"
+        yield f"the dump is loaded over the current data {where}, which is not kept; this cannot be undone"
 
 
 def _is_covered(spec: ServiceSpec, mount: Mount) -> bool:

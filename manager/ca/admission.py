@@ -47,8 +47,8 @@ def role_of_token(cluster: Cluster, token_text: str) -> NodeRole:
     is_manager = hmac.compare_digest(given, secrets.manager.encode())
     if not digest_fits:
         raise Unauthenticated(
-            f"this join token is for another cluster than {cluster.id}, or its root certificate was rotated since; "
-            "run `covey join-token worker` on a manager of it"
+            f"this join token is for a different cluster from {cluster.id}, or its root "
+            "certificate was rotated since; run `covey join-token worker` on a manager of it"
         )
     if is_manager:
         return NodeRole.MANAGER

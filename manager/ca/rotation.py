@@ -26,7 +26,9 @@ def choose_root(cluster: Cluster, certificate_text: str, key_text: str, now_ns: 
     """Return the root to rotate to: a new one, the supplied one, or one that the cluster has, which needs no key."""
     if not certificate_text:
         if key_text:
-            raise InvalidArgument("--ca-key needs --ca-cert; give both, or neither to have a root made")
+            raise InvalidArgument(
+                "--ca-key needs --ca-cert; give both, or neither to generate a root certificate"
+            )
         return _stored(create_root(cluster.id, now_ns))
     certificate = read_root_certificate(certificate_text)
     trusted = trusted_roots(cluster)
@@ -67,8 +69,8 @@ def begin_rotation(draft: Draft, root: RootCa, rng: Random, now_ns: int, *, revo
 def _require_no_clients(cluster: Cluster, now_ns: int) -> None:
     if names := sorted(each.arguments for each in cluster.client_certificates if each.expires_at_ns > now_ns):
         raise FailedPrecondition(
-            "a new root ends all client certificates; to accept that, run `covey cluster ca --rotate --revoke-clients` "
-            "on a manager, then `covey cluster client-certificate NAME` for each, with its flags: "
+            "a new root invalidates all client certificates; to accept that, run `covey cluster ca --rotate "
+            "--revoke-clients` on a manager, then `covey cluster client-certificate NAME` for each, with its flags: "
             + ", ".join(names)
         )
 
@@ -110,6 +112,6 @@ def require_lasting_root(view: View, signed_by: RootCa) -> None:
     """Refuse to issue a client certificate whose root is about to be replaced, or has just been."""
     if target_root(get_cluster(view)).digest != signed_by.digest:
         raise FailedPrecondition(
-            "the root certificate is being rotated, which would end this client certificate; try again afterwards: "
-            "`covey cluster status` says what the rotation waits for"
+            "the root certificate is being rotated, which would invalidate this client certificate; try "
+            "again afterwards: `covey cluster status` shows what the rotation waits for"
         )

@@ -144,8 +144,8 @@ def renew_now(draft: Draft, host: str) -> None:
     if certificate.issuer is CertificateIssuer.SECRET and not is_ordered:
         name = certificate.source
         raise FailedPrecondition(
-            f"the certificate of {host} is from secret {name}; give that a new one: covey secret update {name} FILE. "
-            f"To switch to ACME, turn that on, and give the secret the label {CERTIFICATE_LABEL}={UNTIL_ACME}"
+            f"the certificate of {host} is from secret {name}; update the secret: covey secret update {name} FILE. To "
+            f"switch to ACME, enable ACME, and give the secret the label {CERTIFICATE_LABEL}={UNTIL_ACME}"
         )
     if certificate.issuer is CertificateIssuer.ACME and certificate.no_acme:
         raise FailedPrecondition(

@@ -82,7 +82,7 @@ def _sections(data: bytes) -> dict[str, dict[str, str]]:
         raise InvalidArgument(f"line {error.lineno} repeats a zone or a key; keep one") from None
     except configparser.MissingSectionHeaderError as error:
         raise InvalidArgument(
-            f"line {error.lineno} is in no zone; begin with one, like [example.com]"
+            f"line {error.lineno} is not in a zone; begin with one, like [example.com]"
         ) from None
     except configparser.ParsingError as error:
         raise InvalidArgument(f"line {error.errors[0][0]} is neither [ZONE] nor KEY = VALUE") from None
@@ -99,7 +99,7 @@ def _zone(header: str, keys: dict[str, str]) -> DnsZone:
     name = header.strip().lower().removesuffix(".")
     if not _NAME.fullmatch(name):
         raise InvalidArgument(
-            f"{header[:80]!r} is no zone; write it like [example.com], in ASCII and without *"
+            f"{header[:80]!r} is not a zone; write it like [example.com], in ASCII and without *"
         )
     try:
         provider = keys.pop("provider", "").lower()

@@ -45,7 +45,7 @@ def check_certificate_label(spec: StoredFileSpec) -> None:
         )
     if spec.templated:
         raise InvalidArgument(
-            f"secret {spec.name}: a certificate for routes is no template; leave out the template driver"
+            f"secret {spec.name}: a certificate for routes cannot be a template; leave out the template driver"
         )
 
 

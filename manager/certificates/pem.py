@@ -52,7 +52,7 @@ def read_keyed_certificate(data: bytes) -> NamedCertificate:
         )
     if not (names := _names(leaf)):
         raise InvalidArgument(
-            "has a certificate without DNS names, which clients refuse; have one made with a subjectAltName"
+            "has a certificate without DNS names, which clients refuse; get one with a subjectAltName"
         )
     keyed = KeyedCertificate(
         certificates_pem(dict.fromkeys((leaf, *certificates))),
@@ -62,7 +62,8 @@ def read_keyed_certificate(data: bytes) -> NamedCertificate:
     )
     if (size := len(keyed.chain_pem) + len(keyed.key_pem)) > (most := limits.route_certificate_bytes_max):
         raise InvalidArgument(
-            f"has {size} bytes of certificates, and the maximum is {most}; leave out those that are not of its chain"
+            f"has {size} bytes of certificates, and the maximum is {most}; leave out those "
+            "that are not part of its chain"
         )
     return NamedCertificate(keyed, names)
 
@@ -92,7 +93,7 @@ def read_certificates(text: str) -> list[x509.Certificate]:
             each.public_key()
             _names(each)
     except _UNREADABLE:
-        raise InvalidArgument("has a certificate that is damaged or cut off; copy the file again") from None
+        raise InvalidArgument("has a certificate that is damaged or truncated; copy the file again") from None
     if not found:
         raise InvalidArgument("has no certificate in PEM; give a file with the line BEGIN CERTIFICATE")
     return found
@@ -123,7 +124,7 @@ def _read_key(text: str) -> ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey:
         raise InvalidArgument(f"has no private key; {_BOTH}")
     if len(blocks) > 1:
         raise InvalidArgument(f"has {len(blocks)} private keys; make one secret for each certificate")
-    damaged = InvalidArgument("has a key that is damaged or cut off; copy the file again")
+    damaged = InvalidArgument("has a key that is damaged or truncated; copy the file again")
     try:
         # The library's check tests for primes, which would hold up the leader for seconds.
         key = serialization.load_pem_private_key(blocks[0], None, unsafe_skip_rsa_key_validation=True)

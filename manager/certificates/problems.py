@@ -33,7 +33,7 @@ _ACCOUNT = (
     "the CA does not accept the cluster's account",
     "run `covey route acme disable`, then enable it again",
 )
-_OTHER = ("refused", "the CA has refused the order", "see what the CA says in `covey service why`")
+_OTHER = ("refused", "the CA has refused the order", "see the CA's error in `covey service why`")
 _KNOWN = {
     "dns": ("name-unknown", "the CA finds no address for the name", _POINT),
     WRONG_ANSWER: (
@@ -56,7 +56,7 @@ _KNOWN = {
     "unauthorized": _ACCOUNT,
     "userActionRequired": (
         "account",
-        "the CA wants something done, such as agreeing to new terms",
+        "the CA requires an action, such as agreeing to new terms",
         _OTHER[2],
     ),
     "serverInternal": ("ca-failed", "the CA has an internal error", "wait, or see the CA's status page"),
@@ -70,7 +70,7 @@ _KNOWN = {
         "the leader does not trust the CA's server",
         "give the root of its certificate: covey route acme enable --ca-file FILE",
     ),
-    NOT_UNDERSTOOD: ("ca-failed", "the CA's answer is not one of ACME", "check the URL of its directory"),
+    NOT_UNDERSTOOD: ("ca-failed", "the CA's response is not valid ACME", "check the URL of its directory"),
     UNFINISHED: (
         "ca-failed",
         "the CA has not finished the order in time",
@@ -141,7 +141,7 @@ def _no_connection(view: View, address: str) -> tuple[str, str, str]:
                 return "name-points-elsewhere", f"the name points at {where}, which serves no routes", _POINT
             remedy = "open it in the firewall; `covey node ls` shows whether the node's proxy runs"
             return "port-closed", f"port 80 of {where} is closed to the CA", remedy
-    cause = f"the name points at {address}, which is no node's address, and whose port 80 is closed"
+    cause = f"the name points at {address}, which is not the address of a node, and whose port 80 is closed"
     return "name-points-elsewhere", cause, f"{_POINT}; if that address leads to them, open its port 80"
 
 
@@ -149,12 +149,12 @@ def ending(has_ended: bool, remedy: str) -> CertificateProblem:
     """Describe a certificate that nothing renews."""
     if has_ended:
         return CertificateProblem("expired", "the certificate has expired", remedy)
-    return CertificateProblem("expiring", "the certificate ends soon, and nothing renews it", remedy)
+    return CertificateProblem("expiring", "the certificate expires soon, and nothing renews it", remedy)
 
 
 WILDCARD = CertificateProblem(
     "wildcard",
-    "ACME issues no wildcard by HTTP",
+    "wildcard certificates cannot be issued with the HTTP challenge",
     "repeat your `covey route acme enable` with --dns for its zone, "
     "add a certificate of your own as a secret with the label covey.route-certificate, or give the route acme=false",
 )
@@ -164,7 +164,7 @@ def of_registration(view: View, failure: CallFailed) -> CertificateProblem:
     """Name the cause of a failed registration of an account."""
     problem = of_failure(view, failure)
     if failure.code == "externalAccountRequired":
-        cause, remedy = "the CA only serves its customers", "give --eab-key-id and --eab-key-file"
+        cause, remedy = "the CA requires an external account binding", "give --eab-key-id and --eab-key-file"
     elif problem.kind in ("account", "refused"):
         cause, remedy = (
             "the CA has refused the account",

@@ -39,4 +39,4 @@ def certificate_advice(view: View, spec: ServiceSpec) -> Iterator[str]:
         text = problem_text(certificate.problem)
         if certificate.failures and certificate.retry_at_ns:
             text += f"; the next attempt is at {minute_text(certificate.retry_at_ns)}, or now: covey route renew {host}"
-        yield f"certificate of {host} (ends {minute_text(certificate.served.expires_at_ns)}): {text}"
+        yield f"certificate of {host} (expires {minute_text(certificate.served.expires_at_ns)}): {text}"

@@ -59,8 +59,8 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
         raise FailedPrecondition(f"node {name} is still up; {remedy}")
     if not force and (images := only_copies_on(draft, node_id)):
         raise FailedPrecondition(
-            f"node {name} has the only copy of {listed([f'image {each.title}' for each in images])}; start it until "
-            "another node has one, load that again, or use --force to lose it"
+            f"node {name} has the only copy of {listed([f'image {each.title}' for each in images])}; start "
+            "the node until another one has a copy, load the image again, or use --force to lose it"
         )
     forgotten = forget_node(draft, node_id, name)
     draft.delete(Node, node_id)
@@ -116,8 +116,8 @@ def _check_demotion(draft: Draft, node: Node, group: GroupState | None) -> None:
         missing = ", ".join(_missing(draft, voters, answering))
         present = sum(member.id in answering for member in voters)
         raise FailedPrecondition(
-            f"role: without node {node_name(node)} only {present} of {len(voters)} managers would answer, which is no "
-            f"majority; start these again, or demote them first: {missing}"
+            f"role: without node {node_name(node)} only {present} of {len(voters)} managers would answer, "
+            f"which is not a majority; start these again, or demote them first: {missing}"
         )
 
 

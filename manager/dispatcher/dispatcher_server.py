@@ -86,7 +86,7 @@ class DispatcherServer:
     def _leading(self) -> Dispatcher:
         dispatcher = self._dispatcher()
         if dispatcher is None:
-            raise NotLeader("this manager does not lead any more; ask again")
+            raise NotLeader("this manager is no longer the leader; try again")
         return dispatcher
 
     async def _check_in(self, request: CheckInRequest, caller: Caller) -> CheckInResponse:

@@ -26,7 +26,9 @@ from manager.dispatcher.liveness import Liveness
 from manager.store.view import View
 
 NO_HEARTBEAT = "heartbeat failure"
-KEEPS_TASKS = f"{NO_HEARTBEAT}; most workers went silent at once, so its tasks are not replaced for now"
+KEEPS_TASKS = (
+    f"{NO_HEARTBEAT}; most workers stopped responding at once, so its tasks are not replaced for now"
+)
 RELEASED_SHARE = 50  # one in so many workers is released at a time, and at least one
 
 

@@ -78,7 +78,7 @@ def _first_holder(view: View, image: ClusterImage, avoid: Collection[str]) -> st
     chosen = choice.choose(replace(image, holders=tuple(set(image.holders) - set(avoid))), avoid=avoid)
     if not chosen:
         raise FailedPrecondition(
-            "no other node can take the image; `covey node ls` shows which are up, and `covey system df` their disks"
+            "no other node can store the image; `covey node ls` shows which are up, and `covey system df` their disks"
             if avoid
             else "no node that is up can hold images; see `covey node ls`, and upgrade those with an older release"
         )
@@ -92,8 +92,8 @@ def loaded_image(view: View, digest: str) -> ClusterImage:
     image = view.get(ClusterImage, digest)
     if image is None:
         raise NotFound(
-            f"the load of image {digest[:80]} was silent for {limits.cluster_image_grace_s:g} s, so its blobs were "
-            "collected; load it again"
+            f"the load of image {digest[:80]} stalled for {limits.cluster_image_grace_s:g} s, "
+            "so its blobs were deleted; load it again"
         )
     return image
 
@@ -155,7 +155,8 @@ def untag_image(draft: Draft, wanted: str, *, force: bool = False, if_unused: bo
         )
     if not image.names and not image.nameless and services:
         raise FailedPrecondition(
-            f"image {wanted} has no name, and is kept for the revisions of {listed(services)}; it goes when they do"
+            f"image {wanted} has no name, and is kept for the revisions of {listed(services)}; "
+            "it is removed together with them"
         )
     removed = (name,) if name else image.names
     left = tuple(each for each in image.names if each not in removed)

@@ -98,7 +98,7 @@ def _files(view: View) -> Iterator[str]:
     for content in view.all(FileContent):
         kept = view.get(StoredFile, content.file_id)
         if kept is None or content.version not in {version.number for version in kept.versions}:
-            yield f"there is data of {content.id}, which is no version of a secret or config"
+            yield f"there is data of {content.id}, which is not a version of a secret or config"
     for service in view.all(Service):
         revision = None if service.pending_delete else view.get(Revision, service.revision_id)
         for reference in files_of(revision.spec) if revision is not None else ():

@@ -115,13 +115,13 @@ def _conditions(nodes: Iterable[Node]) -> Iterator[MetricFamily]:
 def _certificate_families(certificates: Sequence[RouteCertificate]) -> Iterator[MetricFamily]:
     yield gauge(
         "covey_route_certificate_expiry_timestamp_seconds",
-        "When the certificate of a route's host ends. `issuer` is cluster, acme or secret.",
+        "When the certificate of a route's host expires. `issuer` is cluster, acme or secret.",
         {(each.id, each.issuer.name.lower()): each.served.expires_at_ns / 1e9 for each in certificates},
         ("host", "issuer"),
     )
     yield gauge(
         "covey_route_certificate_problem",
-        "1 for each host whose certificate cannot be ordered, or ends soon and is not renewed.",
+        "1 for each host whose certificate cannot be ordered, or expires soon and is not renewed.",
         {
             (each.id, problem.kind, problem.cause, problem.remedy): 1
             for each in certificates
@@ -135,13 +135,13 @@ def _backup_families(all_series: Iterable[BackupSeries]) -> Iterator[MetricFamil
     labelled = {(each.source.service, each.id): each for each in all_series}
     yield gauge(
         "covey_backup_last_success_timestamp_seconds",
-        "When the last good backup of a series was begun; 0 if it has none yet.",
+        "When the last successful backup of a series started; 0 if it has none yet.",
         {labels: each.good_at_ns / 1e9 for labels, each in labelled.items()},
         ("service", "series"),
     )
     yield gauge(
         "covey_backup_overdue_timestamp_seconds",
-        "From when a series is overdue unless a backup succeeds. A stopped service has none, unless it owes one.",
+        "When a series becomes overdue unless a backup succeeds. Absent for a stopped service with no backup pending.",
         {labels: at_ns / 1e9 for labels, each in labelled.items() if (at_ns := overdue_at_ns(each))},
         ("service", "series"),
     )
@@ -197,7 +197,7 @@ def _automatic_families(
     """Return the metrics of what services do by themselves. Each comes with its stable revision."""
     yield gauge(
         "covey_service_autoscale_replicas",
-        "The bounds (min, max) between which a service scales itself.",
+        "The bounds (min, max) between which a service autoscales.",
         {
             (service.name, bound): replicas
             for service, revision in services
@@ -261,7 +261,7 @@ def _data_families(objects: ObjectsByKind, tasks: Mapping[str, Iterable[Task]]) 
     )
     yield gauge(
         "covey_service_data_left_behind",
-        "1 for each copy of a volume that a service went on without, until it is removed or used again.",
+        "1 for each copy of a volume that a service started without, until it is removed or used again.",
         dict.fromkeys(left, 1),
         labels,
     )

@@ -96,13 +96,13 @@ def _planning_families(planning: PlanningStats) -> Iterator[MetricFamily]:
     starts = {state.name.lower(): timings for state, timings in planning.starts.items()}
     yield histogram(
         "covey_task_start_seconds",
-        "Time from the creation of a task until it reached a state on its way to running. Only the leader counts.",
+        "Time from the creation of a task until it reached a state on its way to running. Measured only by the leader.",
         starts,
         ("state",),
     )
     yield histogram(
         "swarm_dispatcher_scheduling_delay_seconds",
-        "Time from the creation of a task until it ran. Only the leader counts.",
+        "Time from the creation of a task until it ran. Measured only by the leader.",
         starts["running"],
     )
     yield counter(
@@ -124,7 +124,7 @@ def _planning_families(planning: PlanningStats) -> Iterator[MetricFamily]:
     )
     yield histogram(
         "covey_planner_turn_seconds",
-        "Turns of a planner on the leader. Heartbeats wait for one turn at most.",
+        "Duration of planner turns on the leader. Heartbeats wait for one turn at most.",
         planning.turns,
     )
 

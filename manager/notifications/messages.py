@@ -56,7 +56,7 @@ def recovery_message(cluster_id: str, failing_since_ns: int) -> Message:
     """Write what a receiver gets after failures, if there is no news any more."""
     since = datetime.fromtimestamp(failing_since_ns // 10**9, UTC)
     return Message(
-        _titled(cluster_id, "Notifications arrive again"),
+        _titled(cluster_id, "Notifications are being delivered again"),
         f"Deliveries to this receiver have failed since {since:%Y-%m-%d %H:%M} UTC. "
         "Problems that began and ended meanwhile were not sent.",
     )

@@ -51,7 +51,9 @@ def read_receivers(spec: StoredFileSpec, data: bytes) -> list[Receiver]:
             receiver = _read_line(spec, number, line)
             found.setdefault(receiver.id, receiver)
     if not 0 < len(found) <= limits.notify_receivers_max:
-        raise refusal(spec, f"it has {len(found)} URLs; write 1 to {limits.notify_receivers_max}, one a line")
+        raise refusal(
+            spec, f"it has {len(found)} URLs; write 1 to {limits.notify_receivers_max}, one per line"
+        )
     return list(found.values())
 
 
@@ -62,7 +64,7 @@ def _read_line(spec: StoredFileSpec, number: int, line: str) -> Receiver:
         return Receiver(f"line {number} (heartbeat)", url, is_heartbeat=True)
     url_match = _URL.fullmatch(line)
     if url_match is None or not line.isprintable() or " " in line:
-        raise refusal(spec, f"line {number} is not one URL; write one a line, and %20 for a space in it")
+        raise refusal(spec, f"line {number} is not one URL; write one per line, and %20 for a space in it")
     return Receiver(f"line {number} ({url_match[1].lower()})", line)
 
 
@@ -106,8 +108,8 @@ def check_notify_removal(view: View, spec: StoredFileSpec) -> None:
     """Refuse to remove the secret of notifications."""
     if is_notify_secret(view, spec):
         raise FailedPrecondition(
-            f"secret {spec.name} has the receivers of notifications; name another one first, or none: "
-            "covey cluster update --notify none"
+            f"secret {spec.name} has the receivers of notifications; set another one first, or "
+            "turn notifications off: covey cluster update --notify none"
         )
 
 

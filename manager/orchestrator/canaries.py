@@ -172,11 +172,15 @@ def _message(ctx: ServiceContext, settings: Canary, *, ready: bool) -> str:
     if not ready:
         return f"starting {which}"
     at = f" at {settings.preview}" if settings.preview else ""
-    timer = f"promoted after {duration_text(settings.promote_ns)} of health; " if settings.promote_ns else ""
+    timer = (
+        f"promoted after {duration_text(settings.promote_ns)} without failures; "
+        if settings.promote_ns
+        else ""
+    )
     kept = _kept_settings_text(stable_revision(ctx.plan.draft, ctx.service).spec, ctx.revision.spec)
     return (
         f"{which} running{at}; {kept}{timer}`covey service promote {name}` updates the rest, "
-        f"`covey service rollback {name}` goes back"
+        f"`covey service rollback {name}` rolls back"
     )
 
 

@@ -135,7 +135,7 @@ def _why_not_deployed(plan: PlanContext, service: Service, changed: ChangedDepen
         return f"{name} was rolled back (`covey service ps {name}` shows its tasks)"
     if service.stopped:
         return f"{name} is stopped (`covey service start {name}`)"
-    return "" if has_slots(plan, revision) else f"{name} is to have no tasks"
+    return "" if has_slots(plan, revision) else f"{name} is scaled to 0 tasks"
 
 
 def _restores_before(plan: PlanContext, revision: Revision, number: int) -> bool:
@@ -227,6 +227,6 @@ def _status(plan: PlanContext, service: Service, left: Sequence[ChangedDependenc
 
 def _paused_message(service: Service, dependency: Dependency, why: str) -> str:
     return (
-        f"{waits_for([dependency])}, but {why}; deploy the stack again to retry, or go on without waiting: "
-        f"`covey service update {service.name}`"
+        f"{waits_for([dependency])}, but {why}; deploy the stack again to retry, or continue "
+        f"without waiting: `covey service update {service.name}`"
     )

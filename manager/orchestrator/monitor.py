@@ -164,7 +164,7 @@ def _describe_wait(ctx: ServiceContext, slot: Slot, task: Task) -> str:
         return "it has no node yet"
     before = [t for t in slot.tasks if t.id != task.id and not t.status.state.terminal]
     if status.state is TaskState.READY and before:
-        return f"the task before it, {before[0].id}, has not stopped"
+        return f"the previous task, {before[0].id}, has not stopped"
     if status.state is TaskState.STARTING and status.health is not HealthState.NONE:
         return pending_check(status) or "its health check has not passed"
     if status.state in (TaskState.ACCEPTED, TaskState.PREPARING):

@@ -47,7 +47,7 @@ from .task_moves import CALLED_OFF, is_changing
 
 STEPS_PER_PASS = 20  # each may have the scheduler look at all nodes
 PASS_PAUSE_MS = 20  # between the passes of a run
-_NOT_CONVERGED = "is being updated, or not all of its tasks serve"
+_NOT_CONVERGED = "is being updated, or not all of its tasks are ready"
 
 
 @dataclass(slots=True)

@@ -125,15 +125,15 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
         return False
     if trial and trial.stable_revision_id == ctx.revision.id:
         raise FailedPrecondition(
-            "these are the stable tasks of a trial, which a revocation or a restart replaces"
+            "these are the stable tasks of a canary update, replaced because of a revocation or a restart"
         )
     current = trials.with_stable_number(plan.draft, ctx.service)
     back = revisions.rollback_revision(ctx.service, current, target, plan.rng, author=AUTOMATIC)
     kept = with_limits_kept(back.spec, ctx.revision.spec)
-    stay = "; it keeps the newer limits of who may connect" if kept != back.spec else ""
+    stay = "; it keeps its newer access restrictions" if kept != back.spec else ""
     if kept.endpoint.allow_from and predefined.kind_of(kept.task.networks) == predefined.HOST:
         raise FailedPrecondition(
-            "the revision before is on the network host, where its allow list would not hold"
+            "the previous revision uses the host network, where its allow list would not apply"
         )
     back = replace(back, spec=kept)
     require_login(plan.draft, back.spec, ctx.revision.spec)

@@ -61,4 +61,4 @@ def describe(ctx: ServiceContext, stalled: Sequence[Task]) -> str:
     node = ctx.plan.node(task.node_id) if task.node_id else None
     where = "a node" if node is None else f"node {node_name(node)}"
     why = task.status.err or "the node is not available"
-    return f"it still waited for {where} when the next run was due: {why}"[: limits.task_error_chars_max]
+    return f"it was still waiting for {where} when the next run was due: {why}"[: limits.task_error_chars_max]

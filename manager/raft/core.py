@@ -116,7 +116,7 @@ class Raft:
         if to == self.id:
             return
         if to not in self.state.memberships.voters:
-            raise errors.FailedPrecondition(f"member {to} cannot lead: it has no vote")
+            raise errors.FailedPrecondition(f"member {to} cannot become the leader: it has no vote")
         leadership.transfer.begin(leadership.peers[to])
 
     def transfer_target(self) -> int:
@@ -138,8 +138,8 @@ class Raft:
     def _require_leadership(self) -> Leadership:
         if self.leadership is None:
             leader = self.state.leader
-            who = f"member {leader} does" if leader != NOBODY else "there is no leader at the moment"
-            raise errors.NotLeader(f"member {self.id} does not lead; {who}")
+            who = f"member {leader} is" if leader != NOBODY else "there is no leader at the moment"
+            raise errors.NotLeader(f"member {self.id} is not the leader; {who}")
         return self.leadership
 
     # --- snapshots ---

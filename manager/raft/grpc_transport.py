@@ -119,7 +119,7 @@ class GrpcTransport:
         """Stream a snapshot on a connection of its own, so that nothing else waits behind it."""
         peer, known = self._peers.get(to), self.directory
         if peer is None or known is None:
-            raise errors.Unavailable(f"member {to} is no member (any more)")
+            raise errors.Unavailable(f"member {to} is not, or is no longer, a member")
         head = SnapshotPiece(
             cluster_id=self._cluster_id,
             sender=known.own.id,
@@ -136,7 +136,7 @@ class GrpcTransport:
                 await channel.send(services.RaftService.send_snapshot, _pieces(head, snapshot.chunks, stall))
         except TimeoutError as error:
             raise errors.Unavailable(
-                f"{peer.address} took no piece of the snapshot for {limits.raft_snapshot_timeout_s:g} s"
+                f"{peer.address} accepted no snapshot data for {limits.raft_snapshot_timeout_s:g} s"
             ) from error
 
     async def close(self) -> None:

@@ -146,8 +146,8 @@ def check_stored(stored: PersistentState) -> None:
         raise errors.Corrupt(f"the log's member id is {stored.id}; {remedy}")
     if stored.kept_after.index > stored.snapshot.index:
         raise errors.Corrupt(
-            f"the log begins after entry {stored.kept_after.index}, and the newest sound snapshot ends at"
-            f" {stored.snapshot.index}: entries in between are gone; {remedy}"
+            f"the log begins after entry {stored.kept_after.index}, and the newest intact "
+            f"snapshot ends at {stored.snapshot.index}: entries in between are gone; {remedy}"
         )
     index, term = stored.kept_after.index, stored.kept_after.term
     for entry in stored.entries:

@@ -104,10 +104,10 @@ async def _chunks(pieces: AsyncIterator[SnapshotPiece]) -> AsyncIterator[bytes]:
             async with asyncio.timeout(limits.raft_snapshot_timeout_s):
                 piece = await anext(pieces)
         except StopAsyncIteration:
-            raise errors.Unavailable("the snapshot was cut off half way") from None
+            raise errors.Unavailable("the snapshot was truncated") from None
         except TimeoutError as error:
             raise errors.Unavailable(
-                f"no piece of the snapshot came for {limits.raft_snapshot_timeout_s:g} s"
+                f"no snapshot data received for {limits.raft_snapshot_timeout_s:g} s"
             ) from error
         if piece.last:
             return

@@ -186,12 +186,12 @@ class Replica:
             timeout_s = limits.raft_read_timeout_s + self.extra_wait_s()
             if index is not None:
                 raise errors.Unavailable(
-                    f"this manager is behind: it has not got the latest changes within {timeout_s:.0f} s; "
-                    "try again, ask another manager, or read its own state with `--stale`"
+                    f"this manager is behind: it has not received the latest changes within {timeout_s:.0f} "
+                    "s; try again, ask another manager, or read its own state with `--stale`"
                 ) from error
             raise errors.Unavailable(
-                f"no majority of the managers answered within {timeout_s:.0f} s, or this one cannot "
-                "reach the leader; `covey cluster status` says which, and `--stale` reads this manager's own state"
+                f"no majority of the managers answered within {timeout_s:.0f} s, or this one cannot reach "
+                "the leader; `covey cluster status` shows which, and `--stale` reads this manager's own state"
             ) from error
 
     @property
@@ -263,9 +263,11 @@ class Replica:
         self._loop.refuse_if_ended()
         to = to or self._loop.raft.transfer_target()
         if to == NOBODY:
-            raise errors.FailedPrecondition("no other manager can lead: none that has a vote answers")
+            raise errors.FailedPrecondition(
+                "no other manager can become the leader: none that has a vote answers"
+            )
         if self.soft_state.role is not RaftRole.LEADER:
-            raise NotLeader("this manager does not lead, so it cannot transfer leadership")
+            raise NotLeader("this manager is not the leader, so it cannot transfer leadership")
         self._loop.raft.transfer(to)
         self._loop.wake()
         timeout_ms = RAFT_TRANSFER_MS + self._loop.pace.answer_ticks(to, writes=3) * limits.raft_tick_ms
@@ -274,7 +276,7 @@ class Replica:
                 while self.soft_state.role is RaftRole.LEADER:
                     await self.changed()
         except TimeoutError as error:
-            raise errors.Unavailable(f"no other manager took the lead within {timeout_ms} ms") from error
+            raise errors.Unavailable(f"no other manager became the leader within {timeout_ms} ms") from error
 
     # --- snapshots ---
 

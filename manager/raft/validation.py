@@ -62,7 +62,7 @@ def _check_append_reply(message: AppendReply, state: MemberState) -> None:
     # A member that no longer leads may have lost entries in a crash, which it had sent before they were on its disk.
     leads = state.role is RaftRole.LEADER and message.term == state.term
     if leads and message.index > state.log.last_index:
-        raise _fault(message, f"speaks of entry {message.index}; the last is {state.log.last_index}")
+        raise _fault(message, f"refers to entry {message.index}; the last is {state.log.last_index}")
 
 
 def _check_heartbeat(message: RaftHeartbeat, state: MemberState) -> None:

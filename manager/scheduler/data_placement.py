@@ -87,7 +87,7 @@ class DataPlacer:
             elif self._waits_for_move(task, self._volumes.moving(task)):
                 continue
             elif data.excluded:
-                self._place_elsewhere(task, data, "it cannot have the node of its earlier data")
+                self._place_elsewhere(task, data, "it cannot run on the node that has its earlier data")
             elif text := self._volumes.unknown_data_text:
                 self._writer.explain(task, text)
             elif not self._join_partners(task):
@@ -112,7 +112,9 @@ class DataPlacer:
         ]
         soon = next((info for info in infos if fits_once_stopped(self._group, task, info.node)), None)
         if soon is not None:
-            self._writer.explain(task, f"needs the room of a task that has yet to stop on node {soon.name}")
+            self._writer.explain(
+                task, f"needs the resources of a task that is still stopping on node {soon.name}"
+            )
             return
         # A move may be under way for a copy that the task does not follow. Until it ends, the task goes neither to a
         # restored backup nor to a fallback node.
@@ -134,7 +136,7 @@ class DataPlacer:
             )
             self._writer.explain(task, text, waiting_reason(wait_ns), missing)
         elif not self._waits_for_move(task, other_move):
-            self._place_elsewhere(task, data, "it waits for its data no longer")
+            self._place_elsewhere(task, data, "it has stopped waiting for its data")
 
     def _unfinished_nodes(self, task: Task) -> set[str]:
         return {each.node_id for each in unfinished_for_task(self._draft, self._group.revision.spec, task)}

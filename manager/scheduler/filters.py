@@ -234,11 +234,11 @@ class ResourceFilter:
         if cpus.free_nano_cpus < demand.nano_cpus:
             free = max(cpus.free_nano_cpus, 0)
             details.append(
-                f"needs {format_cpus(demand.nano_cpus)} cpus, best free is {format_cpus(free)} on {cpus.name}"
+                f"needs {format_cpus(demand.nano_cpus)} cpus, the most available is {format_cpus(free)} on {cpus.name}"
             )
         if memory.free_memory_bytes < demand.memory_bytes:
             needed, best = format_distinct(demand.memory_bytes, max(memory.free_memory_bytes, 0))
-            details.append(f"needs {needed} memory, best free is {best} on {memory.name}")
+            details.append(f"needs {needed} memory, the most available is {best} on {memory.name}")
         if not details:
             needs = f"{format_cpus(demand.nano_cpus)} cpus and {memory_text(demand.memory_bytes)} memory"
             details.append(f"needs {needs}, and no node has both free")
@@ -296,7 +296,7 @@ class GenericResourceFilter:
             most = max(nodes, key=lambda info: info.total_generic(kind))
             if not most.total_generic(kind):
                 return Reason(f"needs {count} {kind}, which no node has", f"add a node with {kind}")
-            detail = f"needs {count} {kind}, best free is {best.free_generic(kind)} on {best.name}"
+            detail = f"needs {count} {kind}, the most available is {best.free_generic(kind)} on {best.name}"
             if most.total_generic(kind) < count:
                 return Reason(
                     detail,

@@ -290,7 +290,7 @@ class Scheduler:
                 writer.explain(task, explain_bound(ruled_out))
             else:
                 moved = task.move and f"rebalancing found it better than {task.move.from_node}"
-                writer.assign((task,), (info,), group, moved or "its service runs on every node that fits")
+                writer.assign((task,), (info,), group, moved or "its service runs on every suitable node")
                 self._bound.pop(task_id, None)
         self._tried_bound = self._nodes.version
 

@@ -124,7 +124,7 @@ def _add_owner(group: TaskGroup) -> None:
     view, spec = group.view, group.revision.spec
     service, task = owner_service(view, spec), next(iter(owner_tasks(view, spec)), None)
     name, ids = service.name if service else spec.task.network_of, frozenset[str]()
-    state, remedy = "does not run", f"covey service why {name}"
+    state, remedy = "is not running", f"covey service why {name}"
     if service is None:
         state, remedy = "does not exist", "remove this task" if spec.one_off else "create that service again"
     elif task is not None and task.status.state >= TaskState.ASSIGNED:

@@ -52,7 +52,7 @@ def require_login(draft: Draft, spec: ServiceSpec, before: ServiceSpec | None) -
         )
     file, data = found
     if fault := _fault(file.spec, data):
-        raise FailedPrecondition(f"route-login: secret {name} is no login: {fault}")
+        raise FailedPrecondition(f"route-login: secret {name} is not a login: {fault}")
     draft.touch(file)
 
 

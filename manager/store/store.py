@@ -260,7 +260,7 @@ class Store:
         self._refuse_if_stopped()
         if len(self._waiting) >= COMMITS_WAITING_MAX:
             raise errors.ResourceExhausted(
-                f"{len(self._waiting)} changes wait to be committed; try again later"
+                f"{len(self._waiting)} changes are waiting to be committed; try again later"
             )
         proposal = next(self._proposals)
         data = entry.encode(entry.StoreEntry(transaction, self._clock_ns(), proposal))

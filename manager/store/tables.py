@@ -279,7 +279,7 @@ def name_taken(kind: ObjectKind, name: Hashable) -> errors.AlreadyExists:
 def _conflict_message(what: str, id: str, expected: int, version: int) -> str:
     again = "read it again and repeat the request"
     if not expected:
-        return f"{what} {id} exists already (version {version}); {again}"
+        return f"{what} {id} already exists (version {version}); {again}"
     if not version:
         return f"{what} {id} was deleted since it was read at version {expected}; {again}"
     return f"{what} {id} changed since it was read: version {version}, not {expected}; {again}"

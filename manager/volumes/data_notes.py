@@ -40,7 +40,7 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
             told.add(id)
             texts.append((task, left_text(missing, node_exists=node_exists)))
     earlier = sorted(
-        f"service {service.name} went on without the data of volume {copy.name}: "
+        f"service {service.name} started without the data of volume {copy.name}: "
         + earlier_data_text(copy.name, name_of_node(view, copy.node_id))
         for id, copy in copies.items()
         if id not in told

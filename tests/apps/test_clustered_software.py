@@ -209,7 +209,7 @@ def test_etcd_regains_a_lost_quorum_without_a_restart(dev: DevCluster, stores: S
         etcd.covey(*drain, "w2")
         assert "etcd_etcd with 1 of 3" in etcd.covey(*drain, "--detach", "--drain-deadline", "10m", "w1")
         dev.until(
-            "the wait", lambda: "all other replicas serve" in etcd.covey("service", "why", etcd.service)
+            "the wait", lambda: "all other replicas are ready" in etcd.covey("service", "why", etcd.service)
         )
         etcd.until_written()
         for node in ("w1", "w2"):

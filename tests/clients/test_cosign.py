@@ -81,7 +81,7 @@ def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
     keys.policy.write_text(policy.replace("matchRepository", "matchRepoDigestOrExact"))
     refuses(signed, 'needs the signedIdentity "matchRepository"')
     keys.policy.write_text(policy.replace("cosign.pub", "cosign.key"))
-    assert "no public key" in causes(watcher)
+    assert "not a public key" in causes(watcher)
     refuses(signed, "name cosign.pub")
 
     keys.demand({}, keys.signed_by)

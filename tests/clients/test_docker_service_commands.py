@@ -84,6 +84,6 @@ def test_a_task_without_root_finds_itself_but_no_processes(dev: DevCluster) -> N
     dev.until("its output", lambda: dev.covey("service", "logs", "--raw", "caddy").endswith("done\n"))
     itself, processes, mount, _ = dev.covey("service", "logs", "--raw", "caddy").splitlines()
     assert json.loads(itself)["Name"].startswith("/caddy.1.")
-    assert "this socket only reads" in processes
+    assert "this socket is read-only" in processes
     assert "tmpfs" in mount
     assert "noexec" not in mount

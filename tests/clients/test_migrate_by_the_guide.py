@@ -24,7 +24,7 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
-STOP, BACK = "To stop these services in the swarm:", "The way back:"
+STOP, BACK = "To stop these services in the swarm:", "To roll back:"
 CREATE = ("service", "create", "--detach", "--no-resolve-image", "--endpoint-mode", "dnsrr", "--name")
 SLEEPING = ("--stop-signal", "SIGKILL", "--entrypoint", "sleep")
 ON_W1 = "node.hostname==w1"

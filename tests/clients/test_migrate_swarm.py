@@ -193,7 +193,7 @@ def test_a_swarm_of_two_nodes_moves_though_the_import_is_killed(dev: DevCluster,
 
         query_covey(dev, "INSERT INTO orders VALUES (-1, 'in Covey')")
         rows = query_covey(dev, ROWS)
-        migration.follow(done, "The way back:")
+        migration.follow(done, "To roll back:")
         assert query_swarm(swarm, "w1", ROWS) == rows
 
 

@@ -44,7 +44,7 @@ class FakeGroup:
     async def change(self, membership: RaftMembership) -> None:
         """Change one member."""
         if self.leader != self.id:
-            raise NotLeader(f"member {self.id} does not lead")
+            raise NotLeader(f"member {self.id} is not the leader")
         if self.membership != self.committed_membership:
             raise FailedPrecondition("another change is under way")
         try:
@@ -70,7 +70,7 @@ class FakeGroup:
     async def transfer(self, to: int) -> None:
         """Transfer leadership to another member."""
         if self.leader != self.id:
-            raise NotLeader(f"member {self.id} does not lead")
+            raise NotLeader(f"member {self.id} is not the leader")
         if to not in self.membership.voters or self.peers[to].silent_ticks:
             raise Unavailable(f"member {to} did not take the lead")
         self.leader = to

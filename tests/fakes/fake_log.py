@@ -99,14 +99,14 @@ class FakeLog:
         self._refuse_if_closed()
         await asyncio.sleep(0)
         if not self._status.leader:
-            raise errors.Unavailable("no manager leads at the moment (fake)")
+            raise errors.Unavailable("the cluster has no leader at the moment (fake)")
         return self.disk.last_index
 
     async def append(self, batch: Sequence[bytes]) -> None:
         """Store entries."""
         self._refuse_if_closed()
         if not self._status.leads:
-            raise NotLeader(f"this manager does not lead; {self._status.leader or 'nobody'} does (fake)")
+            raise NotLeader(f"this manager is not the leader; {self._status.leader or 'nobody'} is (fake)")
         for data in batch:
             self.disk.last_index += 1
             self.disk.records.append(CommittedRecord(self.disk.last_index, data))

@@ -204,7 +204,7 @@ class FakeRuntime:
         await asyncio.sleep(0)
         host = self.host
         if container.id in host.containers:
-            raise AlreadyExists(f"container {container.id} exists already; remove it first")
+            raise AlreadyExists(f"container {container.id} already exists; remove it first")
         for mount in container.mounts:
             if mount.source in host.missing_sources:
                 raise InvalidArgument(
@@ -288,7 +288,7 @@ class FakeRuntime:
             return ExecResult(None, output, f"it took longer than {timeout_s:g} s")
         finally:
             container.execs.remove(tuple(argv))
-        raise FailedPrecondition(f"container {container_id} ended meanwhile")
+        raise FailedPrecondition(f"container {container_id} exited meanwhile")
 
     @contextmanager
     def open_files(self, container_id: str) -> Iterator[int]:
@@ -318,7 +318,7 @@ class FakeRuntime:
         """Do what the `Behaviour` of the container's command says, without waiting for its start."""
         container = self._get(container_id)
         if container.state is ContainerState.EXITED:
-            raise FailedPrecondition(f"container {container_id} has ended")
+            raise FailedPrecondition(f"container {container_id} has exited")
         command = Command(args=container.spec.args, interactive=container.spec.spec.open_stdin)
         yield FakeCommand(self._behaviour(command), command, container)
 
@@ -345,10 +345,10 @@ class FakeRuntime:
         container = self._get(container_id)
         if container.state is not ContainerState.RUNNING:
             raise FailedPrecondition(
-                f"container {container_id} is {container.state}: no command can run in it"
+                f"container {container_id} is {container.state}: cannot run a command in it"
             )
         if container.paused:
-            raise Unavailable(f"container {container_id} is paused: no command can run in it now")
+            raise Unavailable(f"container {container_id} is paused: cannot run a command in it now")
         return container
 
     async def remove(self, container_id: str) -> None:

@@ -95,7 +95,7 @@ class FakeVolumes:
         found = self.stored.setdefault(volume.name, FakeVolume(replace(volume, used=False))).record
         self.changed.set()
         if volume.options and found.options != volume.options:
-            raise AlreadyExists(f"volume {volume.name} exists already, with other options; remove it")
+            raise AlreadyExists(f"volume {volume.name} already exists, with other options; remove it")
         return found
 
     async def faults(self, names: Collection[str]) -> Mapping[str, str]:

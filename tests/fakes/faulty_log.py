@@ -43,7 +43,7 @@ class FaultyLog:
         if self.broken:
             raise LogFailed("the log failed: Input/output error (injected); restart the manager")
         if self.deposed:
-            raise NotLeader("this manager does not lead (injected)")
+            raise NotLeader("this manager is not the leader (injected)")
         self._refuse_if_full()
         await self._log.append(batch)
         if self.lose_acknowledgement:

@@ -110,7 +110,7 @@ def test_an_upgrade_leaves_a_stopped_and_disabled_coveyd_so(host: Host) -> None:
 def test_apt_fails_while_the_manager_does_not_start(host: Host) -> None:
     crash = "import os, sys; 'manager' in sys.orig_argv and os._exit(9)"
     host.run(f'cd /usr/lib/covey/package/lib/*/site-packages && echo "{crash}" >crash.pth')
-    assert "the manager has ended" in host.run(f"! {APT} install --reinstall {NEXT} 2>&1")
+    assert "the manager has exited" in host.run(f"! {APT} install --reinstall {NEXT} 2>&1")
     host.run("rm /usr/lib/covey/{package,current}/lib/*/site-packages/crash.pth && dpkg --configure -a")
     settle(host)
 

@@ -37,7 +37,7 @@ def test_flapping_makes_few_messages_and_the_last_one_is_true(seed: int) -> None
     cluster.set_node("c", NodeState.READY)
     cluster.run(2)
     cluster.watch(3_700, plans=False)
-    told = [each for each in cluster.got[HOOK] if "arrive again" not in each.title]
+    told = [each for each in cluster.got[HOOK] if "are being delivered again" not in each.title]
     assert changes > 30
     assert 2 <= len(told) <= 2 * (EARLY_PAIRS + 1) + unstored
     assert told[0].title.endswith(": Node c is down")

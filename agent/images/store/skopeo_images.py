@@ -263,7 +263,7 @@ class SkopeoImages:
                 return await get()  # only the manifest and the signatures travel
             except CoveyError as error:
                 raise type(error)(
-                    f"{error}; the node's own copy does not count, as it was not checked by the present policy"
+                    f"{error}; the node's own copy cannot be used, as it was not checked by the current policy"
                 ) from error
         if found is not None:
             local = await self._local(reference, found)
@@ -314,7 +314,7 @@ class SkopeoImages:
                     break
                 raise skopeo_error(mirror, done)
             except CoveyError as error:
-                _log.info("the mirror %s of %s does not help: %s", mirror.registry, reference.registry, error)
+                _log.info("the mirror %s of %s failed: %s", mirror.registry, reference.registry, error)
         else:
             done = await self._with_room(
                 reference, partial(self._copy, reference, demand, auth, limits.image_pull_stall_s)
@@ -342,8 +342,8 @@ class SkopeoImages:
             raise skopeo_error(reference, done)
         if done.code != 0:  # not the remedies for registries
             raise Unavailable(
-                f"image {reference.familiar} of the cluster cannot be unpacked ({done.reason}); if this lasts, save or "
-                "build it anew, and load that"
+                f"image {reference.familiar} of the cluster cannot be unpacked "
+                f"({done.reason}); if this persists, save or build it again, and load that"
             )
         await self._storage("set-image-data", "--file", os.devnull, reference.pull_name, FROM_CLUSTER)
 
@@ -369,7 +369,9 @@ class SkopeoImages:
     ) -> ProcessResult:
         done = await copy()
         if is_disk_full(done) and self.make_room is not None and await self.make_room():
-            _log.info("image %s: there was no space; pulling it again after a collection", reference)
+            _log.info(
+                "image %s: there was no space; pulling it again after removing unused images", reference
+            )
             done = await copy()
         return done
 
@@ -438,8 +440,8 @@ class SkopeoImages:
             await asyncio.to_thread(keep_ballast, self._ballast, limits.image_store_reserved_bytes)
         if is_disk_full(done):
             raise Unavailable(
-                f"no space left to change the image store {self._root}; if a container keeps filling the disk, remove "
-                "that first: `covey system df` shows what takes the space"
+                f"no space left to change the image store {self._root}; if a container keeps filling the "
+                "disk, remove that first: `covey system df` shows what uses the space"
             )
         return self._checked(done)
 

@@ -296,8 +296,8 @@ def forwarding_families(stats: ForwardingStats) -> Iterator[MetricFamily]:
     )
     yield counter(
         "covey_log_lines_dropped_total",
-        "Lines that it could not send before their file was `rotated` away or their task `removed`, or that were "
-        "`too_large`.",
+        "Lines that a log driver could not send before their file was `rotated` away or their "
+        "task `removed`, or that were `too_large`.",
         {(driver, why): stats.dropped[driver, why] for driver in FORWARDING_DRIVERS for why in _DROP_REASONS},
         ("driver", "reason"),
     )
@@ -309,7 +309,7 @@ def forwarding_families(stats: ForwardingStats) -> Iterator[MetricFamily]:
     )
     yield gauge(
         "covey_log_unsent_bytes",
-        "What the log files have that a log driver has not read yet.",
+        "Size of the log data that a log driver has not read yet.",
         {driver: stats.unsent_bytes[driver] for driver in FORWARDING_DRIVERS},
         ("driver",),
     )

@@ -43,7 +43,9 @@ def subnet(network: Network, within: str) -> IpNetwork:
         if own in (found := ip_network(each.cidr)):
             return found
     known = ", ".join(each.cidr for each in network.subnets) or "none"
-    raise FailedPrecondition(f"address {within} is in no subnet of network {network.id} (subnets: {known})")
+    raise FailedPrecondition(
+        f"address {within} is not in any subnet of network {network.id} (subnets: {known})"
+    )
 
 
 def families(sandbox: Sandbox, *, ipv6: bool) -> tuple[Family, ...]:

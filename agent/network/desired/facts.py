@@ -239,7 +239,7 @@ def check_encryption(sandbox: Sandbox, host: NetworkHostInfo) -> None:
         if not local_vtep(network, host):
             raise FailedPrecondition(
                 f"network {network_name(network)} is encrypted, which this node cannot do; "
-                "`covey node inspect` says why"
+                "`covey node inspect` shows why"
             )
 
 

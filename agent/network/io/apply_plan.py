@@ -142,8 +142,8 @@ def _create_link(channels: NetnsChannels, name: str, link: Link, other: Link | N
                 vni, detail = link.vxlan.vni, _port_taken(link.vxlan.port)
             if failure.number == errno.EBUSY and link.macvlan is not None:
                 detail = (
-                    f"interface {link.macvlan.parent} is used otherwise (in a bridge, or by both macvlan and ipvlan?); "
-                    "choose another parent"
+                    f"interface {link.macvlan.parent} is already in use (in a bridge, or by "
+                    "both macvlan and ipvlan?); choose another parent"
                 )
             if failure.number == errno.EOPNOTSUPP and link.macvlan is not None:
                 detail = f"this node's kernel has no {link.kind}; load its module, or constrain the service to others"

@@ -123,7 +123,7 @@ class HaproxyProcess:
             for pidfd in pidfds:
                 os.close(pidfd)
         if at_once and not ended:
-            raise Unavailable(f"HAProxy has not ended {PROXY_KILL_S:g} s after SIGKILL")
+            raise Unavailable(f"HAProxy has not exited {PROXY_KILL_S:g} s after SIGKILL")
         self.socket.unlink(missing_ok=True)
         if ended and self.was_started:
             clean_up(self._directory)

@@ -104,7 +104,7 @@ def find_edits(names: Sequence[str], directories: Sequence[str]) -> Iterator[tup
             )
         if found.own is None:
             raise InvalidArgument(
-                f"CDI device {name} has no containerEdits in {found.path}, which may be cut; {WRITE_AGAIN}"
+                f"CDI device {name} has no containerEdits in {found.path}, which may be truncated; {WRITE_AGAIN}"
             )
         if found.path not in begun:
             begun.add(found.path)

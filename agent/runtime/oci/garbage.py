@@ -282,8 +282,6 @@ def _leftover_execs(paths: ContainerPaths, live: Mapping[str, LiveContainer]) ->
 def _describe_cgroup(paths: ContainerPaths, path: str) -> str:
     pids = sorted(cgroups.processes(paths.trees, path))
     if not pids:
-        return "is left of a container that is gone"
+        return "is left over from a removed container"
     examples = ", ".join(map(str, pids[:5]))
-    return (
-        f"belongs to no container, but {len(pids)} processes run in it (such as {examples}): end them by hand"
-    )
+    return f"belongs to no container, but {len(pids)} processes run in it (such as {examples}): end them manually"

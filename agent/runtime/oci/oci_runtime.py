@@ -255,12 +255,12 @@ class OciRuntime:
             unstarted = handle.unstarted
             if unstarted is None or not has_ended_before_start(error):
                 raise explain(container_id, error)
-            _log.warning("container %s ended before its start; creating it again", container_id)
+            _log.warning("container %s exited before it started; creating it again", container_id)
             await self._remove(container_id)
             await self._create(unstarted, handle.bundle)
         raise Unavailable(
-            f"container {container_id} ended {_START_TRIES} times before its start; check `runc --version`: "
-            "1.3.0 to 1.3.4 and 1.4.0 have this fault"
+            f"container {container_id} exited {_START_TRIES} times before it started; check "
+            "`runc --version`: 1.3.0 to 1.3.4 and 1.4.0 have this bug"
         )
 
     async def _try_start(self, handle: ContainerHandle) -> str:
@@ -379,7 +379,7 @@ class OciRuntime:
         """Return a container in which a command can run now. Raises `FailedPrecondition` if it does not run."""
         handle = self._get(container_id)
         if handle.record.phase is not RecordedPhase.RUNNING or handle.has_ended:
-            raise FailedPrecondition(f"container {container_id} is not running: no command can run in it")
+            raise FailedPrecondition(f"container {container_id} is not running: cannot run a command in it")
         if handle.is_paused:
             raise FailedPrecondition(f"container {container_id} is paused; unpause it first")
         # The command gets the same profile, so it must be loaded.
@@ -391,7 +391,7 @@ class OciRuntime:
         assert handle.exit is not None, "every known container is watched"
         await asyncio.wait([handle.exit], timeout=_EXIT_NOTICE_S)
         if handle.has_ended:
-            raise FailedPrecondition(f"container {handle.record.id} ended meanwhile")
+            raise FailedPrecondition(f"container {handle.record.id} exited meanwhile")
 
     async def remove(self, container_id: str) -> None:
         """See `Runtime.remove`. It works from any state that a crash may leave."""
@@ -511,7 +511,7 @@ class OciRuntime:
             await asyncio.to_thread(self._volume_mounts.release, bundle.id)
             await self.kept.note_ended(handle)
         except (CoveyError, OSError) as error:
-            _log.warning("could not unmount or keep the files of ended container %s: %s", bundle.id, error)
+            _log.warning("could not unmount or keep the files of exited container %s: %s", bundle.id, error)
 
     async def _take_over(self, bundle: Bundle) -> None:
         """Take over a container of the previous agent.

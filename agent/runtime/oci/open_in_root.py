@@ -75,7 +75,7 @@ def link_in_root(root: Path, path: str, destination: str, group: int) -> None:
             os.chown(directory / name, -1, group, follow_symlinks=False)
     except (FileExistsError, IsADirectoryError, NotADirectoryError) as error:
         raise InvalidArgument(
-            f"the image has something else at {path} ({error.strerror}); choose another target"
+            f"the image has a conflicting file at {path} ({error.strerror}); choose another target"
         ) from error
 
 

@@ -109,7 +109,7 @@ class Preparation:
         try:
             bundle.directory.mkdir(mode=0o700)
         except FileExistsError:
-            raise AlreadyExists(f"container {container.id} exists already; remove it first") from None
+            raise AlreadyExists(f"container {container.id} already exists; remove it first") from None
         record = ContainerRecord(
             container.id,
             RecordedPhase.CREATING,
@@ -325,7 +325,7 @@ def _check(container: Container, init: str) -> None:
             raise InvalidArgument(f"mount target {mount.target!r} is given twice; keep one")
         seen.add(mount.target)
         if mount.propagation and mount.propagation not in _PROPAGATIONS:
-            raise InvalidArgument(f"bind propagation {mount.propagation!r} is none of {_PROPAGATIONS}")
+            raise InvalidArgument(f"bind propagation {mount.propagation!r} is not one of {_PROPAGATIONS}")
         if mount.kind is MountKind.BIND and not mount.source.startswith("/"):
             raise InvalidArgument(f"bind source {mount.source!r} of {mount.target} must be an absolute path")
 

@@ -356,7 +356,8 @@ class StoredVolumes:
                 async with self._restore_target(new) as volume:
                     if volume.options:
                         raise FailedPrecondition(
-                            f"volume {name} has options, so its files could not be kept; restore into another volume"
+                            f"volume {name} has mount options, so its current files cannot be "
+                            "moved to the trash; restore into another volume"
                         )
                     fill = partial(self._stage_entry, volume, entry)
                     warnings = await self._replace_files(volume, fill, uses, cause, unwritten=note.unwritten)
@@ -404,7 +405,7 @@ class StoredVolumes:
             # The stage is on the volume's file system, so that the files can be renamed.
             stage = directory / STAGE if volume.options else self._volumes.stage(name)
             if (left := await self._tidy(name, directory, stage)) and not volume.options:
-                raise Unavailable(f"volume {name} stays as it was: {left}; check the disk of the node")
+                raise Unavailable(f"volume {name} was not changed: {left}; check the disk of the node")
             try:
                 warnings = await fill(stage)
                 with self._records.closed(name, uses):
@@ -419,7 +420,7 @@ class StoredVolumes:
                 # Moves and imports take any warning to mean that the files differ.
                 return [*warnings, warning] if warning and is_backup and cause != IMPORT else warnings
             except VolumeFault as error:
-                raise InvalidArgument(f"volume {name} stays as it was: {error}") from error
+                raise InvalidArgument(f"volume {name} was not changed: {error}") from error
             finally:
                 await _uncancelled(self._tidy(name, directory, stage))
 
@@ -431,7 +432,7 @@ class StoredVolumes:
         if cause is None or volume is None or volume.options:
             return ""
         if (refusal := self._trash.refusal(data)) == TURNED_OFF:
-            warning = f"the files that volume {name} had were deleted: {refusal} on its node"
+            warning = f"the previous files of volume {name} were deleted: {refusal} on its node"
         else:
             self._trash.folders.plan_to_keep(
                 self._volumes.stage(name), _replaced_note(volume, cause, unwritten=unwritten)
@@ -463,7 +464,7 @@ class StoredVolumes:
                 await self._rescue(name, directory, stage)
             await work_on_files("tidy", directory, stage)
         except (Unavailable, OSError) as error:
-            left = f"{stage} is left of a restore: {error}"
+            left = f"cannot remove {stage}, left over from a restore: {error}"
             _log.warning("volume %s: %s", name, left)
             return left
         return ""

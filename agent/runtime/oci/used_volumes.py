@@ -61,7 +61,7 @@ class UsedVolumes:
             del self._unwritten[name]
         except OSError as error:
             if self._failures.is_new(name):
-                _log.warning("cannot note that volume %s has data: %s", name, error)
+                _log.warning("cannot record that volume %s has data: %s", name, error)
 
     def forget(self, name: str) -> None:
         """Note that a volume is removed, or that its data is given up."""

@@ -125,7 +125,7 @@ class VolumeRecords:
                             losses.append(str(self._loss(name)))
                         found.append((volume.anonymous, reported))
             except (Unavailable, OSError) as error:
-                unreadable[name] = f"the managers keep what they knew of volume {name}: {error}"
+                unreadable[name] = f"cannot update the managers' record of volume {name}: {error}"
         self._lost = {each.name for _, each in found if each.lost}
         problems = {*unreadable.values(), *losses}
         if truncated := len(found) + len(unreadable) > most:
@@ -173,7 +173,7 @@ class VolumeRecords:
         try:
             self._write(self._directory_of(name), raised)
         except OSError as error:  # a full or read-only disk must not stop its tasks
-            _log.warning("cannot note that volume %s has a new directory: %s", name, error)
+            _log.warning("cannot record that volume %s has a new directory: %s", name, error)
             return volume
         return raised
 
@@ -406,7 +406,8 @@ class VolumeRecords:
                 return self._make(replace(volume, used=False), with_data=not volume.options)
         if volume.options and found.options != volume.options:
             raise AlreadyExists(
-                f"volume {volume.name} exists already, with {_described(found.options)}; take another name, or remove it"
+                f"volume {volume.name} already exists, with {_described(found.options)}; "
+                "choose another name, or remove it"
             )
         return found
 
@@ -492,8 +493,8 @@ class VolumeRecords:
         data = directory / "data"
         if volume.options and data.exists() and any(data.iterdir()):
             raise FailedPrecondition(
-                f"volume {name} has {_described(volume.options)}, but also files of its own in {data}, from before "
-                "it had options; move or delete them first"
+                f"volume {name} has {_described(volume.options)}, but also files in {data}, "
+                "from before it had options; move or delete them first"
             )
         below = [point for point, _ in mount_table() if point.startswith(f"{directory.resolve()}/")]
         below += [str(directory)] if os.path.ismount(directory) else []

@@ -256,7 +256,7 @@ class ActionRunner:
         except PermissionDenied as error:
             if problems:
                 raise Unavailable(
-                    f"{error}; no manager gives the cluster's login now: {problems[0]}"
+                    f"{error}; cannot get the cluster's registry login from any manager: {problems[0]}"
                 ) from error
             raise
 
@@ -356,7 +356,7 @@ class ActionRunner:
         while True:
             try:
                 if await self.runtime.outlives_monitor(task_id):
-                    log.warning("task %s: its conmon has ended, so its output is lost; stopping it", task_id)
+                    log.warning("task %s: its conmon has exited, so its output is lost; stopping it", task_id)
                     self.post(MonitorEnded(task_id))
                 exit = await self.runtime.wait(task_id)
             except NotFound as error:

@@ -48,7 +48,7 @@ class FileFetcher:
                 except (CoveyError, OSError) as error:
                     reason = str(error)
         titles = ", ".join(each.title for each in files)
-        raise Unavailable(f"waiting for {titles}, which no manager gives now: {reason}")
+        raise Unavailable(f"waiting for {titles}, which no manager can provide now: {reason}")
 
     async def _fetch_one(self, channel: Channel, task_id: str, file: WantedFile) -> FetchedFile:
         """Fetch a file in pieces, so that a slow link has as long as it needs, and a silent manager has not."""

@@ -57,8 +57,8 @@ def find_wireguard(
         least = limits.tunnel_underlay_mtu_min
         return (
             None,
-            f"the interface to other nodes takes {mtu} bytes at most, and encrypted networks need {least}; "
-            "raise its MTU if you use them",
+            f"the interface to other nodes has an MTU of {mtu}, and encrypted networks need "
+            f"{least}; raise its MTU if you use them",
         )
     for port in range(limits.tunnel_port, limits.tunnel_port + names.GENERATIONS_MAX):
         if program := _taken(port):
@@ -79,8 +79,8 @@ def find_wireguard(
         else:
             return kind(), ""
     return None, (
-        "no WireGuard works on this host; use a kernel with CONFIG_WIREGUARD, or install the "
-        f"package wireguard-go ({'; '.join(refusals)})"
+        "WireGuard does not work on this host; use a kernel with CONFIG_WIREGUARD, or install "
+        f"the package wireguard-go ({'; '.join(refusals)})"
     )
 
 

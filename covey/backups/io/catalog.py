@@ -116,8 +116,8 @@ class Catalog:
 
     def _wrong_password(self) -> FailedPrecondition:
         return FailedPrecondition(
-            f"RESTIC_PASSWORD does not open the backups at {self.destination.shown}; give theirs. "
-            "To change it, or complete an interrupted change, use `covey backup password`"
+            f"RESTIC_PASSWORD is wrong for the backups at {self.destination.shown}; set the password that they were "
+            "made with. To change it, or complete an interrupted change, use `covey backup password`"
         )
 
     async def _entries(self) -> dict[str, ResticSnapshot]:
@@ -128,8 +128,8 @@ class Catalog:
             raise self._wrong_password() from None
         except NotFound:
             raise Unavailable(
-                f"the catalog of backups at {self.destination.shown} is gone; check the storage, or begin anew with "
-                "`covey backup destination SECRET`"
+                f"the catalog of backups at {self.destination.shown} is missing; check the "
+                "storage, or create a new catalog with `covey backup destination SECRET`"
             ) from None
         except Corrupt as error:
             raise _damaged_catalog(error) from None
@@ -202,7 +202,7 @@ class Catalog:
                 # The password is being changed, or this repository has lost the owner's key. Try the key of the series.
                 return await Restic(await self.repository(series, number)).snapshots()
         except NotFound:
-            return SnapshotList([], "its repository is gone, or was never completed")
+            return SnapshotList([], "its repository is missing, or was never completed")
         except Unauthenticated:
             return SnapshotList([], "no key opens its repository")
         except Corrupt as error:
@@ -400,8 +400,8 @@ def _directory(series: SeriesEntry, number: int | None = None) -> str:
 
 def _damaged_catalog(error: Corrupt) -> Unavailable:
     return _DamagedCatalog(
-        f"the catalog {error}; bring back its files, or move that directory away and run `covey backup destination "
-        "SECRET`: the series that are being written are entered again"
+        f"the catalog {error}; restore its files, or move that directory away and run `covey "
+        "backup destination SECRET`: active series are then added again"
     )
 
 

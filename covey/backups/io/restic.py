@@ -177,7 +177,7 @@ class Restic:
         with suppress(msgspec.DecodeError, IndexError):
             if id := msgspec.json.decode(output.splitlines()[-1], type=_Summary).snapshot_id:
                 return id
-        raise Unavailable("restic has not said which snapshot it made; install version 0.14 or newer")
+        raise Unavailable("restic did not report which snapshot it made; install version 0.14 or newer")
 
     async def read(self, snapshot_id: str, name: str) -> AsyncGenerator[bytes, None]:
         """Yield a file of a snapshot in pieces. If the file was incomplete, an error is raised after the last piece."""
@@ -288,7 +288,7 @@ class Restic:
             code = await restic.wait()
         errors = restic.errors(_STDERR_BYTES_MAX)
         if code != 0:
-            raise self._error(errors or f"restic ended with code {code}")
+            raise self._error(errors or f"restic exited with code {code}")
         return _Printed(bytes(output), errors)
 
     @asynccontextmanager
@@ -304,13 +304,13 @@ class Restic:
         where = self._repository.shown
         if "wrong password or no key found" in stderr:
             return Unauthenticated(
-                f"the password does not open {where}; `covey backup password` sets that of all series"
+                f"the password is wrong for {where}; `covey backup password` sets the password of all series"
             )
         if "repository is already locked" in stderr:
             holder = re.search(r"by PID \d+ on (\S+)", stderr)
             return (_LockedExclusively if "locked exclusively" in stderr else Conflict)(
-                f"{where} is locked by a restic on {holder[1] if holder else 'another host'}; if that has died, its lock "
-                "ends within 30 minutes, or by `restic unlock --remove-all`"
+                f"{where} is locked by a restic process on {holder[1] if holder else 'another host'}; if that process "
+                "has died, wait up to 30 minutes for the lock to expire, or run `restic unlock --remove-all`"
             )
         if "unable to open config file" in stderr and _MISSING.search(stderr):
             return NotFound(f"there is no repository at {where}; check that all hosts reach the same storage")
@@ -326,7 +326,7 @@ class Restic:
         where, reason = self._repository.shown, self._reason(stderr)
         if _FULL.search(stderr):
             return Unavailable(
-                f"there is no space left for {where} ({reason}); make room there, or keep fewer backups"
+                f"there is no space left for {where} ({reason}); free some space there, or keep fewer backups"
             )
         proxy = ", and the proxy and NO_PROXY of coveyd" if _proxy_env() and "http" in where else ""
         return Unavailable(

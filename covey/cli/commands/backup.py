@@ -31,7 +31,7 @@ _PASSWORD_BYTES_MAX = 1_024
 
 @click.group(cls=DockerCompatGroup)
 def backup() -> None:
-    """Manage the scheduled backups of volumes and databases. Services get them by --backup."""
+    """Manage the scheduled backups of volumes and databases. Enable them for a service with --backup."""
 
 
 def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:
@@ -56,12 +56,10 @@ def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:
     epilog=example("covey secret create backups restic.env", "covey backup destination backups"),
 )
 @click.argument("secret", required=False)
-@click.option(
-    "--rm", "remove", is_flag=True, help="Have no destination any more. The backups there are kept."
-)
+@click.option("--rm", "remove", is_flag=True, help="Unset the destination. Existing backups are kept.")
 @click.pass_obj
 def destination(host: Host, secret: str | None, remove: bool) -> None:
-    """Name the secret that says where backups go, or show where they go.
+    """Set the secret that configures where backups are stored, or show the current destination.
 
     The secret has lines with RESTIC_REPOSITORY, RESTIC_PASSWORD and the keys of the storage: S3, SFTP or a REST server.
     The leader checks that it can write there. Keep a copy of the secret outside the cluster.
@@ -78,7 +76,7 @@ def destination(host: Host, secret: str | None, remove: bool) -> None:
 
     if not (address := run(work)):
         raise NotFound(
-            "the cluster has no destination for backups; name one with `covey backup destination SECRET`"
+            "the cluster has no backup destination; set one with `covey backup destination SECRET`"
         )
     echo(address)
 
@@ -100,7 +98,7 @@ def password(host: Host, file: BinaryIO) -> None:
         new = data.decode("utf-8-sig").rstrip("\r\n")
     except UnicodeDecodeError:
         raise InvalidArgument(
-            "the new password is no text; make one with `openssl rand -base64 24`"
+            "the new password is not valid text; generate one with `openssl rand -base64 24`"
         ) from None
     if len(data) > _PASSWORD_BYTES_MAX:
         raise InvalidArgument(
@@ -116,19 +114,19 @@ def password(host: Host, file: BinaryIO) -> None:
 )
 @click.argument("names", nargs=-1, metavar="[SERVICE|SERIES]...")
 @click.option(
-    "--format", "form", type=click.Choice(["table", "json"]), default="table", help="The form of the output."
+    "--format", "form", type=click.Choice(["table", "json"]), default="table", help="Output format."
 )
 @click.option(
     "--destination",
     type=DESTINATION_FILE,
-    help="Ask the destination that this file names, and no cluster. The file is that of the secret.",
+    help="Read the destination directly, without a cluster. The file has the contents of the destination's secret.",
 )
 @click.pass_obj
 def list_(host: Host, names: tuple[str, ...], form: str, destination: DestinationFile | None) -> None:
     """List the series at the destination or, with names, their backups.
 
     A series has the backups of one copy of a volume, or the dumps of one task. The cluster has cluster.state and
-    cluster.images. Only whole backups are listed.
+    cluster.images. Only complete backups are listed.
     """
 
     async def work() -> tuple[list[SeriesEntry], list[BackupSeries] | None, Cluster]:
@@ -144,7 +142,9 @@ def list_(host: Host, names: tuple[str, ...], form: str, destination: Destinatio
 
     listed, written, known = run(work)
     print_warnings(
-        f"{each.name} may lack its newest backup: {each.unreadable}" for each in listed if each.unreadable
+        f"the newest backup of {each.name} may be missing: {each.unreadable}"
+        for each in listed
+        if each.unreadable
     )
     print_warnings(
         f"{each.name}: {text}" for each in listed for last in each.backups[-1:] for text in last.warnings
@@ -169,10 +169,10 @@ def list_(host: Host, names: tuple[str, ...], form: str, destination: Destinatio
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the backups.")
 @click.pass_obj
 def run_(host: Host, services: tuple[str, ...], own: bool, detach: bool) -> None:
-    """Make the backups of services now, and wait for them.
+    """Back up services now, and wait for the result.
 
-    Each series is checked afterwards. The keep- rules count such backups apart from scheduled ones. It also saves the
-    volumes of a service that is stopped. The backups go on if this command is interrupted.
+    Each series is checked afterwards. The keep- rules count such backups separately from scheduled ones. It also
+    saves the volumes of a service that is stopped. The backups continue if this command is interrupted.
     """
     if not (services or own):
         raise click.UsageError("name a service, or use --cluster")
@@ -212,15 +212,13 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
                 print_notes(["the cluster's last image was removed meanwhile, so no images were saved"])
             elif now is None or now.failures:
                 failed += 1
-                gone = f"{slot_name(before.source)} has left that data, or has no backups any more"
+                gone = f"{slot_name(before.source)} no longer uses that data, or its backups were disabled"
                 print_error(f"{source_text(before.source)}: {gone if now is None else now.error}")
             else:
                 echo(f"{now.id}:{now.good_id}")
                 print_warnings(_findings(before, now))
         if waiting and not await poll.again():
-            raise FailedPrecondition(
-                "the backups have not got their turn; `covey backup ls` shows those that run"
-            )
+            raise FailedPrecondition("the backups are still queued; `covey backup ls` shows the running ones")
     return failed
 
 
@@ -229,7 +227,7 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
     if now.error:
         yield now.error
     if now.damage is not None and now.damage != before.damage:
-        yield f"{now.damage.text}; this backup is whole, but earlier ones may not restore"
+        yield f"{now.damage.text}; this backup is complete, but earlier ones may not restore"
     if now.shrinking is not None and now.shrinking != before.shrinking:
         yield f"it has shrunk {now.shrinking.text}, so {now.id}:{now.shrinking.backup_id} is kept for a while"
     if now.warnings is not None:
@@ -252,22 +250,22 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
     "--node",
     default="",
     metavar="NODE",
-    help="The node. [default: the task's or, if it waits for that, one that can take it]",
+    help="Node to restore on. [default: the task's node or, if that is unavailable, another suitable one]",
 )
 @click.option(
     "--command",
     default="",
     metavar="COMMAND",
-    help="For a dump by --backup-command: what reads it from standard input, in the task.",
+    help="For a dump made by --backup-command: the command that loads it from standard input, in the task.",
 )
 @click.option(
     "--into",
     metavar="SERVICE[.SLOT]",
-    help="Give the data to this stopped service, and leave the original alone. Volumes are matched by their paths.",
+    help="Restore into this stopped service, and leave the original unchanged. Volumes are matched by their paths.",
 )
-@click.option("-f", "--force", is_flag=True, help="Replace data that is there. Its service must be stopped.")
+@click.option("-f", "--force", is_flag=True, help="Replace existing data. The service must be stopped.")
 @click.option(
-    "--no-keep", is_flag=True, help="Delete the files that are replaced, and do not set them aside."
+    "--no-keep", is_flag=True, help="Delete the replaced files instead of moving them to the trash."
 )
 @click.pass_obj
 def restore(
@@ -276,7 +274,7 @@ def restore(
     """Restore the volumes of one task, and load its dump. Without :BACKUP, the newest backup is taken.
 
     A task that waits for its node goes to the restored volumes. A database server accepts no connections until
-    all of its dump is loaded. If a name may mean several series, they are listed, and nothing is done.
+    all of its dump is loaded. If a name matches several series, they are listed, and nothing is done.
     Files that are replaced are set aside: `covey volume revert` brings them back.
 
     cluster.images brings back the images of the cluster that no node holds any more.

@@ -19,6 +19,6 @@ def completion(shell: str) -> None:
     """Print the script for Tab completion in bash, zsh or fish.
 
     Tab then completes commands, options, and the names of services, nodes, stacks, networks, secrets, configs and
-    one-off tasks. The Debian package installs these scripts itself.
+    containers. The Debian package installs these scripts itself.
     """
     click.echo(completer(covey, shell).source(), nl=False)

@@ -64,10 +64,10 @@ def _filter(text: str) -> tuple[str, str]:
 def events(
     host: Host, since: str | None, until: str | None, filters: Filters, shown_as: str | Template
 ) -> None:
-    """Print what happens in the cluster, as it happens.
+    """Stream the events of the cluster.
 
     Services, nodes, networks, secrets and configs are created, updated and removed; tasks change their state.
-    Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`; a one-off task that has left
+    Tasks with volumes may also be `waiting-for-data`, or have `started-without-data`; a single container that has left
     its node has `started-without-files`. The event `autoscale` says
     that a service has scaled itself, and why; `run`, that a run of a scheduled job has begun or ended; `oom`, that
     the kernel has killed a process of a running task for lack of memory.
@@ -109,7 +109,7 @@ async def _follow(host: Host, since_ns: int, until_ns: int, show: Callable[[Clus
             if not change.changes and 0 < until_ns <= time.time_ns():
                 return
             if change.missed:
-                print_warnings(["some events are missing: too much happened to keep them all"])
+                print_warnings(["some events are missing: the event buffer overflowed"])
             for event in reader.read(change):
                 show(event)
 

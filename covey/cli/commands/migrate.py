@@ -51,7 +51,7 @@ from .stack.wait import stack_outcome
 def _pair(text: str) -> tuple[str, str]:
     name, _, value = text.partition("=")
     if not name or not value:
-        raise InvalidArgument(f"{text!r} is not two names with = between them")
+        raise InvalidArgument(f"{text!r} is not in the form NAME=NAME")
     return name, value
 
 
@@ -90,7 +90,7 @@ def migrate() -> None:
 )
 @_nodes
 @click.option(
-    "--skip-node", "skipped", multiple=True, metavar="NAME", help="Do without a node's volumes and images."
+    "--skip-node", "skipped", multiple=True, metavar="NAME", help="Skip a node's volumes and images."
 )
 @click.option(
     "--with-secrets",
@@ -142,10 +142,10 @@ def export(
             if file.is_file() and (why := _why_keep_earlier(reading, earlier)):
                 _warn(f"{why}; the earlier file is kept as {_keep(file)}")
     echo(f"{file}: {_contents(found)}")
-    _print_section("This will not move, or not as it is:", reading.notes)
+    _print_section("The following cannot be migrated, or will change:", reading.notes)
     tied = ((node.name, ", ".join(tied_to(found, node.name))) for node in found.nodes)
     _print_section(
-        "A drain takes these down, as they run nowhere else:",
+        "A drain stops these services, because they cannot run on another node:",
         (f"{node}: {names}" for node, names in tied if names),
     )
     for node in found.nodes:
@@ -161,7 +161,7 @@ def _earlier_export(file: Path, passphrase: str) -> SwarmExport | None:
     try:
         return read_export(file, passphrase) if file.is_file() else None
     except (InvalidArgument, Corrupt):
-        _warn(f"nothing is taken from the earlier {file}: it is no whole export with this passphrase")
+        _warn(f"nothing is taken from the earlier {file}: it is not a complete export with this passphrase")
         return None
 
 
@@ -172,7 +172,7 @@ def _why_keep_earlier(reading: SwarmReading, earlier: SwarmExport | None) -> str
     stopped = [
         each.name for each in found.services if each.is_stopped or (each.replicas == 0 and not is_same)
     ]
-    reasons = [f"it finds the stop of {listed(stopped)}"] if stopped else []
+    reasons = [f"this export records {listed(stopped)} as stopped"] if stopped else []
     if earlier is not None and (gone := sorted(_names(earlier) - _names(found))):
         reasons.append(f"this export lacks {listed(gone)}")
     for name in reading.unread:
@@ -250,7 +250,9 @@ def _contents(found: SwarmExport) -> str:
     help="Keep what the cluster has by this name, as in secret:key, in place of the swarm's; repeatable.",
 )
 @click.option(
-    "--copy-live", is_flag=True, help="Also copy volumes whose writers run. Such a copy may be inconsistent."
+    "--copy-live",
+    is_flag=True,
+    help="Also copy volumes that are being written to. Such a copy may be inconsistent.",
 )
 @click.option(
     "--start-anyway",
@@ -293,11 +295,11 @@ def import_(
     with one_login_per_host(), sigterm_interrupts():
         left = run(work)
     if options.plan:
-        _print_section("This would be left to do:", left)
+        _print_section("Remaining steps would be:", left)
         echo("\nThis is only a plan: nothing was changed.")
     elif left:
         raise FailedPrecondition(
-            "\n  ".join(["the import is not complete; repeat it when this is settled:", *left])
+            "\n  ".join(["the import is not complete; fix the following, and run it again:", *left])
         )
     else:
         echo("\nThe import is complete.")
@@ -327,18 +329,18 @@ def _print_commands(host: Host, outcome: ImportOutcome) -> None:
         (True, "To stop these services in the swarm:"),
         (
             False,
-            "Do not stop these yet, as they or others of their stack could not take over here. Once you mean to:",
+            "Do not stop these yet, as they or others of their stack could not take over here. When you are ready:",
         ),
     ):
         _print_section(title, stop_or_start_commands(manager, outcome.to_stop(ready=ready), running=False))
     back = outcome.way_back(str(host.remote or f"unix://{host.daemon_socket}"))
-    _print_section("The way back:", back.commands())
-    _print_section("About the way back:", back.notes())
+    _print_section("To roll back:", back.commands())
+    _print_section("Notes on rolling back:", back.notes())
 
 
 def _ssh_address(text: str) -> str:
     if not text.startswith("ssh://"):
-        raise InvalidArgument(f"{text!r} is no login; write it like ssh://root@HOST")
+        raise InvalidArgument(f"{text!r} is not an SSH address; write it like ssh://root@HOST")
     return docker_address(text)
 
 
@@ -359,9 +361,9 @@ def _ssh_address(text: str) -> str:
 )
 @click.pass_obj
 def copy_back_(host: Host, volume: str, path: str, node: str, address: str | None) -> None:
-    """Copy a VOLUME back to its PATH on a host of the swarm. An import prints this command in its way back.
+    """Copy a VOLUME back to its PATH on a host of the swarm. An import prints this command in its rollback instructions.
 
-    No container may have the volume, on either side. The files are replaced only once their copy is whole, and the old
+    No container may use the volume, on either side. The files are replaced only once their copy is complete, and the old
     ones stay beside them. Files that were copied back before are not copied again.
     """
     if not path.startswith("/") or not path.endswith(f"/{volume}/_data"):

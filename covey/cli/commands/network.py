@@ -115,7 +115,7 @@ def _ipam_driver(_ctx: click.Context, _parameter: click.Parameter, value: str) -
 @click.option(
     "--attachable",
     is_flag=True,
-    help="Accepted for compatibility. One-off tasks can join any network.",
+    help="Accepted for compatibility. Single containers can join any network.",
 )
 @click.option("--internal", is_flag=True, help="Give the network no route out of the cluster.")
 @click.option(

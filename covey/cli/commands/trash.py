@@ -131,8 +131,8 @@ def ls(
 def restore(host: Host, entries: Sequence[str], into: str | None, nodes: Sequence[str]) -> None:
     """Restore entries, by id or name, into volumes on their nodes.
 
-    A named volume returns with its labels. If the volume exists, its present files go to the trash. A volume in use is
-    refused. Of a container, the volume gets the files that it had added or changed.
+    A named volume returns with its labels. If the volume exists, its current files go to the trash. A volume in use is
+    refused. For a container, the volume gets the files that it had added or changed.
     """
     if into is not None and not is_volume_name(into):
         raise click.UsageError(
@@ -185,7 +185,7 @@ async def _restore(chosen: ChosenNodes, item: TrashItem, name: str) -> None:
     async with call_node(chosen.channel, request) as call:
         response = await anext(call.responses, None)
     if response is None:
-        raise Unavailable("the node ended the call without an answer; see `covey trash ls`")
+        raise Unavailable("the node closed the connection without a response; see `covey trash ls`")
     await _wait_until_reported(chosen, copies.locations, name)
     await tell_outcome(chosen, copies, node, response.volumes, force=False)
 

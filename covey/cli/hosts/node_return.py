@@ -85,7 +85,7 @@ async def _check(cluster_host: Host, remote: RemoteHost, version: str, unlock_ke
         if info.locked and unlock_key:
             await _unlock(daemon, remote, unlock_key)
         elif info.locked or not info.node_id:
-            return info.problem or "it is in no cluster"
+            return info.problem or "it is not in a cluster"
     if info.role is NodeRole.MANAGER:  # the others may still remember the process that has ended
         async with connect(remote.host) as own:
             if not (await own.status()).has_quorum:

@@ -30,7 +30,7 @@ class PackageCommand(SectionedCommand):
 
 def _timeout_ns(text: str) -> int:
     if (ns := duration_ns(text)) <= 0:
-        raise InvalidArgument(f"{text!r} leaves a host no time; use a duration such as 5m")
+        raise InvalidArgument(f"{text!r} is too short; use a duration such as 5m")
     return ns
 
 

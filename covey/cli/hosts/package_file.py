@@ -45,7 +45,7 @@ def read_package(text: str) -> PackageFile:
             digest = hashlib.file_digest(file, "sha256").hexdigest()
     except (ValueError, KeyError, EOFError, tarfile.TarError, InvalidArgument) as error:
         raise InvalidArgument(
-            f"{path} is not a whole Debian package ({error}); copy it again, or build one with `make deb`"
+            f"{path} is not a complete Debian package ({error}); copy it again, or build one with `make deb`"
         ) from error
     except OSError as error:
         raise InvalidArgument(f"cannot read {path}: {error.strerror or error}") from error
@@ -85,7 +85,7 @@ def is_newer(version: str, than: str) -> bool:
 def _control(file: BinaryIO) -> str:
     """Return the control file, after checking that all members of the archive are complete."""
     if file.read(len(_MAGIC)) != _MAGIC:
-        raise ValueError("it begins with something else")
+        raise ValueError("wrong file signature")
     end, offset = file.seek(0, io.SEEK_END), len(_MAGIC)
     members = dict[bytes, tuple[int, int]]()
     while offset + _HEADER_BYTES <= end:
@@ -95,7 +95,7 @@ def _control(file: BinaryIO) -> str:
         members[header.partition(b".")[0]] = start, size
         offset = start + size + size % 2
     if offset != end or not {b"control", b"data"} <= members.keys():
-        raise ValueError("it is cut off")
+        raise ValueError("the file is truncated")
     start, size = members[b"control"]
     file.seek(start)
     pieces = Decompression().pieces(file.read(min(size, _CONTROL_BYTES_MAX)))

@@ -145,7 +145,7 @@ class RemoteHost:
         facts = {name: value for name, _, value in (line.partition("=") for line in lines)}
         if done.code or "hostname" not in facts:  # as with the root login of cloud images
             said = done.errors or done.output.strip()
-            raise FailedPrecondition(f"{login} runs no commands; use a login with a shell. It said: {said}")
+            raise FailedPrecondition(f"{login} cannot run commands; use a login with a shell. Output: {said}")
         return cls(
             login, **{name: facts[name] for name in facts.keys() & {each.name for each in fields(cls)}}
         )
@@ -271,7 +271,7 @@ async def _run(
             output, errors = await ssh.communicate()
     except TimeoutError:
         raise Unavailable(
-            f"{login} has not finished in {timeout_s:g} s; look at it, and run this command again"
+            f"{login} has not finished in {timeout_s:g} s; check the host, and run this command again"
         ) from None
     finally:
         await end_ssh(ssh, signal.SIGKILL)
@@ -282,7 +282,8 @@ async def _run(
         raise FailedPrecondition(f"{login} cannot become root ({said}); {SUDO_REMEDY}")
     if code == _APT_IS_BUSY:
         raise FailedPrecondition(
-            f"another apt has been running on {login} for {limits.host_apt_lock_timeout_s} s; wait for its end, and run "
-            f"this command again. apt said:\n{said}"
+            f"another apt has been running on {login} for {limits.host_apt_lock_timeout_s} s; "
+            "wait for it to finish, and run this command again. apt said:\n"
+            f"{said}"
         )
     return _ScriptResult(code, output.decode(errors="replace"), said)

@@ -177,8 +177,8 @@ def allocation_text(detail: ServiceDetail) -> str:
 def completing_text(slot: SlotProgress, service: str) -> str:
     """Describe a service whose command is not one that keeps running, and say what to do."""
     return (
-        f"the command of task {service}.{slot.name} ends with exit code 0, and the service starts it again each time. "
-        "If it is meant to end, use --mode replicated-job, or --restart-condition on-failure"
+        f"the command of task {service}.{slot.name} exits with code 0, and the service restarts it each "
+        "time. If it is meant to exit, use --mode replicated-job, or --restart-condition on-failure"
     )
 
 
@@ -186,6 +186,6 @@ def crash_loop_text(slot: SlotProgress, service: str) -> str:
     """Describe a task that keeps failing, and say what to do."""
     last = f", last error: {slot.error}" if slot.error else ""
     return (
-        f"task {service}.{slot.name} keeps ending soon after it starts ({slot.crash_loops} times in a row{last}); "
-        f"`covey service why {service}` explains the state"
+        f"task {service}.{slot.name} keeps exiting soon after it starts ({slot.crash_loops} "
+        f"times in a row{last}); `covey service why {service}` explains the state"
     )

@@ -94,7 +94,7 @@ def services_left(change: FileUpdate, details: Sequence[ServiceDetail]) -> Itera
             continue
         why, remedy = "", f"covey {noun} update {name}"
         if detail.revision.spec.one_off is not None:
-            yield f"{service} keeps version {used[0].version}, as one-off tasks do; only a new one gets the newest"
+            yield f"{service} keeps version {used[0].version}, as single containers do; only a new one gets the newest"
             continue
         if detail.revision.spec.mode.kind.job:
             why = ", because every update runs a job again"

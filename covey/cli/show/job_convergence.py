@@ -40,7 +40,7 @@ def assess_schedule(progress: Progress, *, after_update: bool) -> Convergence:
     state = service.schedule or ScheduleState()
     if after_update and state.requested_by:
         return Convergence(
-            (), 0, False, removal_text(progress.detail), summary="its run waits for the one before"
+            (), 0, False, removal_text(progress.detail), summary="waiting for the previous run to finish"
         )
     asked = (
         each for each in reversed(state.runs) if each.requested_by and each.revision_id == service.revision_id
@@ -98,8 +98,8 @@ def _problem(
         return problem
     if has_timed_out(detail.service):
         return (
-            f"{name} {time_limit_text(detail.revision.spec.time_limit_ns)}, and was stopped; `covey service update "
-            f"--time-limit DURATION {name}` runs it again with another one"
+            f"{name} {time_limit_text(detail.revision.spec.time_limit_ns)}, and was stopped; `covey service "
+            f"update --time-limit DURATION {name}` runs it again with another limit"
         )
     looping = [slot for slot in active if slot.crash_loops]
     if looping and len(looping) == len(active):

@@ -61,7 +61,7 @@ def service_problem(detail: ServiceDetail, tasks: Iterable[Task], now_ns: int) -
     """Say what looks wrong with a service and its tasks, or nothing."""
     found = []
     if detail.running < detail.desired and not detail.service.stopped:
-        found.append(f"{detail.running} of {detail.desired} tasks run")
+        found.append(f"{detail.running} of {detail.desired} tasks are running")
     if problem := _ROLLOUT_PROBLEMS.get(detail.service.update_status.state):
         found.append(problem)
     if failures := _recent_failures(tasks, now_ns):

@@ -30,7 +30,7 @@ def done_lines(name: str, deployment: StackDeployment) -> list[str]:
         for step in deployment.steps
         if step.action is not StackAction.KEEP
     ]
-    return lines or [f"No changes: stack {name} is as in its files."]
+    return lines or [f"No changes: stack {name} is up to date."]
 
 
 def without_values(deployment: StackDeployment, values: Sequence[str]) -> StackDeployment:
@@ -90,7 +90,9 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
     ]
     lines = [table(("SERVICE", "REPLICAS", "ANSWERS ON"), rows)]
     if stopped := " ".join(item.service.name for item in services if item.service.stopped):
-        lines.append(f"Stopped before this, and still so; to start them: covey service start {stopped}")
+        lines.append(
+            f"Some services were already stopped, and remain stopped; to start them: covey service start {stopped}"
+        )
     waiting = [
         item.service
         for item in services
@@ -100,7 +102,9 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
         f"{each.name} {'' if each.hold else 'is on trial: '}{each.update_status.message}" for each in waiting
     ]
     if missing:
-        lines.append(f"{len(missing)} of {len(rows)} services of stack {name} are not as they should be:")
+        lines.append(
+            f"{len(missing)} of {len(rows)} services of stack {name} are not in their desired state:"
+        )
         lines += [f"  {service}: {why}" for service, why in missing.items()]
     elif not waiting:
         lines.append(f"Stack {name} is complete.")

@@ -37,7 +37,7 @@ class DockerSwarmInit(DockerPart, frozen=True):
         """The settings of the new cluster. Locking can be asked for in two places."""
         if self.Spec.CAConfig.SigningCACert or self.Spec.CAConfig.SigningCAKey:
             raise InvalidArgument(
-                "a new cluster makes its own root; give it yours afterwards, with `docker swarm ca --rotate`"
+                "a new cluster generates its own root; set yours afterwards, with `docker swarm ca --rotate`"
             )
         locked = self.AutoLockManagers or self.Spec.EncryptionConfig.AutoLockManagers
         return replace(self.Spec, EncryptionConfig=DockerEncryption(locked))

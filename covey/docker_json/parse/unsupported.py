@@ -34,7 +34,7 @@ _AS_IT_IS: Mapping[str, object] = {
 
 _OUT = "leave it out"
 _REFUSED = {
-    "blkioweightdevice": ("--blkio-weight-device", "use --blkio-weight, which counts for all disks"),
+    "blkioweightdevice": ("--blkio-weight-device", "use --blkio-weight, which applies to all disks"),
     "devicecgrouprules": ("--device-cgroup-rule", "name the devices themselves, with --device"),
     "links": (
         "--link",
@@ -46,7 +46,7 @@ _REFUSED = {
     "cgroupnsmode": ("--cgroupns", _OUT),
     "domainname": ("--domainname", "write the whole name with --hostname"),
     "linklocalips": ("--link-local-ip", _OUT),
-    "macaddress": ("--mac-address", "it follows from the IP address, so --ip gives one that stays"),
+    "macaddress": ("--mac-address", "it is derived from the IP address, so --ip makes it fixed"),
     "maskedpaths": ("--security-opt systempaths=unconfined", _OUT),
 }
 """The flag of `docker run` for some fields, and what to use instead."""

@@ -20,7 +20,7 @@ _ZIP_HEADS = (b"PK\x03\x04", b"PK\x05\x06")
 
 _EXPORTED = "If it has a container's files (`docker export`), use `docker import`, or build FROM scratch with ADD FILE /"
 NO_IMAGES = (
-    "this is no archive of images: it has neither manifest.json nor index.json. Make one with `docker save`. "
+    "this is not an image archive: it has neither manifest.json nor index.json. Make one with `docker save`. "
     + _EXPORTED
 )
 
@@ -116,7 +116,7 @@ class TarContents:
 def _refuse_other_formats(head: bytes) -> None:
     """Name what people take for a tar archive. A small one would seem to be cut."""
     if head.startswith(_ZIP_HEADS):
-        raise InvalidArgument("this is a zip archive, and no tar archive; unzip it, and load what it has")
+        raise InvalidArgument("this is a zip archive, not a tar archive; unzip it, and load its contents")
     if is_compressed(head):
         raise InvalidArgument("the archive is compressed twice; unpack it once, and load the result")
 

@@ -108,7 +108,7 @@ def read_images(contents: Contents) -> list[NamedImages]:
     except NotFound as error:
         raise InvalidArgument(str(error)) from None
     if not found:
-        raise InvalidArgument("the archive has no image of a container; make one with `docker save IMAGE`")
+        raise InvalidArgument("the archive has no container image; make one with `docker save IMAGE`")
     return list(found.values())
 
 

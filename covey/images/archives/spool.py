@@ -67,7 +67,7 @@ async def spool(pieces: AsyncIterator[bytes], opened: ExitStack, on_read: Callab
         for piece in decompression.pieces(data):
             if 0 <= free_bytes(folder) < len(piece) + limits.blob_disk_free_bytes:
                 raise ResourceExhausted(
-                    f"no room for a copy of the archive in {folder}; free space, {remedy}"
+                    f"not enough space for a copy of the archive in {folder}; free space, {remedy}"
                 )
             rest = memoryview(piece)
             while rest:

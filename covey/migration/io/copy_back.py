@@ -65,5 +65,5 @@ async def _check_source(cluster: ClusterClient, node: Node, name: str) -> None:
 async def _refuse_mounted(volume: SwarmVolume, host: SourceHost) -> None:
     if await host.is_mounted(volume, for_writing=False):
         raise FailedPrecondition(
-            f"a container on {volume.node} has volume {volume.name}; stop it, and repeat the command"
+            f"a container on {volume.node} uses volume {volume.name}; stop it, and repeat the command"
         )

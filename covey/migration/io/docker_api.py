@@ -123,7 +123,7 @@ class DockerApi(HTTPConnection):
             while piece := response.read(_PIECE_BYTES):
                 yield piece
             if response.length:
-                raise HTTPException("the answer is cut short")
+                raise HTTPException("the answer is truncated")
 
     def _response(self, method: str, path: str, body: object, timeout_s: float) -> HTTPResponse:
         if self._prefix is None:

@@ -100,10 +100,10 @@ def _frames(path: Path, passphrase: str) -> Generator[bytes, None, None]:
     except InvalidArgument:
         raise InvalidArgument(f"{path}: the passphrase is wrong; use that of the export") from None
     except Corrupt:
-        raise Corrupt(f"{path} is cut short or damaged; copy it again, or export again") from None
+        raise Corrupt(f"{path} is truncated or damaged; copy it again, or export again") from None
 
 
 def _no_export(path: Path) -> InvalidArgument:
     return InvalidArgument(
-        f"{path} is no export that this release can read; make one with `covey migrate export`"
+        f"{path} is not an export that this release can read; make one with `covey migrate export`"
     )

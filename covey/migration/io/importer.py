@@ -157,8 +157,8 @@ class _Importer:
         names, options = self._volume_names(), self._options
         volumes = [Named(VOLUME, name) for name in names if name in known and self._is_new_volume(name)]
         taken = [
-            f"the cluster has a {named} from elsewhere; remove it, or use it in place of the swarm's with "
-            f"--use-existing {named.kind}:{named.name}"
+            f"the cluster has a {named} that this import did not create; remove it, or use it "
+            f"in place of the swarm's with --use-existing {named.kind}:{named.name}"
             for named in (*foreign, *volumes)
             if not options.keeps(named.kind, named.name)
         ]
@@ -188,7 +188,10 @@ class _Importer:
             for other, detail in self._services.items():
                 for port in self._wanted.services[name].endpoint.ports:
                     if port.published_port and any(port.excludes(each) for each in detail.service.ports):
-                        yield f"service {name} publishes port {port.published_port}; take that from service {other}"
+                        yield (
+                            f"service {name} publishes port {port.published_port}; remove that "
+                            f"port from service {other}"
+                        )
 
     def _volume_names(self) -> list[str]:
         mounts = (mount for name in self._wanted.services for mount in self._wanted.sources[name].volumes)
@@ -217,8 +220,8 @@ class _Importer:
             )
         if any(not each.version for each in self._export.services):
             self._tell.warn(
-                "the export is of release 0.4.0, which did not note which services had ended, or were stopped for the "
-                "move; export again, if you can"
+                "the export was made by release 0.4.0, which did not record which services had "
+                "ended, or were stopped for the move; export again, if you can"
             )
         if live is not None and (
             gone := sorted(self._record.held & self._services.keys() - exported - live.keys())
@@ -300,13 +303,13 @@ class _Importer:
                 self._record.created[str(named)] = created
             elif named.kind == NETWORK:
                 self._tell.warn(
-                    f"the swarm has made {named} anew; the cluster keeps it with its first settings"
+                    f"the swarm has recreated {named}; the cluster keeps it with its first settings"
                 )
             elif not self._options.keeps(named.kind, named.name):
                 # The cluster's secret is outdated. Treat it as missing, so that no service is created with it.
                 del self._present[named]
                 self._left.append(
-                    f"the swarm has made {named} anew, and the export lacks its data; export again with "
+                    f"the swarm has recreated {named}, and the export lacks its data; export again with "
                     f"--with-secrets, or give it with `covey secret update`, and add --use-existing secret:{named.name}"
                 )
 

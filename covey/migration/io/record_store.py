@@ -59,4 +59,6 @@ class ConcurrentImportError(CoveyError):
     """Two imports of one swarm run at the same time."""
 
     def __init__(self) -> None:
-        super().__init__("another import of this swarm is running; wait for its end, and repeat the command")
+        super().__init__(
+            "another import of this swarm is running; wait for it to finish, and repeat the command"
+        )

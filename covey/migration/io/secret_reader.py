@@ -123,12 +123,12 @@ def _output(docker: DockerApi, container: str, command: Sequence[str], image: st
         piece = data.read(length)
         output += piece if stream == 1 else b""
     if (code := docker.ask(f"/exec/{id}/json")["ExitCode"]) != 0:
-        raise _image_error(image, f"tar ended with exit code {code}")
+        raise _image_error(image, f"tar exited with code {code}")
     return bytes(output)
 
 
 def _image_error(image: str, why: str) -> FailedPrecondition:
     return FailedPrecondition(
-        f"the secrets cannot be read with the image {image}: {why}; name with --secrets-image one that has sleep and "
-        "tar, and that this manager has or can pull"
+        f"the secrets cannot be read with the image {image}: {why}; use --secrets-image with "
+        "an image that has sleep and tar, and that this manager has or can pull"
     )

@@ -175,7 +175,7 @@ class ServiceImport:
             state = "lacks what the swarm has written to its bound folders since"
         else:
             return
-        remedy = f"To move it anew, run `covey service rm {name}`, and repeat the import"
+        remedy = f"To move it again, run `covey service rm {name}`, and repeat the import"
         text = f"service {name} has started here before, and {state}. {remedy}"
         # The move is incomplete if only the swarm runs the service, or if only a test run is left of it.
         if (runs_there and detail.service.stopped) or (receipt.is_for_test_run and not runs_there):
@@ -290,7 +290,7 @@ class ServiceImport:
     def _report(self, name: str, verdict: Verdict) -> None:
         obstacles = ". Also, ".join(each.text for each in verdict.obstacles)
         for doubt in verdict.unknown:
-            self._run.tell.warn(f"of service {name} it is not known {doubt}")
+            self._run.tell.warn(f"for service {name}, it is not known {doubt}")
         if verdict.at_rest:
             self._run.tell.warn(
                 f"service {name} stays stopped: {verdict.at_rest}{obstacles and '. But '}{obstacles}"

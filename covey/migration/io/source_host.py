@@ -183,7 +183,7 @@ class SourceHost:
             async with asyncio.timeout(_SILENCE_TIMEOUT_S):
                 if code := await tar.wait():
                     raise FailedPrecondition(
-                        f"tar on {self.node.name} has failed: {tar.errors() or code}; {volume.path} is as it was"
+                        f"tar on {self.node.name} has failed: {tar.errors() or code}; {volume.path} was not changed"
                     )
             return tar.errors()
 
@@ -220,7 +220,7 @@ class SourceHost:
             if code == _REFUSED:
                 raise FailedPrecondition(f"on {self.node.name}: {process.errors()}")
             if code not in (0, tolerated):
-                raise self._unreadable(process.errors() or f"{command[0]} ended with exit code {code}")
+                raise self._unreadable(process.errors() or f"{command[0]} exited with code {code}")
 
     @asynccontextmanager
     async def _running(self, command: Sequence[str], stdin: int, stdout: int) -> AsyncIterator[PipedProcess]:
@@ -233,7 +233,7 @@ class SourceHost:
             if self._login_problem:
                 raise self._unreadable(self._login_problem)
         elif not address.startswith("unix://"):
-            raise self._unreadable("it is neither this machine, nor has it an address for ssh")
+            raise self._unreadable("it is not this machine, and has no ssh address")
         try:
             process = PipedProcess(argv, stdin=stdin, stdout=stdout)
         except OSError as error:

@@ -94,7 +94,9 @@ def _read(export: SwarmExport) -> _Answers:
         raise FailedPrecondition(f"the export was made on {export.machine}, by a socket of that machine")
     with DockerApi(export.address) as docker:
         if docker.ask("/swarm")["ID"] != export.swarm_id:
-            raise FailedPrecondition(f"Docker at {export.address} is of another cluster than the export")
+            raise FailedPrecondition(
+                f"Docker at {export.address} belongs to a different cluster from the export"
+            )
         return _Answers(docker.ask("/services"), docker.ask("/tasks"), docker.ask("/nodes"), docker.uses_sudo)
 
 

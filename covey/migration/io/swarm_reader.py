@@ -58,7 +58,7 @@ def read_swarm(options: ExportOptions, earlier: SwarmExport | None) -> SwarmRead
         own = docker.ask("/info").get("Swarm") or {}
         if not own.get("ControlAvailable"):
             raise FailedPrecondition(
-                f"Docker at {options.address} is no manager of a swarm; name one with --from"
+                f"Docker at {options.address} is not a manager of a swarm; name one with --from"
             )
         listed, notes = docker.ask("/nodes"), list[str]()
         earlier = earlier if earlier is not None and earlier.swarm_id == own["Cluster"]["ID"] else None
@@ -224,8 +224,8 @@ def _read_host(name: str, id: str, address: str) -> DockerHost:
             return DockerHost(info, docker.ask("/containers/json"), docker.ask("/images/json?all=1"), volumes)
     except CoveyError as error:
         raise FailedPrecondition(
-            f"node {name}: {error}; give its address with --node {name}=ssh://USER@HOST, or do without its volumes and "
-            f"images with --skip-node {name}"
+            f"node {name}: {error}; give its address with --node {name}=ssh://USER@HOST, or "
+            f"skip its volumes and images with --skip-node {name}"
         ) from error
 
 

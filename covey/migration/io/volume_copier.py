@@ -127,8 +127,8 @@ class VolumeCopier:
             self._room_bytes[node.id] = (await _ask(self._cluster.channel, request)).volumes.free_bytes
         if 0 <= (room := self._room_bytes[node.id]) < survey.size_bytes:
             self._warn(
-                f"volume {transfer.volume.name} has {data_size(survey.size_bytes)}, and node {node_name(node)} will have "
-                f"room for {data_size(room)}; make room before you stop its services"
+                f"volume {transfer.volume.name} has {data_size(survey.size_bytes)}, and node {node_name(node)} will "
+                f"have room for {data_size(room)}; free some space before you stop its services"
             )
         else:
             self._room_bytes[node.id] -= survey.size_bytes
@@ -205,7 +205,7 @@ class VolumeCopier:
                 channel, NodeCallRequest(node_id=node.id, remove_volumes=RemoveVolumes(names=[volume.name]))
             )
             raise FailedPrecondition(
-                f"node {node_name(node)} did not keep it as it is ({'; '.join(warnings) or 'the copy differs'}); "
+                f"node {node_name(node)} could not store an exact copy ({'; '.join(warnings) or 'the copy differs'}); "
                 f"choose another one with --to {volume.node}=NODE"
             )
 
@@ -213,7 +213,9 @@ class VolumeCopier:
             return any(each.used for each in await self._cluster.list_volume_locations(volume.name, node.id))
 
         if not await poll_until(is_reported, _REPORT_POLL_S, _REPORT_TIMEOUT_S):
-            raise Unavailable(f"node {node_name(node)} has not told the managers of it; repeat the command")
+            raise Unavailable(
+                f"node {node_name(node)} has not reported the volume to the managers; repeat the command"
+            )
         await self._save_receipt(volume, CopyReceipt(node.id, survey.fingerprint, (digest,)))
 
     async def _pieces(
@@ -230,7 +232,9 @@ class VolumeCopier:
                 self._show(MoveStep(text, done := done + len(piece), survey.size_bytes))
                 yield piece
         if not self._copy_live and await transfer.source.survey(volume.path) != survey:
-            raise FailedPrecondition(f"it changed during the copy; stop what writes to it on {volume.node}")
+            raise FailedPrecondition(
+                f"the volume changed during the copy; stop what writes to it on {volume.node}"
+            )
         receipt = self._receipts(volume)[volume.node]
         await self._save_receipt(volume, replace(receipt, digests=(*receipt.digests, digest.hexdigest())))
 

@@ -68,7 +68,7 @@ class VolumeImport:
         except CoveyError as error:
             if name in self._kept and isinstance(error, _NotExportedError):
                 self._run.tell.warn(
-                    f"volume {name} begins empty: the cluster has none, and --use-existing names it"
+                    f"volume {name} starts empty: the cluster has none, and --use-existing names it"
                 )
                 return VolumeFacts()
             return VolumeFacts(str(error), is_disputed=isinstance(error, TwoCopiesError))
@@ -93,8 +93,8 @@ class VolumeImport:
         first, nodes = counting[0], self._run.nodes
         if any(each.options != first.options for each in counting):
             raise FailedPrecondition(
-                f"its options differ between {listed([each.node for each in counting])}; choose the one that counts with "
-                f"--volume {first.name}=NODE"
+                f"its options differ between {listed([each.node for each in counting])}; "
+                f"choose which to use with --volume {first.name}=NODE"
             )
         kind = mounted_type(first.options)
         if kind == "none" or is_shared(kind):  # "none" is a bound folder; `start_rule` compares its files
@@ -183,8 +183,8 @@ class VolumeImport:
             old = f"for the copy on {listed(current)}, add {exported}; " if current else ""
             first = "" if copies.keys() >= {*newer} else "export again, and "
             raise FailedPrecondition(
-                f"since the export, it was written on {listed(newer)}, and the swarm moves no data; {old}for that on "
-                f"{listed(newer)}, {first}add --volume {name}={','.join(newer)}"
+                f"since the export, it was written on {listed(newer)}, and Swarm does not synchronize "
+                f"volumes; {old}for that on {listed(newer)}, {first}add --volume {name}={','.join(newer)}"
             )
         former = {node for each in writers for node in each.former_nodes} & {
             *copies,
@@ -192,6 +192,6 @@ class VolumeImport:
         }
         if others := sorted(former - {*current}):
             raise FailedPrecondition(
-                f"tasks have had it on {listed(others)} and on {listed(current)}, and the swarm moves no data; choose "
-                f"with --volume {name}={','.join(others)}, or {exported}"
+                f"tasks have used it on {listed(others)} and on {listed(current)}, and Swarm does not "
+                f"synchronize volumes; choose with --volume {name}={','.join(others)}, or {exported}"
             )

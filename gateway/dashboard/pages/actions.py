@@ -102,7 +102,7 @@ async def _plan_stop_or_start(visit: Visit, detail: ServiceDetail, *, stopped: b
     if visit.status.feature_level < PROBLEMS.level:  # the same release has brought these plans
         command = f"covey service {visit.match['action']} {detail.service.name}"
         raise FailedPrecondition(
-            f"this manager is of an earlier release, and cannot plan that; use `{command}`"
+            f"this manager runs an earlier release, and cannot plan that; use `{command}`"
         )
     return await actions.plan_stop_or_start(visit.client(), detail, stopped=stopped)
 

@@ -71,7 +71,7 @@ async def _read(visit: Visit, seen: _Seen) -> None:
                     if change.version >= wanted:
                         return
     except TimeoutError:
-        raise Unavailable(f"the manager has sent nothing of its events for {_READ_S:g} s") from None
+        raise Unavailable(f"the manager has sent no events for {_READ_S:g} s") from None
 
 
 def _tone(event: ClusterEvent) -> str:

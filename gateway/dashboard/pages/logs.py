@@ -63,7 +63,7 @@ async def lines(visit: Visit) -> AsyncGenerator[tuple[str, object], None]:
                     buffer.add(record)
 
     if _has_yet_to_run(view, task_id):
-        yield "begin", "The task does not run yet."
+        yield "begin", "The task is not running yet."
     while _has_yet_to_run(view, task_id):
         await asyncio.sleep(_BATCH_S)
         _check_connection(visit, client)

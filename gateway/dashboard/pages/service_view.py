@@ -160,10 +160,10 @@ def _is_given_up(tables: StateTables, task: Task) -> bool:
 def state_word(tables: StateTables, task: Task) -> str:
     """Rows have no column for the desired state, so a task that should end does not count as running."""
     if task.status.state is TaskState.READY and task.desired_state < TaskState.RUNNING:
-        return "Waits to restart" if task.quick_ends else "Waits to start"
+        return "Waiting to restart" if task.quick_ends else "Waiting to start"
     if task.desired_state.wants_up or task.status.state.terminal:
         return wording.state_word(task)
-    return "Given up (its node is down)" if _is_given_up(tables, task) else "Stopping"
+    return "Abandoned (its node is down)" if _is_given_up(tables, task) else "Stopping"
 
 
 def _is_result(tables: StateTables, detail: ServiceDetail, task: Task) -> bool:

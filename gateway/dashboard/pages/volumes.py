@@ -33,7 +33,7 @@ async def volumes(visit: Visit) -> Html:
     """List what the managers know, which includes nodes that are down. Nodes are asked only for `sizes`."""
     if any(each.feature_level < VOLUME_LOCATIONS.level for each in visit.tables.cluster.values()):
         raise FailedPrecondition(
-            "the managers know where volumes are once all of them run this release; `covey volume ls` asks the nodes"
+            "volume locations are shown once all managers run this release; `covey volume ls` asks the nodes"
         )
     locations = await visit.client().list_volume_locations(node_id=visit.query.get("node", ""))
     if visit.query.get("sizes") and not visit.memory.get("measured"):
@@ -71,7 +71,7 @@ async def volumes(visit: Visit) -> Html:
 def _shown(visit: Visit, location: VolumeLocation, size_bytes: int | None) -> ShownCopy:
     node = visit.tables.node.get(location.node_id, Node(location.node_id))
     if (state := copy_state(location)) is CopyState.GONE:
-        standing = Standing("bad", "Gone since the backup")
+        standing = Standing("bad", "Missing since the backup")
     elif state is CopyState.UNCONFIRMED:
         standing = Standing("bad", "May be newer than the backup")
     elif state in OLD:

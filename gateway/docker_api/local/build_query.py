@@ -85,7 +85,7 @@ def read_size(query: Mapping[str, str], name: str) -> int:
     """Read an option that is a number of bytes; 0 without it."""
     text = query.get(name) or "0"
     if not text.isdecimal() or len(text) > len(str(2**63)):
-        raise InvalidArgument(f"{name}={text[:40]} is no number of bytes; write it like {name}=268435456")
+        raise InvalidArgument(f"{name}={text[:40]} is not a number of bytes; write it like {name}=268435456")
     return int(text)
 
 
@@ -97,7 +97,7 @@ def _mapping(query: Mapping[str, str], name: str) -> dict[str, str]:
         )
     except (msgspec.DecodeError, UnicodeError):
         raise InvalidArgument(
-            f'{name} is no JSON object of strings; write it like {{"NAME":"value"}}'
+            f'{name} must be a JSON object of strings; write it like {{"NAME":"value"}}'
         ) from None
     found = {key: value for key, value in (read or {}).items() if value is not None}
     for key, value in found.items():

@@ -39,7 +39,7 @@ from .images import check_platform
 from .local_request import LocalRequest, LocalRoute, name_caller
 
 _PIECE_BYTES = 64 * 1024
-_NO_OUTCOME = "the builder was ended before it had an image; see its output above, and try again"
+_NO_OUTCOME = "the builder was terminated before it produced an image; see its output above, and try again"
 
 audit_log = logging.getLogger(audit_lines.__name__)
 
@@ -47,7 +47,7 @@ audit_log = logging.getLogger(audit_lines.__name__)
 async def _build(request: LocalRequest) -> web.StreamResponse:
     job = await _read_job(request)
     action = f"{job.client}: Build names={','.join(job.options.names[: limits.cluster_image_names_max])}"
-    result = "the caller hung up"
+    result = "the client has disconnected"
 
     async def lines(context: IO[bytes]) -> AsyncGenerator[bytes, None]:
         nonlocal result

@@ -135,7 +135,7 @@ async def release_name(request: LocalRequest, pulled: Reference, image_id: str) 
             await ClusterImages(channel).tag(image.id, other)
         with suppress(NotFound):  # another pull was faster
             await ClusterImages(channel).remove(name)
-    return f"The cluster's image that was called {name} stays as {other}"
+    return f"The cluster's image that was called {name} is kept as {other}"
 
 
 async def _require_manager(request: LocalRequest) -> None:
@@ -195,7 +195,7 @@ async def archive_body(request: LocalRequest) -> AsyncIterator[bytes]:
             async with asyncio.timeout(limits.blob_stall_s * 10):  # `docker save` may prepare for minutes
                 piece = await request.http.content.readany()
         except TimeoutError:
-            raise InvalidArgument("the rest of the archive did not come; send it again") from None
+            raise InvalidArgument("the rest of the archive was not received; send it again") from None
         if not piece:
             return
         yield piece

@@ -160,7 +160,7 @@ async def _run(
         async with request.call(wanted) as call:
             first = await anext(call.responses, None)
             if first is None:
-                raise Unavailable("the agent of this node has ended; try again")
+                raise Unavailable("the agent of this node has exited; try again")
             instance.pid = first.exec_started.pid
             instance.call = call
             if first.HasField("exited"):

@@ -26,7 +26,7 @@ from .one_offs import manager_of
 _FOR_SERVICES = {
     "rename": "for another name in DNS, use `covey service update --network-add name=NETWORK,alias=NAME {}`",
     "update": "use `docker service update {}`",
-    "pause": "paused, it would still get requests; use `covey service stop {}`",
+    "pause": "a paused task would still receive requests; use `covey service stop {}`",
     "unpause": "it is never paused; if its service was stopped, use `covey service start {}`",
     "network connect NETWORK": "use `docker service update --network-add NETWORK {}`",
     "network disconnect NETWORK": "use `docker service update --network-rm NETWORK {}`",

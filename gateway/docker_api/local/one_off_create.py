@@ -44,8 +44,9 @@ _ON_MANAGERS = (
     "Only managers create containers; for one on a worker, use `covey run --constraint node.hostname==NAME`"
 )
 _NOT_UPGRADED = (
-    "not all managers are upgraded: this container does not read back what was sent, is stopped when it is unhealthy, "
-    "lacks its image's health check, and needs the sources of -v to exist; create it again after the upgrade"
+    "not all managers are upgraded: this container may show other settings in inspect than "
+    "were sent, is stopped when it is unhealthy, lacks its image's health check, and needs the "
+    "sources of -v to exist; create it again after the upgrade"
 )
 _BUILDER = "buildx_buildkit_"  # where an engine does not build, `docker build` tries to run a builder on it
 
@@ -163,8 +164,8 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
             found, listed = pulled, None
         else:  # the cluster's is the later one: `docker pull` would have taken its name
             warnings = (
-                f"{text} names an image that was pulled, and another one of the cluster; this container has the "
-                f"cluster's. For the other, name the image {pulled.id[:12]}",
+                f"{text} matches both a pulled image and a cluster image; this container uses "
+                f"the cluster image. For the other, name the image {pulled.id[:12]}",
             )
     if listed is None:
         if pulled is None and _is_name(found, text):  # the digest of a push, which this node has not pulled

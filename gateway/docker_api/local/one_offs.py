@@ -57,7 +57,7 @@ async def manager_of(
     """Connect to the manager; with `sync`, once it knows of the container's exit. Workers advise `covey VERB`."""
     name = name_of(container)
     async with request.manager(
-        f"{name} is a one-off task; use `covey {verb} {name}` on a manager"
+        f"{name} is a single container; use `covey {verb} {name}` on a manager"
     ) as cluster:
         await _wait_exits_reported(request, OneOffs(cluster), [container] if sync else [])
         yield cluster
@@ -150,7 +150,7 @@ async def next_container(request: LocalRequest, ended: ContainerDetails) -> Cont
             )
             if found is None or has_process(found) or found.started_ns != ended.started_ns:
                 return found
-    raise Unavailable("the agent of this node has ended; try again")
+    raise Unavailable("the agent of this node has exited; try again")
 
 
 # --- input and output ------------------------------------------------------------------------------
@@ -202,7 +202,7 @@ async def _attached(
 ) -> AsyncIterator[NodeCall]:
     async with request.call(attach_request(task_id, stdin=stdin, terminal=terminal)) as call:
         if await anext(call.responses, None) is None:
-            raise Unavailable("the agent of this node has ended; try again")
+            raise Unavailable("the agent of this node has exited; try again")
         yield call
 
 

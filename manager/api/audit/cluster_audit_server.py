@@ -144,7 +144,7 @@ class ClusterAuditServer:
     def _leader_dispatcher(self) -> AuditedDispatcher:
         dispatcher = self._dispatcher()
         if dispatcher is None:
-            raise NotLeader("this manager does not lead any more; ask again")
+            raise NotLeader("this manager is no longer the leader; try again")
         return dispatcher
 
     async def _audit_store(self, dispatcher: AuditedDispatcher) -> StoreAudit:

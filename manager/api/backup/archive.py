@@ -142,7 +142,7 @@ def _check_digest(file: BinaryIO, path: Path) -> None:
     """Read the file from its beginning and compare its sum with its last bytes."""
     left = file.seek(0, os.SEEK_END) - _DIGEST_BYTES
     if left < len(_FIRST_LINE) + 2 * _LENGTH_BYTES:
-        raise Corrupt(f"{path}: the backup is cut short; {_REMEDY}")
+        raise Corrupt(f"{path}: the backup is truncated; {_REMEDY}")
     digest = sha256()
     file.seek(0)
     while left:
@@ -152,7 +152,7 @@ def _check_digest(file: BinaryIO, path: Path) -> None:
         digest.update(data)
         left -= len(data)
     if file.read() != digest.digest():
-        raise Corrupt(f"{path}: the backup is cut short or damaged: its checksum does not fit; {_REMEDY}")
+        raise Corrupt(f"{path}: the backup is truncated or damaged: its checksum does not match; {_REMEDY}")
 
 
 def _frames(file: BinaryIO, path: Path) -> Iterator[bytes]:
@@ -160,7 +160,7 @@ def _frames(file: BinaryIO, path: Path) -> Iterator[bytes]:
     while size := int.from_bytes(_exactly(file, _LENGTH_BYTES, path)):
         if size > limits.backup_frame_bytes_max:
             raise Corrupt(
-                f"{path}: a part of {size} bytes, and at most {limits.backup_frame_bytes_max} are written; {_REMEDY}"
+                f"{path}: invalid frame of {size} bytes (the maximum is {limits.backup_frame_bytes_max}); {_REMEDY}"
             )
         yield _exactly(file, size, path)
 
@@ -168,7 +168,7 @@ def _frames(file: BinaryIO, path: Path) -> Iterator[bytes]:
 def _exactly(file: BinaryIO, size: int, path: Path) -> bytes:
     data = file.read(size)
     if len(data) != size:
-        raise Corrupt(f"{path}: the backup is cut short; {_REMEDY}")
+        raise Corrupt(f"{path}: the backup is truncated; {_REMEDY}")
     return data
 
 
@@ -177,4 +177,4 @@ def _frame(data: bytes) -> bytes:
     return len(data).to_bytes(_LENGTH_BYTES) + data
 
 
-_REMEDY = "take another copy of it, or an earlier backup"
+_REMEDY = "use another copy of it, or an earlier backup"

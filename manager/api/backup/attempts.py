@@ -164,7 +164,7 @@ class Attempts:
 
     async def _leave_damaged(self, series: SeriesEntry, damage: str) -> SeriesContents:
         """Move a series to a new repository, record the `damage` of the old one, and read the series again."""
-        log.warning("series %s goes on in a new repository: %s", series.name, damage)
+        log.warning("series %s continues in a new repository: %s", series.name, damage)
         async with self._access.as_owner:
             series = await self._access.catalog().move_to_new_repository(series)
         await self._record(partial(record_damage, name=series.name, text=damage, now_ns=time.time_ns()))
@@ -292,7 +292,7 @@ class Attempts:
             raise type(error)(f"on node {node}: {error}") from None
         # The id becomes an argument of restic, so a node must not be able to pass an option as one.
         if not (saved.snapshot_id.isascii() and saved.snapshot_id.isalnum()):
-            raise Unavailable(f"node {node} has named no snapshot; see its log")
+            raise Unavailable(f"node {node} did not report a snapshot; see its log")
         return saved
 
     # --- removing ---
@@ -325,7 +325,9 @@ class Attempts:
             if (present := await catalog.entry(series.name)) and not self._access.is_read(series.name):
                 await catalog.forget(await catalog.contents(present), (), prune=True)
         except Exception as error:  # noqa: BLE001  the next attempt deletes the data
-            log.warning("%s: the data of a failed attempt stays: %s", series.name, _text(series.name, error))
+            log.warning(
+                "%s: cannot remove the data of a failed attempt: %s", series.name, _text(series.name, error)
+            )
 
 
 def _text(name: str, error: Exception) -> str:

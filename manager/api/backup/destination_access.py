@@ -66,7 +66,7 @@ class DestinationAccess:
         wanted = set(names)
         if taken := sorted(wanted & self._exclusive):
             raise FailedPrecondition(
-                f"another command works on series {taken[0]}; try again when that is done"
+                f"another command is using series {taken[0]}; try again when that is done"
             )
         self._exclusive |= wanted
         try:

@@ -117,7 +117,7 @@ class Restorer:
             copy = self._store.get(VolumeLocation, location_id(plan.node.id, plan.volumes[0].name))
             is_its_own = plan.place == plan.node.id or (copy is not None and bool(copy.claims))
             first = (
-                "" if is_its_own else f" To have it use the restored copy even if its own is there: {switch}"
+                "" if is_its_own else f" To use the restored copy even if the original still exists: {switch}"
             )
             return pb.BackupProgress(
                 note=f"{service.name} is stopped; `covey service start {service.name}` starts it.{first}"
@@ -128,7 +128,7 @@ class Restorer:
             return pb.BackupProgress(note=f"{slot} starts on {self._there} now, with the restored files")
         if task is not None and _is_waiting(task):
             return pb.BackupProgress(
-                warning=f"{slot} still waits; `covey service why {service.name}` says for what"
+                warning=f"{slot} is still waiting; `covey service why {service.name}` shows why"
             )
         return pb.BackupProgress(note=f"{slot} does not use the restored copy; to switch to it: {switch}")
 
@@ -171,7 +171,7 @@ class Restorer:
         plan, warnings = self._plan, list[str]()
         if plan.open_way:
             warnings.append(
-                f"clients still reach {plan.service} {plan.open_way}, also before its dump is loaded; stop them"
+                f"clients can still reach {plan.service} {plan.open_way}, even before its dump is loaded; stop them"
             )
         if plan.database and (path := database_of(plan.database)[1]):
             why = f"the directory of {path} is not among the restored files of a named local volume"
@@ -188,7 +188,7 @@ class Restorer:
         """Start the slot's task, and have it load the dump. Raises an error unless all of it was loaded."""
         plan, slot = self._plan, self._slot
         await self._store.update(lambda draft: start_service(draft, plan.service_id))
-        clients = "" if plan.open_way else "; it gets no clients yet"
+        clients = "" if plan.open_way else "; it accepts no connections yet"
         yield pb.BackupProgress(note=f"waiting for {slot} to run on {self._there}{clients}")
         task = await self._wait_for_task(healthy=not plan.defers_checks)
         yield pb.BackupProgress(note=f"loading the dump of {time_text(dump.backup)} into {slot}")
@@ -214,7 +214,9 @@ class Restorer:
     def _unloaded_remedy(self) -> str:
         """Say how to go on after a load has failed."""
         plan = self._plan
-        clients = f"still gets clients {plan.open_way}" if plan.open_way else "gets no clients now"
+        clients = (
+            f"still accepts connections {plan.open_way}" if plan.open_way else "accepts no connections now"
+        )
         stop, accept = f"covey service stop {plan.service}", f"covey service start --empty {self._target}"
         back = " && ".join([stop, *self._undo.values(), accept])
         unkept = [each.name for each in plan.volumes if each.name not in self._undo]
@@ -293,7 +295,7 @@ class Restorer:
             pass
         if self._failed_loads:
             warnings.append(
-                f"what the failed load has left in {listed(sorted(self._failed_loads))} is not set aside"
+                f"the files that the failed load left in {listed(sorted(self._failed_loads))} are not kept"
             )
         if plan.of_original:  # only the node knows the options of volumes that were created by hand
             request = NodeCallRequest(node_id=plan.node.id, list_volumes=ListVolumes())
@@ -441,7 +443,7 @@ class Restorer:
                 )
         if task.node_id != self._plan.node.id and self._plan.volumes:
             raise FailedPrecondition(
-                f"{slot} has gone on with its own data, on another node, so nothing was loaded"
+                f"{slot} has started with its existing data on another node, so nothing was loaded"
             )
         return task
 

@@ -120,7 +120,7 @@ class SeriesServer:
         yield pb.BackupProgress(result=destination.shown)
         if is_damaged:
             yield pb.BackupProgress(
-                warning="its catalog has damage; each series that it lists has a working key now"
+                warning="its catalog is damaged; each series that it lists has a working key now"
             )
         if existed:
             yield pb.BackupProgress(note="it has been used before; `covey backup ls` lists what is there")
@@ -243,13 +243,12 @@ class SeriesServer:
         series = chosen.series
         if series.source != IMAGES:
             raise FailedPrecondition(
-                f"{series.name} has the state of a whole cluster; restore it on a host that is in none: "
-                f"covey cluster recover FILE {series.name}"
+                f"{series.name} has the state of a whole cluster; restore it on a host that is "
+                f"not in a cluster: covey cluster recover FILE {series.name}"
             )
         if request.node or request.command or request.force or request.into:
             raise InvalidArgument(
-                "images get their nodes from the cluster, and replace nothing; "
-                "leave out --node, --command, --into and --force"
+                "these options do not apply to images; leave out --node, --command, --into and --force"
             )
         only_id = chosen.backup.id if ":" in request.names[0] else ""
         steps = self._own.restore_images(self._access.catalog(), series, only_id)

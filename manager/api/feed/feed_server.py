@@ -117,7 +117,7 @@ class FeedServer:
                 yield pb.WatchChangesResponse(version=self._version(max(position, self._history.index)))
                 told_all = True
             missed = True
-        raise Unavailable("this manager is stopping; ask another one, after the version that you have")
+        raise Unavailable("this manager is stopping; resume from your last version on another manager")
 
     async def _first_position(self, request: pb.WatchChangesRequest) -> int:
         """Return the index after which the reader's changes begin; -1 if it needs all objects first."""

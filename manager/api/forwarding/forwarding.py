@@ -75,7 +75,7 @@ class Forwarding:
             case ServedBy.LEADER, ClientStream():
                 wrapper = self._client_stream
             case _:
-                raise Bug(f"{method.path} cannot be passed on, and is served by {method.served_by.value}")
+                raise Bug(f"{method.path} cannot be forwarded, and is served by {method.served_by.value}")
         return Binding(method, wrapper(binding, limit_rate))
 
     # --- reading ---

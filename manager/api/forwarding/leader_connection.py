@@ -104,14 +104,15 @@ class LeaderConnection:
                 return None
             if caller.via and not status.leads:
                 raise NotLeader(
-                    f"this manager does not lead; {f'node {status.leader} does' if status.leader else 'nobody does'}"
+                    "this manager is not the leader; "
+                    f"{f'node {status.leader} does' if status.leader else 'nobody does'}"
                 )
             silent = self._silent_ms() > FORWARD_SILENCE_MS
             if status.address and not status.leads and not silent:
                 return status.address
             if status.problem:
                 deadline.reason = (
-                    f"no manager leads at the moment, so nothing can be changed: {status.problem}"
+                    f"the cluster has no leader at the moment, so nothing can be changed: {status.problem}"
                 )
             wait_s = deadline.left_s(time.monotonic())
             if status.leads or silent:
@@ -131,7 +132,9 @@ class LeaderConnection:
             if not answer.done():
                 await asyncio.wait({answer}, timeout=FORWARD_ANSWER_MS / 1000)
             if not answer.done():
-                raise Interrupted(f"{leader.address}: it did not answer, and another manager leads now")
+                raise Interrupted(
+                    f"{leader.address}: it did not answer, and another manager is now the leader"
+                )
             return answer.result()
         finally:
             await cancel_and_wait(answer, replaced)

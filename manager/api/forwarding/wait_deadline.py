@@ -7,8 +7,8 @@ from covey import limits
 from covey.errors import Unavailable
 
 NO_LEADER = (
-    "no manager leads at the moment, or this one cannot reach the leader, so nothing can be changed here; "
-    "`covey cluster status` says why, and `--stale` shows what this manager knows"
+    "the cluster has no leader at the moment, or this one cannot reach the leader, so nothing can be changed "
+    "here; `covey cluster status` shows why, and `--stale` shows what this manager knows"
 )
 
 

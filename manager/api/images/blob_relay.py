@@ -115,4 +115,6 @@ class BlobRelay:
             image = self._store.get(ClusterImage, image.id) or image
         if not available_holders(self._store, image):
             raise Unavailable(shortage(self._store, image))
-        raise Unavailable(f"no holder of image {image.title} gives it now: {'; '.join(reasons.values())}")
+        raise Unavailable(
+            f"no node that stores image {image.title} can send it now: {'; '.join(reasons.values())}"
+        )

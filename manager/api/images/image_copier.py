@@ -67,7 +67,7 @@ class ImageCopier:
             await self._store.update(lambda draft: expire_untagged(draft, time.time_ns()))
             await self._store.update(lambda draft: self._planner.plan(draft, now_ms()))
         except (Refused, Unavailable) as error:
-            log.warning("cannot change the holders of images now: %s", error)
+            log.warning("cannot update which nodes store images now: %s", error)
 
     async def _copy(self, copy: ImageCopy) -> None:
         """Have a node fetch the blobs that it lacks. It ends the call if they stall, and so does its going down."""
@@ -110,7 +110,7 @@ class ImageCopier:
                     await self._progress.wait()
                 return True
         if not self._store.leader_status.leads:
-            raise NotLeader("this manager no longer leads")
+            raise NotLeader("this manager is no longer the leader")
         return False
 
     def _has_enough(self, image: ClusterImage, source: str) -> bool:
@@ -127,9 +127,9 @@ class ImageCopier:
             reasons = "; ".join(each.reason for each in failures.values())
             reasons = reasons or f"node {name_of_node(self._store, source)} has gone down; load it again"
             what = (
-                "no second node could take a copy of the image"
+                "no second node could store a copy of the image"
                 if confirmed
-                else "no node has the whole image"
+                else "no node has the complete image"
             )
             raise FailedPrecondition(f"{what}, so no name was changed: {reasons}")
         running = {copy.node_id for copy in self._running if copy.digest == image.id}

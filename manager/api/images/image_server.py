@@ -79,7 +79,7 @@ class ImageServer:
 
     def _leading_copier(self) -> ImageCopier:
         if self._copier is None:
-            raise NotLeader("this manager does not lead")
+            raise NotLeader("this manager is not the leader")
         return self._copier
 
     async def _change_names(self, change: Callable[[Draft], R]) -> R:
@@ -169,5 +169,5 @@ class ImageServer:
         found = catalog.orphans_among(self._store, set(request.present), caller.node_id)
         for image in found:
             await self._store.update(partial(changes.adopt_image, digest=image.id, node_id=caller.node_id))
-            log.info("%s has all blobs of image %s, which had no holder", caller, image.title)
+            log.info("%s has all blobs of image %s, which no node was known to store", caller, image.title)
         return pb.ReportBlobsResponse(holds_more=bool(found))

@@ -223,7 +223,7 @@ class LogsServer:
                     yield response
                 if reader.lost:
                     raise Unavailable(
-                        "another manager leads now, and logs are read from it; run the command again"
+                        "another manager is now the leader, and logs are read from it; run the command again"
                     )
         finally:
             self._readers.remove(reader)

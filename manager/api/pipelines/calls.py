@@ -122,7 +122,7 @@ def _check_about_images(scope: StackScope, request: Message) -> None:
         case images.FinishImageLoadRequest():
             if not request.names:
                 raise PermissionDenied(
-                    f"a pipeline loads no image without a name; add --tag {scope.stack.lower()}/NAME"
+                    f"a pipeline cannot load an image without a name; add --tag {scope.stack.lower()}/NAME"
                 )
             for name in request.names:
                 scope.require_loadable(name)
@@ -136,7 +136,7 @@ def _check_about_images(scope: StackScope, request: Message) -> None:
 def _check_rollback(scope: StackScope, service: Service, request: pb.RollBackServiceRequest) -> None:
     """Make the rollback on a draft that is dropped, and look at what it would change."""
     if request.together or request.with_replicas or request.automatic:
-        raise only_operators("this rollback is of more than the image of one service")
+        raise only_operators("this rollback changes more than the image of one service")
     draft, rng = Draft(scope.view), Random(0)  # noqa: S311  for ids that are never stored
     to = changes.roll_back_service(draft, service.id, request.version, request.revision, rng, now_ns=0)
     after = current_revision(draft, changes.get_service(draft, service.id))

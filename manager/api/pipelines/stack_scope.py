@@ -70,7 +70,7 @@ class StackScope:
             raise only_operators(f"a deploy of {service.name} waits for other services")
         specs = (each(self.view, service).spec for each in (current_revision, stable_revision))
         if not differ_only_in_image(*specs):
-            raise only_operators(f"the canaries of {service.name} try more than another image")
+            raise only_operators(f"the canaries of {service.name} change more than the image")
         if service.meta.version != version:
             raise Conflict(
                 f"service {service.name} was changed by somebody else in the meantime; repeat the command"

@@ -39,7 +39,7 @@ def log_out(draft: Draft, registry: str) -> None:
     cluster = get_cluster(draft)
     left = tuple(each for each in cluster.registry_logins if each.registry != registry)
     if left == cluster.registry_logins:
-        raise NotFound(f"the cluster is not logged in at {registry}; covey login lists where it is")
+        raise NotFound(f"the cluster is not logged in to {registry}; covey login lists the current logins")
     draft.put(replace(cluster, registry_logins=left))
 
 

@@ -93,7 +93,7 @@ class RemoteAccessServer:
         )
         content = read_operator(signed)
         if content is None:
-            raise Bug("a client certificate was signed that is none")
+            raise Bug("the signed client certificate is not valid")
         author = author_of(self._store, caller, self._node_id)
         made = ClientCertificate(
             request.name, content.serial, now_ns, content.not_after_ns, author, role, stack

@@ -28,9 +28,9 @@ def notes_on(cluster: Cluster | None) -> tuple[str, ...]:
             "managers run this release",
         )
     return (
-        "tasks with volumes fail over to another node, with an empty volume, when theirs is drained or cannot take them "
-        f"for {duration_text(limits.data_wait_ns)}; to have services with one replica wait for their data, run "
-        "`covey cluster update --data-wait auto`",
+        "tasks with volumes fail over to another node, with an empty volume, when their node is drained or "
+        f"cannot run them for {duration_text(limits.data_wait_ns)}; to have services with one replica wait "
+        "for their data, run `covey cluster update --data-wait auto`",
     )
 
 
@@ -91,6 +91,6 @@ def notes_on_root(view: View, now_ns: int) -> Iterator[str]:
             end = load_root(cluster.root_ca.certificate_pem.encode()).not_valid_after_utc
             if utc_ns(end) - now_ns < limits.root_expiry_note_days * _DAY_NS:
                 yield (
-                    f"the root certificate expires on {end:%Y-%m-%d}, and then no node can connect; replace it "
-                    "before: covey cluster ca --rotate"
+                    f"the root certificate expires on {end:%Y-%m-%d}, and then no node can "
+                    "connect; replace it before then: covey cluster ca --rotate"
                 )

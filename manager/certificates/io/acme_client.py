@@ -201,7 +201,7 @@ def _advance(ca: _CaSession, call: AdvanceOrder) -> CaAnswer:
         )
     if state.status == messages.STATUS_INVALID:
         if state.error is None:
-            return CallFailed(problems.UNFINISHED, "the order is invalid, and the CA gives no reason", True)
+            return CallFailed(problems.UNFINISHED, "the order is invalid, and the CA gave no reason", True)
         return CallFailed(_code(state.error), _detail(state.error), True)
     if state.status == messages.STATUS_VALID and state.certificate:
         return _checked(ca.post(state.certificate).content, host, order)
@@ -241,7 +241,7 @@ def _challenge_failure(fields: dict[str, Any], is_final: bool) -> CallFailed | N
     is_invalid = challenge.status == messages.STATUS_INVALID
     if challenge.error is None or challenge.status == messages.STATUS_VALID:
         return (
-            CallFailed(problems.UNFINISHED, "the challenge is invalid, and the CA gives no reason", True)
+            CallFailed(problems.UNFINISHED, "the challenge is invalid, and the CA gave no reason", True)
             if is_invalid
             else None
         )

@@ -48,7 +48,7 @@ async def make_call(call: DnsCall) -> CaAnswer:
     record = call.record
     if call.zone is None:
         return CallFailed(
-            problems.DNS_PROVIDER, "its zone is no longer in the secret; remove the record by hand"
+            problems.DNS_PROVIDER, "its zone is no longer in the secret; remove the record manually"
         )
     if isinstance(call, CheckRecord):
         having, lacking, silent = await _look(call.zone, record)
@@ -115,7 +115,7 @@ async def _change(zone: DnsZone, action: str, name: str = "", value: str = "") -
     except Unavailable as error:
         return str(error), isinstance(error, name_servers.UpdateRefused)
     if done.code not in (0, NOT_BEGUN):  # its traceback may quote a token
-        return f"the process that calls {zone.provider} has ended with code {done.code}", False
+        return f"the process that calls {zone.provider} exited with code {done.code}", False
     return without_credentials(done.stdout.decode(errors="replace"), zone), done.code == NOT_BEGUN
 
 

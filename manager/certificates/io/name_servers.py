@@ -117,12 +117,12 @@ async def locate(zones: Sequence[DnsZone], host: str) -> tuple[DnsZone, str]:
     name = first = f"_acme-challenge.{host.removeprefix('*.')}"
     for _ in range(CNAMES_MAX):
         if (zone := zone_of(zones, name)) is None:
-            raise Unavailable(f"{first} is a CNAME for {name}, which is in no zone of the secret")
+            raise Unavailable(f"{first} is a CNAME for {name}, which is not in any zone of the secret")
         target = await _cname(zone, name)
         if zone.provider == CNAME:
             if not target:
                 raise Unavailable(
-                    f"{name} has no CNAME record; add one that leads into a zone with a provider"
+                    f"{name} has no CNAME record; add one that points into a zone with a provider"
                 )
         # A CNAME that any other name has too is a wildcard's, and a record of this very name overrides it.
         elif not target or target == await _cname(zone, f"_covey-no-name.{name.partition('.')[2]}"):

@@ -14,7 +14,7 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState
 from manager.store.view import BY_NETWORK, BY_SERVICE, View
 
-_RULE = "the name of a service leads only to its healthy tasks"
+_RULE = "the name of a service resolves only to its healthy tasks"
 
 
 def deadlock_advice(view: View, service: Service, spec: ServiceSpec) -> str:

@@ -60,13 +60,13 @@ def _counts(service: Service, revision: Revision, wanted: Sequence[Task], comple
         left = f"; {len(wanted)} tasks still have to stop" if wanted else ""
         return f"{name} is stopped, and keeps its settings{left}"
     if revision.spec.schedule is not None:
-        return f"{name} is a scheduled job, and {running} of its tasks run now"
+        return f"{name} is a scheduled job, and {running} of its tasks are running"
     if mode.kind.job:
         total = f" of {extent(mode)[0]}" if not mode.kind.everywhere else ""
-        return f"{completed}{total} tasks of job {name} have completed, {running} run"
+        return f"{completed}{total} tasks of job {name} have completed, {running} are running"
     if mode.kind.everywhere:
-        return f"{running} of {len(wanted)} tasks of {name} run, one on each node that fits"
-    return f"{running} of {mode.replicas} tasks of {name} run"
+        return f"{running} of {len(wanted)} tasks of {name} are running, one on each suitable node"
+    return f"{running} of {mode.replicas} tasks of {name} are running"
 
 
 def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibility: Feasibility) -> list[str]:
@@ -80,8 +80,8 @@ def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibili
                 found.append(f"{filter.name}: {remedy}")
     for each in () if service.hold else service.awaited:
         found.append(
-            f"`covey service why {each.service}` says what it lacks; `covey service update --depends-on-rm "
-            f"{each.service} {name}` starts {name} without it"
+            f"`covey service why {each.service}` shows why it is not ready; `covey service "
+            f"update --depends-on-rm {each.service} {name}` starts {name} without it"
         )
     if service.hold:
         found += _hold_advice(service)
@@ -107,6 +107,6 @@ def advice(service: Service, spec: ServiceSpec, tasks: Sequence[Task], feasibili
 
 def _hold_advice(service: Service) -> list[str]:
     name = service.name
-    found = [f"`covey service why {each.service}` says how far that is" for each in held_for(service)]
-    back = f", `covey service rollback {name}` gives up the update" if service.previous_revision_id else ""
-    return [*found, f"`covey service update {name}` goes on without waiting{back}"]
+    found = [f"`covey service why {each.service}` shows its progress" for each in held_for(service)]
+    back = f", `covey service rollback {name}` cancels the update" if service.previous_revision_id else ""
+    return [*found, f"`covey service update {name}` continues without waiting{back}"]

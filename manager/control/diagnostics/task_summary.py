@@ -76,11 +76,11 @@ def _current_state(view: View, service: Service, task: Task) -> str:
     if status.reason in (TaskReason.AWAITS_MOUNT, TaskReason.VOLUME_LOST):
         return f"is on {where}, and {status.err}"
     if task.silence is SilenceState.REPLACEABLE:
-        return f"gets no traffic, as its node {where} is down; it goes on if that is back before the task is replaced"
+        return f"gets no traffic, as its node {where} is down; it resumes if the node returns before the task is replaced"
     if status.state < S.ASSIGNED:
         if task.desired_state < S.RUNNING and task.quick_ends:
             return status.message
-        return status.err or "waits to be planned"
+        return status.err or "is waiting to be scheduled"
     if status.kept_unhealthy:
         return f"runs on {where} without traffic until its health check passes; {status.err}"
     if status.state is S.RUNNING:
@@ -102,7 +102,7 @@ def _why_held_back(view: View, service: Service, task: Task) -> str:
         revision = view.get(Revision, service.revision_id)
         assert revision is not None, f"the current revision of service {service.name} is there"
         return f", and {describe_wait(service, revision.spec)}"
-    return ", and waits: the task before it has not stopped, or a delay is not over"
+    return ", and is waiting for the previous task to stop, or for a delay to pass"
 
 
 def _running(view: View, task: Task, where: str) -> str:
@@ -116,7 +116,7 @@ def _running(view: View, task: Task, where: str) -> str:
     node = view.get(Node, task.node_id)
     if node is not None and node.status.state is not NodeState.READY:
         text += f"; the node is {node.status.state.name.lower()}, so this may be out of date"
-        text += "; many nodes are silent, so it is not replaced for now" * node.status.keeps_tasks
+        text += "; many nodes are not responding, so it is not replaced for now" * node.status.keeps_tasks
     elif node is not None and node.spec.availability is Availability.DRAIN:
         text += f"; the node is drained: the task stops when {_awaited_by_drain(view, task)}, or at the drain deadline"
     return text
@@ -127,7 +127,7 @@ def _awaited_by_drain(view: View, task: Task) -> str:
     if service is not None:
         spec, tasks = stable_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
         if lacks_other_member(view, spec, tasks, task.slot):
-            return "all other replicas serve"
+            return "all other replicas are ready"
     return "its replacement is ready"
 
 
@@ -140,7 +140,9 @@ def _stopping(view: View, task: Task, where: str) -> str:
     because = f": {task.status.err}" if task.status.err else ""
     if task.lingers and task.status.health is not HealthState.UNHEALTHY:
         return f"lingers on {where}{because} (it serves at its own address until proxies have noticed, then it stops)"
-    return f"is stopping on {where}{because} (first its connections may end, then it has its grace period)"
+    return (
+        f"is stopping on {where}{because} (its connections are drained first, then its grace period starts)"
+    )
 
 
 def _ended(view: View, service: Service, task: Task) -> str:

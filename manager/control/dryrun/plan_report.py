@@ -30,7 +30,7 @@ from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
 from manager.volumes.data_notes import notes
 
-INCOMPLETE = "the plan is incomplete: working it out to the end would take too long"
+INCOMPLETE = "the plan is incomplete: computing all of it would take too long"
 
 
 class PlanReport:
@@ -148,7 +148,7 @@ class PlanReport:
             return "replaced by its canary"
         mode = _spec(self._view, service).mode
         if mode.kind.everywhere:
-            return task.status.err or "it does not fit its node any more"
+            return task.status.err or "its node no longer meets its requirements"
         wanted = extent(mode)[0] if mode.kind.job else mode.replicas
         return task.status.err or f"the service only needs {wanted}"
 

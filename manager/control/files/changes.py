@@ -155,8 +155,8 @@ def _follow_destination(draft: Draft, file: StoredFile, checked: Repository | No
         return
     if checked is None:
         raise FailedPrecondition(
-            f"secret {file.spec.name} names the destination of backups, so new data for it has to be checked; use "
-            f"`covey secret update {file.spec.name} FILE`"
+            f"secret {file.spec.name} configures the backup destination, so new data for it "
+            f"has to be checked; use `covey secret update {file.spec.name} FILE`"
         )
     set_destination(draft, file, checked)
 
@@ -180,8 +180,8 @@ def remove_file(draft: Draft, file_id: str) -> StoredFile:
     file = _get_file(draft, file_id)
     if is_destination(draft, file.id):
         raise FailedPrecondition(
-            f"secret {file.spec.name} names the destination of backups; name another one first, or none: "
-            "covey backup destination --rm"
+            f"secret {file.spec.name} configures the backup destination; set another one "
+            "first, or unset it: covey backup destination --rm"
         )
     check_login_removal(draft, file.spec)
     check_notify_removal(draft, file.spec)
@@ -189,8 +189,8 @@ def remove_file(draft: Draft, file_id: str) -> StoredFile:
     if users := sorted(set(_users(draft, file))):
         noun = file.spec.kind.name.lower()
         raise FailedPrecondition(
-            f"{noun} {file.spec.name} is used by {listed(users)}; take it from them first: "
-            f"covey service update --{noun}-rm {file.spec.name} SERVICE, or remove a one-off task: covey rm NAME"
+            f"{noun} {file.spec.name} is used by {listed(users)}; remove it from them first: covey service "
+            f"update --{noun}-rm {file.spec.name} SERVICE, or remove a single container: covey rm NAME"
         )
     for content in draft.find(FileContent, BY_FILE, file.id):
         draft.delete(FileContent, content.id)

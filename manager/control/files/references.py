@@ -83,13 +83,13 @@ def fetch_content(
     if task is None or task.node_id != node_id or task.status.state.terminal:
         raise PermissionDenied(f"node {node_id} runs no task {task_id}")
     if task.desired_state >= TaskState.SHUTDOWN:
-        raise PermissionDenied(f"task {task_id} is to stop, and gets no data any more")
+        raise PermissionDenied(f"task {task_id} is stopping, and can no longer fetch secrets or configs")
     revision = view.get(Revision, task.revision_id)
     references = files_of(revision.spec) if revision is not None else ()
     if not any((each.file, each.version) == (file_id, version) for each in references):
         raise PermissionDenied(f"task {task_id} does not use version {version} of {file_id}")
     if kept := kept_from_nodes(view, file_id):
-        raise PermissionDenied(f"{file_id} has {kept}, and is given to no node")
+        raise PermissionDenied(f"{file_id} has {kept}, and is never sent to nodes")
     file = view.get(StoredFile, file_id)
     if file is None:
         name = next(each.name for each in references if each.file == file_id)

@@ -138,7 +138,7 @@ def remove_network(draft: Draft, network_id: str) -> None:
     """
     network = draft.get(Network, network_id)
     if predefined.find(network_id) is not None:
-        raise FailedPrecondition(f"network {network_id} cannot be removed, as every node has it")
+        raise FailedPrecondition(f"network {network_id} cannot be removed, because it is predefined")
     if network is None:
         raise NotFound(f"there is no network {network_id!r}; `covey network ls` lists them")
     if network.pending_delete:

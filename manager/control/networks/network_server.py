@@ -100,7 +100,7 @@ class NetworkServer:
         network_id = find_network(self._store, request.network).id
         versions = self._applied_versions(network_id)
         if versions is None:
-            raise NotLeader("this manager does not lead any more; ask again")
+            raise NotLeader("this manager is no longer the leader; try again")
 
         def inspect(view: View, is_cancelled: IsCancelled) -> list[pb.InspectNetworkResponse]:
             status = network_status(view, find_network(view, network_id), versions, is_cancelled)

@@ -34,7 +34,9 @@ def create(
 ) -> Task:
     """Store a one-off task, and return its task, which is only to be prepared. The spec has been validated."""
     if spec.one_off is None:
-        raise InvalidArgument("one-off: the spec is that of a service; use `covey service create`")
+        raise InvalidArgument(
+            "one-off: the spec describes a service, not a single container; use `covey service create`"
+        )
     service = put_service(draft, with_joined_task(draft, spec), rng, author, docker_wording=wording)
     draft.put(replace(service, unstarted=True, one_off=True))
     if leased:
@@ -97,7 +99,7 @@ def start(draft: Draft, task_id: str) -> None:
     """Start a prepared task. One that has been started or stopped stays as it is."""
     task = draft.get(Task, task_id)
     if task is None:
-        raise NotFound(f"there is no task {task_id!r}; `covey ps --all` lists one-off tasks")
+        raise NotFound(f"there is no task {task_id!r}; `covey ps --all` lists single containers")
     service, revision = get_one_off(draft, task.service_id)
     waits = task.desired_state is TaskState.READY and not task.status.state.terminal
     if waits and service.unstarted and not service.stopped:
@@ -119,7 +121,7 @@ def set_leased(draft: Draft, service_id: str, *, leased: bool) -> None:
     service, revision = get_one_off(draft, service_id)
     if leased and not (revision.spec.one_off and revision.spec.one_off.auto_remove):
         raise FailedPrecondition(
-            f"{service.name} is kept after its end; only a task with --rm can have a lease"
+            f"{service.name} is kept after it exits; only a container with --rm can have a lease"
         )
     draft.put(replace(service, leased=leased))
 
@@ -129,7 +131,7 @@ def get_one_off(draft: Draft, service_id: str) -> tuple[Service, Revision]:
     service = get_service(draft, service_id)
     revision = current_revision(draft, service)
     if revision.spec.one_off is None:
-        raise FailedPrecondition(f"{service.name} is a service, not a one-off task; use `covey service`")
+        raise FailedPrecondition(f"{service.name} is a service, not a single container; use `covey service`")
     return service, revision
 
 

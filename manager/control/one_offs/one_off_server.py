@@ -110,7 +110,7 @@ class OneOffServer:
             if self._leases.expired():
                 with suppress(Conflict):  # the next check tries again
                     for name in await self._store.update(self._remove_expired):
-                        log.info("removed one-off task %s: its caller is gone", name)
+                        log.info("removed container %s: its client has disconnected", name)
 
     def _remove_expired(self, draft: Draft) -> list[str]:
         found = (draft.get(Service, id) for id in self._leases.expired())

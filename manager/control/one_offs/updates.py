@@ -61,7 +61,8 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
         and any(t.silence and not t.status.state.terminal for t in tasks)
     ):
         raise FailedPrecondition(
-            f"the node of {service.name} is down, so a restart policy could run it twice; try again when that is back"
+            f"the node of {service.name} is down, so a restart policy could run it twice; try "
+            "again when the node is back"
         )
     for each in draft.find(Revision, BY_SERVICE, service.id):
         if each.id == revision.id or any(task.revision_id == each.id for task in tasks):

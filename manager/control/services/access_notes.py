@@ -20,7 +20,7 @@ def access_warnings(
 ) -> list[str]:
     """Warn if a new spec admits more clients than the one before, and of new ways around its limits."""
     may_wait = not is_rollback and (spec.canary is not None or bool(spec.depends_on))
-    later = " (if the update waits, from when it goes on)" if may_wait else ""
+    later = " (if the update is waiting, once it continues)" if may_wait else ""
     warnings = [text + later for text in loosening_warnings(spec, before)] if before is not None else []
     known = list(_gaps(view, before)) if before is not None and access_of(before) == access_of(spec) else []
     gaps = _restored_login(spec, before) if is_rollback and before is not None else []
@@ -56,7 +56,7 @@ def login_renewal_warnings(view: View, spec: StoredFileSpec) -> list[str]:
         return []
     serving = (each for each in view.all(Node) if each.description.networking.serves_routes)
     names = sorted(node_name(each) for each in serving if each.status.state is not NodeState.READY)
-    said = f"secret {spec.name}: nodes that are not ready may still take the old passwords: {listed(names)}"
+    said = f"secret {spec.name}: nodes that are not ready may still accept the old passwords: {listed(names)}"
     return [said] if names else []
 
 
@@ -68,7 +68,7 @@ def loosenings(had: Access, has: Access) -> list[str]:
     elif anew := admitted_anew(had.allow_from, has.allow_from):
         found.append(f"changes its allow list, so more clients may connect from {listed(anew)}")
     if had.route_login and not has.route_login:
-        found.append(f"removes its login ({had.route_login}), so its routes ask for no password")
+        found.append(f"removes its login ({had.route_login}), so its routes do not require a password")
     return found
 
 
@@ -83,8 +83,8 @@ def _unaware_nodes(view: View, spec: ServiceSpec, before: ServiceSpec) -> Iterat
         away = (each for each in view.all(Node) if each.status.state is not NodeState.READY)
         if names := sorted(map(node_name, away)):
             yield (
-                f"nodes that are not ready admit the same clients as before, if they still run: {listed(names)}; "
-                "the new limits hold there once they have reached a manager"
+                "nodes that are not ready admit the same clients as before, if they still run: "
+                f"{listed(names)}; the new restrictions apply there once they have reached a manager"
             )
 
 
@@ -99,18 +99,21 @@ def _gaps(view: View, spec: ServiceSpec) -> Iterator[str]:
         if plain := [route_key(each) for each in endpoint.routes if each.plain_http]:
             yield f"the password for {listed(plain)} travels unencrypted; leave out the http:// in front"
         if endpoint.ports and not endpoint.allow_from:
-            yield "its published ports ask for no password; remove them, or limit them with --allow-from"
+            yield "its published ports do not require a password; remove them, or limit them with --allow-from"
     if access_of(spec) == Access():
         return
     if uses_ingress(endpoint) and not all(each.spec.closed_ingress for each in view.all(Cluster)):
         yield (
-            "the ingress network is open, so the tasks of other services with a port or a route get around its "
-            "limits; close it with `covey cluster update --ingress closed`"
+            "the ingress network is open, so the tasks of other services with a port or a route can bypass "
+            "its access restrictions; close it with `covey cluster update --ingress closed`"
         )
     for name in (each.target for each in spec.task.networks):
         for network in filter(None, (view.get(Network, name), *view.find(Network, BY_NAME, name))):
             if network.spec.driver in network_options.LAN_DRIVERS:
-                yield f"its limits do not hold for its addresses on {network.spec.name}, which the whole LAN reaches"
+                yield (
+                    "its access restrictions do not apply to its addresses on "
+                    f"{network.spec.name}, which the whole LAN reaches"
+                )
 
 
 def access_notes(view: View, service: Service) -> list[str]:
@@ -118,7 +121,7 @@ def access_notes(view: View, service: Service) -> list[str]:
     spec, access = current_revision(view, service).spec, access_in_force(view, service)
     notes = [_admitted(access)] if access != Access() else []
     if access_of(spec) != access:
-        notes.append(f"once its update goes on, {_admitted(access_of(spec))}")
+        notes.append(f"once its update continues, {_admitted(access_of(spec))}")
     return notes
 
 

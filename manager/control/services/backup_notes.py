@@ -66,7 +66,9 @@ def ended_backups_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
     """Warn if a change ends the backups. A deploy or a rollback does that in passing, and then none is ever overdue."""
     if before.backup is None or spec.backup is not None:
         return []
-    return [f"service {spec.name}: this ends its backups ({policy_text(before.backup)}); the old ones stay"]
+    return [
+        f"service {spec.name}: this disables its backups ({policy_text(before.backup)}); existing backups are kept"
+    ]
 
 
 def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:
@@ -109,14 +111,14 @@ def _of_volumes(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> 
     """Name what is left out although the spec does not show it. `backup_doubts` names the rest."""
     if of_image := sorted(set(anonymous_targets(spec, image_volumes)) - set(anonymous_targets(spec))):
         yield (
-            f"its backups leave out {listed(of_image)}, where its image declares an anonymous volume; if the files "
-            "matter, mount a named volume there"
+            f"its backups do not include {listed(of_image)}, where its image declares an "
+            "anonymous volume; if the files matter, mount a named volume there"
         )
     for mount in saved_mounts(spec):
         if nodes := _nodes_without_files(view, mount):
             yield (
-                f"its backups leave out {mount.target} on {listed(nodes)}, where volume {mount.source} is on a file "
-                "server or in memory; if the files matter, save them at that server, or with --backup-command"
+                f"its backups do not include {mount.target} on {listed(nodes)}, where volume {mount.source} is on a "
+                "file server or in memory; if the files matter, save them at that server, or with --backup-command"
             )
 
 

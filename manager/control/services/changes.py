@@ -73,7 +73,7 @@ def create_service(
     """Store a new service with its first revision. The spec has been validated."""
     spec = with_kept_replicas(spec)
     if spec.one_off is not None:
-        raise InvalidArgument("one-off: such a service is created together with its task; use `covey run`")
+        raise InvalidArgument("one-off: a single container cannot be created as a service; use `covey run`")
     return put_service(draft, spec, rng, author, together=together, docker_wording=docker_wording)
 
 
@@ -299,8 +299,8 @@ def promote_service(
         raise FailedPrecondition(f"service {name} has no canaries yet: it {service.update_status.message}")
     if not (force or (service.trial.ready and not service.update_status.state.paused)):
         raise FailedPrecondition(
-            f"not all canaries of {name} are running and healthy; `covey service why {name}` says why, and "
-            "--force promotes them anyway"
+            f"not all canaries of {name} are running and healthy; `covey service why {name}` "
+            "shows why, and --force promotes them anyway"
         )
     draft.put(trials.promote(draft, service, now_ns))
 
@@ -352,8 +352,8 @@ def _refuse_one_off(view: View, service: Service) -> None:
     """Refuse to change a one-off task as a service, which would run its command again."""
     if current_revision(view, service).spec.one_off is not None:
         raise FailedPrecondition(
-            f"{service.name} is a one-off task; `covey start {service.name}` runs it again, and `covey update` "
-            "changes its limits and restart policy; for other settings use `covey rm` and `covey run`"
+            f"{service.name} is a single container; `covey start {service.name}` runs it again, and `covey "
+            "update` changes its limits and restart policy; for other settings use `covey rm` and `covey run`"
         )
 
 
@@ -420,8 +420,8 @@ def check_published_addresses(
                 )
         elif over:
             raise FailedPrecondition(
-                f"published-address: {address!r} is {own}, which the ingress network {over[0].spec.name!r} has not; "
-                f"create one with {own}, or publish on an {other} address"
+                f"published-address: {address!r} is {own}, which the ingress network {over[0].spec.name!r} "
+                f"does not have; create one with {own}, or publish on an {other} address"
             )
 
 
@@ -492,7 +492,7 @@ def _holder_text(view: View, holder: Service, asking: ServiceSpec) -> str:
     spec, name = current_revision(view, holder).spec, holder.name
     if spec.one_off is not None:
         verb = "stop" if cluster_level(view.all(Cluster)) >= SINGLE_CONTAINERS.level else "rm"
-        return f"the one-off task {name}; free it with `covey {verb} {name}`, or publish another one"
+        return f"the container {name}; free it with `covey {verb} {name}`, or publish another one"
     remedy = "publish another one"
     if stack_of(spec.labels) and stack_of(spec.labels) == stack_of(asking.labels) and asking.one_off is None:
         flag = "--remove-orphans" if maker_of(spec.labels) is StackMaker.COMPOSE else "--prune"

@@ -40,8 +40,8 @@ def autoscale_note(spec: ServiceSpec) -> str:
         return f"autoscaling is suspended at 0 replicas; `covey service scale {spec.name}=1` resumes it"
     targets = " and ".join(each.metric.text(each.amount) for each in targets_of(spec))
     return (
-        f"it scales itself between {wanted.min_replicas} and {wanted.max_replicas} replicas, "
-        f"with a target of {targets} per task; it scales down after {duration_text(wanted.window_ns)} of lower load"
+        f"it autoscales between {wanted.min_replicas} and {wanted.max_replicas} replicas, with a target of "
+        f"{targets} per task; it scales down after {duration_text(wanted.window_ns)} of lower load"
     )
 
 
@@ -50,8 +50,8 @@ def kept_replicas_warnings(asked: ServiceSpec, stored: ServiceSpec) -> list[str]
     if asked.mode.replicas == stored.mode.replicas:
         return []
     return [
-        f"{stored.name} has {stored.mode.replicas} replicas, not {asked.mode.replicas}, since it scales itself; to "
-        "change that, change min and max of its autoscaling"
+        f"{stored.name} has {stored.mode.replicas} replicas, not {asked.mode.replicas}, since "
+        "it autoscales; to change that, change min and max of its autoscaling"
     ]
 
 
@@ -59,7 +59,7 @@ def canary_note(spec: ServiceSpec) -> str:
     """Say how the updates of a service begin; empty if as usual."""
     if (canary := spec.canary) is None:
         return ""
-    traffic = f", without traffic but at the name {canary.preview}" if canary.preview else ""
+    traffic = f", which get traffic only at the name {canary.preview}" if canary.preview else ""
     until = (
         f"they have been healthy for {duration_text(canary.promote_ns)}"
         if canary.promote_ns
@@ -116,10 +116,10 @@ def rebalance_notes(view: View, service: Service, spec: ServiceSpec) -> list[str
     ]
     after_ns = next((cluster.spec.rebalance_after_ns for cluster in view.all(Cluster)), None)
     if after_ns and is_rebalanced(spec):
-        moves = f"rebalancing moves its tasks to better nodes once those have been well for {duration_text(after_ns)}"
+        moves = f"rebalancing moves its tasks to better nodes once those have been healthy for {duration_text(after_ns)}"
         running = (t for t in view.find(Task, BY_SERVICE, service.id) if t.status.state is TaskState.RUNNING)
         why = why_never_moved(spec) or next(filter(None, map(why_task_stays, running)), "")
-        notes.append(f"rebalancing leaves it alone: {why}" if why else moves)
+        notes.append(f"rebalancing skips it: {why}" if why else moves)
     return notes
 
 

@@ -163,7 +163,7 @@ def _protocol_warnings(before: Iterable[ServiceSpec], after: Iterable[ServiceSpe
         ]:
             yield (
                 f"service {spec.name}: the protocol of {listed(keys)} changes for all tasks at once, so requests fail "
-                "at those that speak only the other one; first let the program speak both, or use previews"
+                "at tasks that support only the other one; first make the program support both, or use previews"
             )
 
 

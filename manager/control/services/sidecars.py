@@ -21,7 +21,7 @@ def check_pair(draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, toge
     """Refuse a service that does not fit its owner or its sidecars. Those that change `together` are left out."""
     sidecars = [each.name for each in sidecar_services(draft, spec.name) if each.name not in together]
     if sidecars and (fault := owner_fault(spec, "it then")):
-        raise FailedPrecondition(f"{spec.name} has the network of {listed(sidecars)}, and {fault}")
+        raise FailedPrecondition(f"{spec.name} shares its network with {listed(sidecars)}, and {fault}")
     name = spec.task.network_of
     if (
         not name
@@ -54,8 +54,8 @@ def with_joined_task(view: View, spec: ServiceSpec) -> ServiceSpec:
     )
     if require_owner(view, spec).id != task.id:
         raise FailedPrecondition(
-            f"cannot join the network of task {task.id}, which stops or has ended; `covey service ps "
-            f"{revision.spec.name}` lists those that run"
+            f"cannot join the network of task {task.id}, which is stopping or has stopped; "
+            f"`covey service ps {revision.spec.name}` lists those that run"
         )
     return spec
 
@@ -97,7 +97,10 @@ def sidecar_note(view: View, spec: ServiceSpec) -> str:
     """Say with which other services the task of a service is placed; empty if with none."""
     if spec.task.network_of:
         owner = owner_service(view, spec)
-        return f"it runs in the network of {owner.name if owner else spec.task.network_of}, and only while that runs"
+        return (
+            f"it runs in the network of {owner.name if owner else spec.task.network_of}, and "
+            "only while that service is running"
+        )
     names = listed([each.name for each in sidecar_services(view, spec.name)])
     return (
         names and f"its node must also suit the constraints, reservations and data of its sidecars: {names}"

@@ -164,7 +164,7 @@ class SpecChecker:
             last = last_image(self._store, image) if isinstance(error, Unavailable) else None
             last = last or (known if known and known.digest else None)
             outcome = (
-                f"The service uses the image that this tag stood for last, {last.digest}, which nodes have."
+                f"The service uses the image that this tag last referred to, {last.digest}, which nodes have."
                 if last
                 else "Nodes will pull the image by its tag, and may run different versions of it."
             )

@@ -263,8 +263,8 @@ class _StackWriter:
             spec = with_encryption(spec, cluster.spec)
         if differing := list(_fixed_differences(network.spec, spec)):
             self._warnings.append(
-                f"network {spec.name} stays as it is, because {listed(differing)} cannot be changed; to have it "
-                "as in the file, remove the stack and deploy it again"
+                f"network {spec.name} was not updated, because {listed(differing)} cannot be "
+                "changed; to apply the file's settings, remove the stack and deploy it again"
             )
         return DeployedPart(STACK_ACTION_KEEP, "network", network.id, spec.name)
 
@@ -331,9 +331,7 @@ class _StackWriter:
             for other in self._draft.find(Service, BY_NAME, spec.name):
                 other_spec = current_revision(self._draft, other).spec
                 if other_spec.one_off is not None:
-                    raise AlreadyExists(
-                        f"a one-off task has this name; remove it with `covey rm {other.name}`"
-                    )
+                    raise AlreadyExists(f"a container has this name; remove it with `covey rm {other.name}`")
                 self._check_owner(other_spec.labels)
             spec = self._with_named_volumes(spec, None)
             self._warn_of_volumes(spec, has_new_tasks=True)

@@ -131,8 +131,8 @@ class DeployOrder:
             return False
         if why := holds.describe_failure(plan, self._as_it_is(dependency)):
             self.warnings.append(
-                f"depends-on: {spec.name} is not held for {service.name}, which this deploy does not run, although "
-                f"{why}; `covey service update --force {service.name}` runs it again"
+                f"depends-on: {spec.name} does not wait for {service.name}, which this deploy does not run, "
+                f"although {why}; `covey service update --force {service.name}` runs it again"
             )
         return not why
 

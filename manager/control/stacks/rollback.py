@@ -120,7 +120,9 @@ def _find_rollback(
     before = history.get(record.revision_before)
     target = before and last_served(before, history.values())
     if is_job:
-        return "it is a job, and a rollback would run its old version again; what it did to the data stays"
+        return (
+            "it is a job, and a rollback would run its old version again; its changes to data are not undone"
+        )
     if deployed is None or before is None or target is None:
         return f"no earlier revision of it was rolled out; see `covey service history {service.name}`"
     by_hand = f"`covey service rollback --to {target.number} {service.name}`"
@@ -245,4 +247,4 @@ def _remarks(wanted: _Rollback, restored: ServiceSpec) -> Iterator[str]:
             elif each.version != has.get(each.file):
                 yield f"goes back to version {each.version} of {noun} {each.name}"
     if access_of(restored) != access_of(wanted.target.spec):
-        yield "keeps the newer limits of who may connect"
+        yield "keeps its newer access restrictions"

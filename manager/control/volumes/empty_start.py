@@ -110,7 +110,7 @@ def _nothing_waits(service: Service, slot: int | None, *, has_tasks: bool) -> st
     name = service.name
     if slot is not None and not has_tasks:
         return f"there is no task {name}.{slot}; `covey service ps {name}` lists those of the service"
-    what = f"no task of service {name} waits" if slot is None else f"{name}.{slot} does not wait"
+    what = f"no task of service {name} is waiting" if slot is None else f"{name}.{slot} is not waiting"
     if service.stopped:
         return (
             f"{what} for its data, and the service stays stopped; start it with `covey service start {name}`"

@@ -109,8 +109,8 @@ def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:
     if not current:
         node = name_of_node(view, copies[0].node_id)
         raise FailedPrecondition(
-            f"volume {name} on node {node} is an old copy that no task uses; to make it count again: "
-            f"covey volume use {name} --node {node}"
+            f"volume {name} on node {node} is an old copy that no task uses; to make it active "
+            f"again: covey volume use {name} --node {node}"
         )
     best = copies_to_follow(current) or current
     if len(best) > 1 and not all(each.shared for each in best):
@@ -124,7 +124,7 @@ def no_such_volume(view: View, name: str, node_id: str) -> NotFound:
     nodes = [find_node(view, node_id)] if node_id else view.all(Node)
     unknown = next(filter(None, map(partial(node_refusal, VOLUME_MOVES), nodes)), "")
     where = f" on node {name_of_node(view, node_id)}" if node_id else ""
-    remedy = f"it may be unknown, as {unknown}" if unknown else "`covey volume ls` lists those that there are"
+    remedy = f"it may be unknown, as {unknown}" if unknown else "`covey volume ls` lists all volumes"
     return NotFound(f"there is no volume {name}{where}; {remedy}")
 
 
@@ -176,12 +176,13 @@ def _check_sources(view: View, bundle: _Bundle) -> None:
         if is_folder(name):
             service = next((each.service for each in source.claims), "SERVICE")
             raise FailedPrecondition(
-                f"service {service} writes to the folder {name} of node {node_name(node)}, which no move copies; copy "
-                f"it yourself, and then let the service go: covey service update --label-rm {FOLDERS_LABEL} {service}"
+                f"service {service} writes to the folder {name} of node {node_name(node)}, "
+                "which a move does not copy; copy it yourself, and then unpin the service: "
+                f"covey service update --label-rm {FOLDERS_LABEL} {service}"
             )
         if source.shared:
             raise FailedPrecondition(
-                f"volume {name} is on a file server or in memory, so it binds no task to a node and needs no move"
+                f"volume {name} is on a file server or in memory, so it does not need to be moved"
             )
         check_not_moving(view, name)
         copies = view.find(VolumeLocation, BY_VOLUME, name)
@@ -213,7 +214,7 @@ def check_not_moving(view: View, name: str) -> None:
         if each.move is not None:
             raise FailedPrecondition(
                 f"volume {name} is being moved to node {name_of_node(view, each.move.to_node_id)}; wait for that. If "
-                f"its command was killed, the move is called off within {limits.volume_move_lease_ms // 1000} s"
+                f"its command was killed, the move is cancelled within {limits.volume_move_lease_ms // 1000} s"
             )
 
 
@@ -225,8 +226,8 @@ def check_stoppable(view: View, location: VolumeLocation) -> None:
         force = "-f " if any(each.may_run for each in staying) else ""
         raise FailedPrecondition(
             f"volume {location.name} is in use by {plural(len(names), 'container')} {listed(names)} on node "
-            f"{name_of_node(view, location.node_id)}, which would go on with the old copy, also after a stop; if their "
-            f"own files can go, remove them: covey rm {force}{' '.join(names)}"
+            f"{name_of_node(view, location.node_id)}, which would keep using the old copy, even after a "
+            f"stop; if you do not need their other files, remove them: covey rm {force}{' '.join(names)}"
         )
     for user in users:
         kind, service = user.revision.spec.mode.kind, user.revision.spec.name
@@ -257,7 +258,7 @@ def _name_conflict(view: View, bundle: _Bundle, target: Node) -> str:
         tasks = list(mounting_tasks(view, there))
         claiming = [f"{each.service}.{each.slot}" for each in there.claims]
         if users := claiming or [each.name for each in tasks if each.may_run]:
-            return f"node {node} has a volume {name} already, which is that of {listed(users)}; choose another node"
+            return f"node {node} has a volume {name} already, which is used by {listed(users)}; choose another node"
         # Tasks of global services make no claims, so only their history tells that they have written to a leftover.
         state, has_global = copy_state(there), any(each.revision.spec.mode.kind.everywhere for each in tasks)
         if there.shared or (there.used and (state is not CopyState.LEFTOVER or has_global)):

@@ -125,8 +125,8 @@ def _waits_for(view: View, move: PlannedMove) -> str:
     marked = _marked_locations(view, move)
     if not marked or len(marked) != 2 * len(move.volumes):
         raise FailedPrecondition(
-            f"the managers have not heard of the move for {limits.volume_move_lease_ms // 1000} s; check the "
-            "connection to them"
+            "the managers have received no progress report on the move for "
+            f"{limits.volume_move_lease_ms // 1000} s; check the connection to them"
         )
     if running := sorted(
         {task.name for each in marked for task in mounting_tasks(view, each) if task.may_run}

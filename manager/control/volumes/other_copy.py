@@ -124,12 +124,12 @@ def _check_target(view: View, target: VolumeLocation) -> None:
         )
     if (state := copy_state(target)) is CopyState.GONE:
         raise FailedPrecondition(
-            f"volume {name} has been removed from node {node} since the cluster's backup; choose another copy, or go on "
-            f"without data: covey service start --empty {target.claims[0].service}"
+            f"volume {name} has been removed from node {node} since the cluster's backup; choose another "
+            f"copy, or continue without data: covey service start --empty {target.claims[0].service}"
         )
     if state is CopyState.LEFTOVER:
         raise FailedPrecondition(
-            f"volume {name} on node {node} is left of a move that was called off; move it again: "
+            f"volume {name} on node {node} is left over from a cancelled move; move it again: "
             f"covey volume move {name} --to {node}"
         )
     if not (target.used or target.claims or target.former_claims):
@@ -167,8 +167,8 @@ def _choose_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[
         )
         if len(nodes) > 1:
             raise InvalidArgument(
-                f"service {service} has a volume {target.name} on each of {listed(nodes)}; say with --from whose task "
-                "is to use this one"
+                f"service {service} has a volume {target.name} on each of {listed(nodes)}; use "
+                "--from to choose which node's task switches to this copy"
             )
     return {_slot_name(claim) for claim, _ in claims}
 

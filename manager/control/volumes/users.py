@@ -158,7 +158,7 @@ class Room:
                 continue  # the slot runs no task now, and the node may have room by the time it does
             detail, remedy = filter.explain(infos)
             if isinstance(filter, ConstraintFilter) and slot.group.files_node is not None:
-                remedy = f"if they can go, remove it first: covey rm -f {slot.key[0]}"
+                remedy = f"if its files are not needed, remove it first: covey rm -f {slot.key[0]}"
             elif isinstance(filter, ConstraintFilter):
                 wanted = slot.group.placement.constraints
                 flags = [f"--constraint-rm {quote(each)}" for each in wanted if not satisfied((each,), node)]

@@ -25,7 +25,7 @@ def outdated_reason(own_id: int, epoch: int, address: str, told: GetClusterStatu
     if told.epoch <= epoch or any(manager.raft_id == own_id for manager in told.managers):
         return None
     return (
-        f"the cluster went on without this manager: {address} is in epoch {told.epoch}, and here it is {epoch}. "
-        "What is stored here is out of date. The node becomes a worker as soon as its agent meets the new cluster; "
-        "to make it a manager again, promote it there, or `covey leave --force` and join"
+        f"the cluster was recovered without this manager: {address} is in epoch {told.epoch}, and here it is {epoch}. "
+        "What is stored here is out of date. The node becomes a worker as soon as its agent connects to the new "
+        "cluster; to make it a manager again, promote it there, or `covey leave --force` and join"
     )

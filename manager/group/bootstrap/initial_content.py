@@ -67,7 +67,7 @@ async def _write_forced_cluster(store: Store, state: Path, order: recovery.Recov
     cluster = store.get(Cluster, order.cluster_id)
     if cluster is None:
         raise FailedPrecondition(
-            f"{state}/manager has no state of cluster {order.cluster_id} to go on from; run "
+            f"{state}/manager has no state of cluster {order.cluster_id} to recover from; run "
             "`covey init --force-new-cluster` on another manager, or restore a backup"
         )
     if not order.epoch:
@@ -75,6 +75,6 @@ async def _write_forced_cluster(store: Store, state: Path, order: recovery.Recov
         files.write_atomic(recovery.path_in(state), recovery.encode(order))
     if await store.update(lambda draft: make_sole_manager(draft, order.node_id, order.epoch)):
         log.warning(
-            "this manager goes on alone, in epoch %s; the nodes of the other managers are workers now",
+            "this manager continues alone, in epoch %s; the nodes of the other managers are workers now",
             order.epoch,
         )

@@ -116,8 +116,8 @@ async def open_etcd_backend(config: NodeConfig, stop: asyncio.Event) -> EtcdBack
     mode = start_mode(config, has_log=True)
     if isinstance(mode, ForceNewCluster):
         raise FailedPrecondition(
-            f"{config.state}/manager/recovery.msgpack asks for a new cluster with this manager alone, but the state is "
-            "in etcd, where any manager can go on alone; remove that file"
+            f"{config.state}/manager/recovery.msgpack asks for a new cluster with this manager alone, but "
+            "the state is in etcd, where any manager can continue alone; remove that file"
         )
     socket = RefusingSocket(config.manager_socket)
     opening = asyncio.create_task(_keep_opening(config, isinstance(mode, StartNewCluster), socket))

@@ -146,7 +146,7 @@ class RaftBackend:
             if self.group.soft_state.role is RaftRole.LEADER:
                 await self.group.transfer()
         except CoveyError as error:
-            log.info("no other manager took the lead: %s", error)
+            log.info("no other manager became the leader: %s", error)
 
     # --- how current its state is ---
 

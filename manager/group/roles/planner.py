@@ -109,7 +109,7 @@ def _removals(view: View, group: GroupState) -> Iterator[MembershipChange | str]
         elif (target := _transfer_target(group, leaving)) is not None:
             yield TransferLeadership(target, f"{_name(view, group, id)} is being removed ({reason})")
         else:
-            yield f"{_name(view, group, id)} cannot be removed yet ({reason}): no other manager can lead"
+            yield f"{_name(view, group, id)} cannot be removed yet ({reason}): no other manager can become the leader"
 
 
 def _members_to_remove(view: View, group: GroupState) -> Iterator[tuple[Member, str]]:

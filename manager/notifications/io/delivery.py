@@ -27,14 +27,14 @@ _SENDER = Path(__file__).with_name("sender.py")
 _WORDS = {
     "": "",
     "missing": f"Apprise is not installed on the leader; install it on all managers: {INSTALL_APPRISE}",
-    "unknown": "Apprise does not know this URL, a part of it is missing, or its service needs another package; see "
+    "unknown": "Apprise does not support this URL, a part of it is missing, or its service needs another package; see "
     "https://appriseit.com/services/ (a webhook is json://HOST/PATH, or jsons:// with TLS)",
     "local": "it names a program, file or socket of the manager's host; only receivers on the network are allowed",
     "login": "the mail server refuses the login",
     "mail": "the mail server refuses the message or its sender",
     "recipient": "the mail server refuses a recipient with status {}",
     "http": "it answers with HTTP status {}",
-    "redirect": "it answers with a redirect (HTTP status {}), which a message does not follow; write the final address",
+    "redirect": "it answers with a redirect (HTTP status {}), which notifications do not follow; use the final address",
     "tls": "TLS fails: the server has none, or the manager's host does not trust its certificate",
     "name": "the name of its host cannot be resolved",
     "timeout": "it does not answer in time",
@@ -105,9 +105,11 @@ async def _run(
         stdin=msgspec.json.encode(request),
     )
     if result.code == -signal.SIGALRM:
-        raise process.ProcessTimeout(f"the process that uses the URLs did not end within {total_s} s", b"")
+        raise process.ProcessTimeout(
+            f"the process that sends notifications did not finish within {total_s} s", b""
+        )
     if result.code:  # its traceback may quote a URL
-        raise Unavailable(f"the process that uses the URLs has ended with code {result.code}")
+        raise Unavailable(f"the process that sends notifications exited with code {result.code}")
     return [_result_of(code) for code in msgspec.json.decode(result.stdout, type=list[str])]
 
 
@@ -116,5 +118,5 @@ def _result_of(code: str) -> DeliveryResult:
     kind, _, status = code.removeprefix("partly ").partition(" ")
     words = _WORDS[kind].format(int(status)) if status else _WORDS[kind]
     return DeliveryResult(
-        f"only some of its recipients have got it: {words}" if is_partial else words, is_partial
+        f"only some of its recipients received it: {words}" if is_partial else words, is_partial
     )

@@ -80,8 +80,8 @@ def note_created(path: Path) -> None:
 def _refuse_if_lost(path: Path) -> None:
     if path.with_name(_CREATED).exists():
         raise errors.Corrupt(
-            f"the log {path} is {'empty' if path.exists() else 'missing'}, but this manager had one; put back a copy "
-            f"of {path.parent}. Or, {rejoin(path.parent)}"
+            f"the log {path} is {'empty' if path.exists() else 'missing'}, but this manager "
+            f"had one; restore a copy of {path.parent}. Or, {rejoin(path.parent)}"
         )
 
 

@@ -99,8 +99,8 @@ class KeyFile:
             data = self._path.read_bytes()
         except FileNotFoundError:
             raise errors.FailedPrecondition(
-                f"the key {self._path} is missing, and the log cannot be read without it; put the key back. Or, "
-                f"{rejoin(self._path.parent)}"
+                f"the key {self._path} is missing, and the log cannot be read without it; "
+                f"restore the key. Or, {rejoin(self._path.parent)}"
             ) from None
         except OSError as error:
             raise errors.Unavailable(f"cannot read {self._path}: {error.strerror}; check the disk") from error

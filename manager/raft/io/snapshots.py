@@ -112,7 +112,7 @@ class SnapshotFiles:
                     self._sound.add(index)
                 return SavedSnapshot(mark, chunks)
             except errors.Corrupt as error:
-                _log.error("%s; it is renamed to %s.corrupt, and the one before is used", error, path.name)
+                _log.error("%s; it is renamed to %s.corrupt, and the previous one is used", error, path.name)
                 path.rename(path.with_name(f"{path.name}.corrupt"))
                 sync_directory(self.directory)
             except (FileNotFoundError, errors.Unavailable):
@@ -167,8 +167,8 @@ class SnapshotFiles:
             )
         if header.key != self._key.fingerprint:
             raise errors.FailedPrecondition(
-                f"the snapshot {path} is encrypted with another key than the one in use; put the right key back. Or, "
-                f"{rejoin(path.parent.parent)}"
+                f"the snapshot {path} is encrypted with a different key from the one in use; "
+                f"restore the correct key. Or, {rejoin(path.parent.parent)}"
             )
         return header
 
@@ -190,10 +190,10 @@ class SnapshotFiles:
                         _NONCE.pack(number, False)[:-1] + bytes((last,)), file.read(length), about
                     )
                 except DecryptionFailed:
-                    raise _damaged(path, f"frame {number} was changed") from None
+                    raise _damaged(path, f"frame {number} is corrupt") from None
                 if last:
                     if left or chunk:
-                        raise _damaged(path, f"something follows frame {number}, the last")
+                        raise _damaged(path, f"unexpected data after the last frame, {number}")
                     return
                 yield chunk
 
@@ -287,13 +287,13 @@ def _header(file: BinaryIO, path: Path) -> tuple[SnapshotHeader, bytes]:
     """Read the header; give its bytes, too."""
     start = file.read(len(MAGIC) + _LENGTH.size)
     if len(start) < len(MAGIC) + _LENGTH.size or not start.startswith(MAGIC):
-        raise _damaged(path, "it is cut off, or not a snapshot of Covey")
+        raise _damaged(path, "it is truncated, or not a snapshot of Covey")
     length = _LENGTH.unpack(start[len(MAGIC) :])[0]
     if length > path.stat().st_size:
         raise _damaged(path, "it ends within its header")
     data, crc = file.read(length), file.read(_LENGTH.size)
     if crc != _LENGTH.pack(zlib.crc32(data)):
-        raise _damaged(path, "its header was changed")
+        raise _damaged(path, "its header is corrupt")
     try:
         claimed = msgspec.msgpack.decode(data).get("format")
         if claimed != FORMAT:

@@ -138,7 +138,7 @@ class SqliteDisk:
             except OSError as error:
                 raise LogFailed(
                     f"cannot put the snapshot of {mark.index} in {self._directory} into use "
-                    f"({error.strerror}); check the disk, then restart the manager: it finishes that"
+                    f"({error.strerror}); check the disk, then restart the manager to complete the operation"
                 ) from error
 
         await self._in_log_thread(install)

@@ -99,8 +99,8 @@ class SqliteLog:
             self._create(cluster_id)
         if self._meta("key") != self._key.fingerprint:
             raise errors.FailedPrecondition(
-                f"the log {self.path} is encrypted with another key than the one beside it; put the right key back. "
-                f"Or, {rejoin(self.path.parent)}"
+                f"the log {self.path} is encrypted with a different key from the one beside "
+                f"it; restore the correct key. Or, {rejoin(self.path.parent)}"
             )
         self._checkpoint_if_room()
         self.state = self._read_state()

@@ -335,10 +335,10 @@ class RaftLoop:
                 case ProposalOutcome.COMMITTED:
                     waiter.set_result(None)
                 case ProposalOutcome.REPLACED:
-                    waiter.set_exception(NotLeader("another manager took the lead; nothing was written"))
+                    waiter.set_exception(NotLeader("another manager became the leader; nothing was written"))
                 case ProposalOutcome.PARTIAL | ProposalOutcome.UNKNOWN:
                     waiter.set_exception(
-                        errors.Unavailable(f"this manager lost the lead: {_UNKNOWN_OUTCOME}")
+                        errors.Unavailable(f"this manager lost leadership: {_UNKNOWN_OUTCOME}")
                     )
 
     def _report_changes(self) -> None:

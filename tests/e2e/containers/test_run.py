@@ -105,7 +105,7 @@ def test_the_life_of_a_named_task(dev: DevCluster) -> None:
     assert dev.covey("container", "prune", "-f").split() == ["a"]
     dev.covey("rm", "-f", "w")
     dev.covey("run", "-d", "--rm", dev.tools, "sleep", "1")
-    dev.until_none("one-off tasks", lambda: states(dev))
+    dev.until_none("single containers", lambda: states(dev))
     for words, code, why in (
         ((dev.tools, "nosuch"), 127, b"not found"),
         ((dev.tools, "/etc"), 126, b"permission denied"),

@@ -115,7 +115,7 @@ def test_pause_and_interfaces_outlast_the_agent(dev: DevCluster, api: Path) -> N
     dev.until_audit_is_clean()
     shown(api, "pause", "it")
     dev.covey("node", "update", "--availability=pause", "m1")
-    assert "takes no tasks" in docker(api, "restart", "it").stderr
+    assert "does not accept tasks" in docker(api, "restart", "it").stderr
     assert inspect(api, "it")["State"]["Status"] == "paused"
     dev.covey("node", "update", "--availability=active", "m1")
     shown(api, "restart", "-t", "0", "it")

@@ -261,7 +261,7 @@ def test_over_tcp_it_has_the_rights_of_the_certificate(dev: DevCluster, tmp_path
             assert (f"{node}/drain" in curl(node)) == (role == "operator")
             assert curl(f"{node}/drain")[-3:] == ("200" if role == "operator" else "403")
             if role == "viewer":
-                assert "only reads" in curl(f"{node}/drain", "-d", "", "-H", f"Origin: {dashboard.origin}")
+                assert "is read-only" in curl(f"{node}/drain", "-d", "", "-H", f"Origin: {dashboard.origin}")
         finally:
             dev.covey("cluster", "client-certificate", "--revoke", role)
         dev.until("the dashboard to say so", lambda: "<h1>Access was revoked" in curl(""))

@@ -56,7 +56,7 @@ def confirm(dev: DevCluster, page: "Page", command: str) -> None:
 def test_a_rollout_is_watched_to_its_end_and_rolled_back_by_button(dev: DevCluster, page: "Page") -> None:
     dev.create("web", "--replicas", "3", "--update-delay", "2s", f"{dev.web}:1")
     page.goto("services/web")
-    expect(page.locator("#why")).to_contain_text("3 of 3 tasks of web run")
+    expect(page.locator("#why")).to_contain_text("3 of 3 tasks of web are running")
     expect(page.locator("#rollback")).to_have_count(0)
     dev.covey("service", "update", "--detach", "--image", f"{dev.web}:2", "web")
     expect(page.locator("h1")).to_contain_text("Updating")
@@ -286,13 +286,13 @@ def test_a_viewer_reads_logs_and_usage_and_gets_no_action(dev: DevCluster, tmp_p
         def get(path: str, *flags: str) -> str:
             return elsewhere.run("curl", "-si", "-m", "3", *flags, f"{reading.url}services/web{path}").stdout
 
-        assert "1 of 1 tasks of web run" in (first := get(""))
+        assert "1 of 1 tasks of web are running" in (first := get(""))
         assert "services/web/scale" not in first
         assert "start program" in get("/timeline")
         dev.until("the line", lambda: "| hello" in get("/logs/download"))
         dev.until("figures", lambda: "iB / " in get("/usage"))
         form = f"version={detail(dev, 'web').service.meta.version}&replicas=2"
-        assert "only reads" in get("/scale", "-d", form, "-H", f"Origin: {reading.origin}")
+        assert "is read-only" in get("/scale", "-d", form, "-H", f"Origin: {reading.origin}")
     assert detail(dev, "web").desired == 1
     dev.covey("cluster", "client-certificate", "--revoke", "v")
 
@@ -322,7 +322,7 @@ def test_the_log_of_a_task_waits_until_it_runs(dev: DevCluster, page: "Page") ->
     expect(page.locator("#why")).to_contain_text("constraint rules out 3")
     page.locator("#current").get_by_role("link", name="late.1").click()
     tab(page, "Logs")
-    expect(page.locator("#log-state")).to_contain_text("does not run yet")
+    expect(page.locator("#log-state")).to_contain_text("is not running yet")
     dev.covey("node", "update", "--label-add", "ready=yes", "w1")
     expect(lines(page)).to_have_text(["at last"])
 
@@ -331,6 +331,6 @@ def test_a_task_that_was_replaced_on_a_lost_node_is_history(dev: DevCluster, pag
     dev.create("web", "--replicas", "3", f"{dev.web}:1")
     page.goto("services/web")
     nodes.power_loss(dev.paths, "w2")
-    expect(page.locator("#past")).to_contain_text("Given up (its node is down)")
+    expect(page.locator("#past")).to_contain_text("Abandoned (its node is down)")
     expect(page.locator("#current .badge")).to_have_text(["Running"] * 3)
     expect(page.locator("#standing .caption")).to_contain_text("3 running")

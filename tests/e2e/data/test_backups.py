@@ -165,7 +165,7 @@ def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
     assert [len(each["backups"]) for each in dev.rows("backup", "ls")] == [2], "keep-last=2"
     assert "stop it first" in dev.refused("backup", "restore", "--force", "app")
     dev.covey("service", "stop", "app")
-    assert "--force replaces that" in dev.refused("backup", "restore", "app")
+    assert "--force to replace its data" in dev.refused("backup", "restore", "app")
     dev.covey("volume", "rm", "--force", "--node", "w1", "--node", "w2", "saved")
     dev.until_none("locations", lambda: dev.call(lambda client: client.list_volume_locations("saved")))
     dev.covey("service", "start", "app")
@@ -206,11 +206,11 @@ def test_what_is_no_dump_is_no_backup_and_the_secret_is_guarded(dev: DevCluster,
     )
     dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, "--backup-command", "echo rows", dev.tools)
     tasks, good = dev.running("app"), dev.covey("backup", "run", "app").strip()
-    assert "names the destination" in dev.refused("secret", "rm", "backups")
+    assert "configures the backup destination" in dev.refused("secret", "rm", "backups")
     assert "in use by app" in dev.refused("backup", "destination", "--rm")
     for command, said in (
         ("true", "printed nothing"),
-        ("echo half; echo broken >&2; exit 3", "ended with code 3"),
+        ("echo half; echo broken >&2; exit 3", "exited with code 3"),
         ("nothing-like-it", "nothing-like-it"),
     ):
         dev.covey("service", "update", "--detach", "--backup-command", command, "app")
@@ -226,8 +226,10 @@ def test_what_is_no_dump_is_no_backup_and_the_secret_is_guarded(dev: DevCluster,
     assert "--command" in dev.refused("backup", "restore", "app")
     dev.covey("service", "stop", "app")
     (files(dev, "w1") / "old").touch()
-    assert "gets no clients now" in dev.refused("backup", "restore", "--force", "app", "--command", "false")
-    assert "gets no clients and no backups" in dev.refused("backup", "run", "app")
+    assert "accepts no connections now" in dev.refused(
+        "backup", "restore", "--force", "app", "--command", "false"
+    )
+    assert "accepts no connections and is not backed up" in dev.refused("backup", "run", "app")
     dev.covey("service", "stop", "app")
     dev.covey("backup", "restore", "--force", "app", "--command", "cat > /data/loaded")
     assert {each.name: each.read_text() for each in files(dev, "w1").iterdir()} == {"loaded": "rows\n"}
@@ -252,7 +254,7 @@ def test_a_backup_gives_way_and_survives_a_file_that_shrinks(
             0
         ].error
 
-    assert "has given way" in disturbed(
+    assert "another command needs volume" in disturbed(
         lambda: dev.covey("volume", "backup", "saved", "-o", str(tmp_path / "tar"))
     )
     assert "cannot be read" in disturbed(lambda: os.truncate(large, 1))

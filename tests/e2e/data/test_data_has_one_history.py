@@ -146,7 +146,7 @@ def test_a_database_that_was_moved_after_the_backup_waits_for_a_choice(tmp_path:
         assert rows(dev) == before
         dev.covey(*choice.split()[1:])
         dev.until("the third row", lambda: rows(dev) == {**before, "w2": 3})
-        assert "in doubt" not in dev.covey("cluster", "status")
+        assert "may be out of date" not in dev.covey("cluster", "status")
 
 
 @pytest.mark.campaign

@@ -31,7 +31,7 @@ def test_members_keep_their_addresses_and_a_second_drain_waits(dev: DevCluster) 
     assert "quorum" not in drain(dev, first.node)
     for option in ("--plan", "--detach"):
         assert "leaves db with 0 of 2 replicas" in drain(dev, option, "--drain-deadline", "10m", second.node)
-    assert "stops when all other replicas serve" in dev.covey("service", "why", "db")
+    assert "stops when all other replicas are ready" in dev.covey("service", "why", "db")
     dev.covey("node", "update", "--availability", "active", second.node)
     assert [task.id for task in dev.running("db")] == [second.id]
     moved = drain(dev, "--move-volumes", "--detach", "--drain-deadline", "1s", second.node)

@@ -136,12 +136,12 @@ def test_a_repeat_copies_what_has_changed_but_never_over_what_a_task_has_used(
     dev.covey("exec", "db", "touch", "/data/written")
     migration.program("systemctl", "true")
     migration.program("docker", "true")
-    assert f"First see that old has the newest files of {bound}" in done
-    migration.follow(done, "The way back:")
+    assert f"First make sure that old has the newest files of {bound}" in done
+    migration.follow(done, "To roll back:")
     assert files_of(data) == files_of(copy_on(dev, "w1"))
     assert (data / "written").exists()
     (data / "newer").touch()
-    migration.follow(done, "The way back:")
+    migration.follow(done, "To roll back:")
     assert (data / "newer").exists(), "a repeat leaves what the swarm has written since"
     assert "two copies that differ" in migration.run("import", *to, code=1)
     assert "start service" not in migration.run("import", "--use-existing", "data", *to), (
@@ -157,8 +157,8 @@ def test_bad_input_changes_nothing(dev: DevCluster, tmp_path: Path) -> None:
     dev.covey("volume", "create", "--node", "w1", "data")
     dev.until("its report", lambda: dev.call(lambda client: client.list_volume_locations("data")))
     said = migration.run("import", "--to", "old=w1", code=1)
-    assert "the cluster has a secret key from elsewhere" in said
-    assert "the cluster has a volume data from elsewhere" in said
+    assert "the cluster has a secret key that this import did not create" in said
+    assert "the cluster has a volume data that this import did not create" in said
     assert "the export has no stack shop" in migration.run("import", "shop", code=1)
     assert "the export has no node other" in migration.run("import", "--to", "other=w1", code=1)
     assert "no such node is up" in migration.run("import", "--to", "old=w9", code=1)
@@ -192,10 +192,10 @@ def test_the_remedies_of_a_stopped_service_start_it_with_its_data(dev: DevCluste
     huge = service(dev, "huge")
     huge["TaskTemplate"]["Resources"] = {"Reservations": {"MemoryBytes": 2**50}}
     migration, data = exported(dev, tmp_path, db, SwarmService(gone), SwarmService(huge, ("old",)))
-    assert "service gone is stopped: its image cannot be had" in migration.run("import", "--plan", *to)
+    assert "service gone is stopped: cannot pull its image" in migration.run("import", "--plan", *to)
     said = migration.run("import", *to, code=1)
     assert not placed(dev, "db", "gone")
-    assert "service huge is stopped: no node would take its tasks" in said
+    assert "service huge is stopped: no node can run its tasks" in said
     remedies = re.findall("`covey (service update --\\w+-add [^`]*)`", said)
     assert [each.split()[2] for each in remedies] == ["--mount-add", "--constraint-add"]
     for remedy in remedies:

@@ -54,7 +54,7 @@ def test_a_restore_in_the_wrong_order_is_refused_and_its_advice_brings_both_back
 
     for owner in ("files", "dump"):
         said = dev.refused("backup", "restore", f"{owner}-side", LOAD)
-        assert f"its owner {owner} has its data elsewhere; restore that first" in said
+        assert f"its main service {owner} has its data elsewhere; restore that first" in said
     said = dev.refused("backup", "restore", "dump", LOAD)
     assert "`covey service stop dump-side`, and restore that last" in said
     assert not [each for node in SURVIVORS for each in dev.paths.state(node).glob("volumes/[!.]*")]
@@ -72,8 +72,8 @@ def test_a_restore_in_the_wrong_order_is_refused_and_its_advice_brings_both_back
 
     again = ("backup", "restore", "--force", "dump-side", "--command=false")
     dev.covey("service", "stop", "dump-side", "dump")
-    assert "its owner dump does not run; start that first" in dev.refused(*again)
+    assert "its main service dump is not running; start that first" in dev.refused(*again)
     dev.covey("service", "start", "dump")
     said = dev.refused(*again)
-    assert "dump-side.1 still gets clients through dump" in said
-    assert "no clients" not in said
+    assert "dump-side.1 still accepts connections through dump" in said
+    assert "no connections" not in said

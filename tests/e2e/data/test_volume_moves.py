@@ -149,7 +149,7 @@ def test_ctrl_c_calls_the_move_off_at_once(dev: DevCluster) -> None:
     data = start_writer(dev)
     with command_until(dev, "waiting for db.1", *MOVE) as command:
         command.send_signal(signal.SIGINT)
-        assert "The move is called off: volume moving stays on node w1" in command.communicate()[1]
+        assert "The move was cancelled: volume moving stays on node w1" in command.communicate()[1]
     assert (command.returncode, counting(dev)) == (130, ["w1"])
     assert_goes_on(dev, data, *MOVE)
 

@@ -159,7 +159,7 @@ def test_a_build_that_fails_says_why(site: Site) -> None:
     site.until_clean()
     assert "manager" in docker(site.dev.paths.docker_socket("w1"), "build", str(site.folder)).stderr
     read_only = site.dev.paths.run("m1") / "docker-read-only/docker.sock"
-    assert "only reads" in docker(read_only, "build", str(site.folder)).stderr
+    assert "is read-only" in docker(read_only, "build", str(site.folder)).stderr
 
 
 @pytest.mark.campaign

@@ -73,7 +73,7 @@ ROUND = {
     "rmi IMAGE": "",
     "image rm nosuch": "No such image",
     "image prune -f": "",
-    "plugin install 127.0.0.1:1/nosuch": "no plugins of Docker",
+    "plugin install 127.0.0.1:1/nosuch": "does not support Docker plugins",
     "version": "",
     "info": "",
     "events --since 1s --until 0s": "",

@@ -108,7 +108,7 @@ def test_create_start_wait_and_prune(dev: DevCluster, api: Path) -> None:
     assert id in shown(api, "container", "prune", "-f")
     assert shown(api, "ps", "-aq", "--no-trunc") == [running]
     shown(api, "stop", running)
-    dev.until_none("one-off tasks", lambda: left(dev))
+    dev.until_none("single containers", lambda: left(dev))
 
 
 @pytest.mark.campaign
@@ -178,7 +178,7 @@ def test_what_cannot_run_leaves_nothing(dev: DevCluster, api: Path) -> None:
     assert shown(api, "ps", "-a", "--filter=name=stays", "--format={{.State}}") == ["created"]
     shown(api, "rm", "stays")
     assert "use `covey run --constraint" in docker(dev.paths.docker_socket("w1"), "run", dev.tools).stderr
-    dev.until_none("one-off tasks", lambda: left(dev))
+    dev.until_none("single containers", lambda: left(dev))
 
 
 @pytest.mark.campaign

@@ -40,7 +40,7 @@ def test_a_task_uses_the_cluster_through_the_socket(dev: DevCluster) -> None:
 
     ask = f"{ASK} http://docker/services/panel; {ASK} -X DELETE http://docker/services/panel; exec idle"
     start("viewer", "/var/run/docker-read-only.sock", ask)
-    dev.until("the refusal", lambda: "this socket only reads" in dev.covey("service", "logs", "viewer"))
+    dev.until("the refusal", lambda: "this socket is read-only" in dev.covey("service", "logs", "viewer"))
     assert '"Name":"panel"' in dev.covey("service", "logs", "viewer")
     assert exists("panel")
 

@@ -99,7 +99,7 @@ def test_leaving_and_joining_with_tokens_of_all_kinds(dev: DevCluster) -> None:
         for wrong, words in (
             ("COVEY-1", "token is damaged"),
             (f"{head}-{digest}-{secret[::-1]}", "wrong or was replaced"),
-            (f"{head}-{digest[::-1]}-{secret}", "belongs to another cluster than the one at"),
+            (f"{head}-{digest[::-1]}-{secret}", "belongs to a different cluster from the one at"),
         ):
             with pytest.raises(CoveyError, match=words):
                 dev.covey("join", "--token", wrong, manager, node="w2")

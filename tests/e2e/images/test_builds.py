@@ -204,7 +204,7 @@ secrets: {{token: {{file: token.txt}}, password: {{environment: PASSWORD}}}}
     (image,) = json.loads(shop.covey("image", "inspect", "other:1"))
     assert '"team": "web"' in json.dumps(image)
     assert "CMD-SHELL" in json.dumps(image), "the format of OCI has no health checks"
-    assert "not built again" in shop.deploy()
+    assert "not rebuilt" in shop.deploy()
 
 
 @pytest.mark.campaign

@@ -315,7 +315,7 @@ def test_a_late_node_runs_it_after_a_loss_and_a_restore_says_what_is_missing(tmp
         nodes.wait_for_answer(dev.paths, "m1")
         advertise = ("--advertise-addr", address_of("m1"))
         said = dev.covey("cluster", "restore", *advertise, str(tmp_path / "backup"), node="m1", timeout_s=120)
-        assert "no layers of the cluster's images (app:latest)" in said
+        assert "does not contain the layers of the cluster's images (app:latest)" in said
         dev.until(
             "a warning", lambda: "image app:latest is only on nodes that are down" in _advice(dev), CHECKS_S
         )

@@ -276,7 +276,7 @@ def test_a_load_leaves_room_on_full_disks(dev: DevCluster, tmp_path: Path) -> No
     size = str(limits.blob_disk_free_bytes + 10 * MB)
 
     with small_disk(dev, "w1", size), small_disk(dev, "w2", size), small_disk(dev, "m1", size):
-        assert "no room for 20.0 MB" in dev.refused("load", "-i", archive)
+        assert "not enough space for 20.0 MB" in dev.refused("load", "-i", archive)
         assert (kept(dev), partial_files(dev)) == ({}, [])
         dev.covey("network", "create", "the-log-has-room")
     dev.power_on()
@@ -286,7 +286,7 @@ def test_a_load_leaves_room_on_full_disks(dev: DevCluster, tmp_path: Path) -> No
         done = subprocess.run(
             command(dev, "load"), input=given, capture_output=True, env=environment, check=False
         )
-    assert (done.returncode, b"no room for a copy of the archive" in done.stderr) == (1, True)
+    assert (done.returncode, b"not enough space for a copy of the archive" in done.stderr) == (1, True)
 
 
 def partial_files(dev: DevCluster, *nodes: str) -> list[Path]:
@@ -330,7 +330,7 @@ def test_an_upload_that_is_killed_leaves_nothing_half_done(
     dev.until_none("partial files", lambda: partial_files(dev))
     assert b"Traceback" not in said
     if victim == "agent":
-        assert (load.returncode, f"{node} did not take the image" in said.decode()) == (0, True), said
+        assert (load.returncode, f"{node} could not store the image" in said.decode()) == (0, True), said
     assert (kept(dev) == before) is (load.returncode != 0), said
     dev.covey("load", "-i", archive, timeout_s=120)
     dev.create("kill", "kill:1")

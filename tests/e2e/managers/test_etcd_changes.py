@@ -232,7 +232,7 @@ def test_wrong_endpoints_are_refused_and_the_old_ones_stay(dev: ManagersOnEtcd) 
     dev.save_etcd(dev.etcd_data(2))
     until_writes(dev)
     dev.start_etcd(2)
-    assert "another etcd" in refused(2)
+    assert "a different etcd" in refused(2)
     rule = f"insert rule bridge covey_dev forward ip saddr {address_of('m1')} tcp dport {ENDPOINT.split(':')[1]} drop"
     namespaces.run(dev.paths.netns(FABRIC), ["nft", rule])
     dev.until("m2 to lead", lambda: queries.leader(dev.paths, "m2") == "m2")
@@ -260,7 +260,7 @@ def test_etcds_error_is_told_when_it_is_full_or_refuses_the_password(
     assert dev.ask_etcd("maintenance/alarm", action="ACTIVATE", memberID=member, alarm="NOSPACE")["alarms"]
     restart_manager(dev, dev.leader())
     for node in BOTH:
-        until_says(dev, node, "no manager leads: etcd at")
+        until_says(dev, node, "the cluster has no leader: etcd at")
         until_says(dev, node, "database space exceeded")
     assert "database space exceeded" in dev.refused("network", "create", "refused")
     dev.ask_etcd("maintenance/alarm", action="DEACTIVATE", memberID=member, alarm="NOSPACE")

@@ -116,7 +116,7 @@ def test_backup_while_writes_go_on_and_restore_on_another_machine(dev: SeveralMa
 
     damaged = dev.paths.root / "damaged"
     damaged.write_bytes(file.read_bytes()[:-100])
-    assert "cut short or damaged" in dev.refused("cluster", "restore", str(damaged), node="m1")
+    assert "truncated or damaged" in dev.refused("cluster", "restore", str(damaged), node="m1")
     assert "cannot be read" in dev.refused("cluster", "restore", "/nowhere", node="m1")
     advertise = ("--advertise-addr", address_of("m1"))
     said = dev.covey("cluster", "restore", *advertise, str(file), node="m1", timeout_s=120)

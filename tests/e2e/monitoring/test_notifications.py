@@ -53,7 +53,7 @@ def test_a_secret_is_named_tested_and_protected(dev: DevCluster, tmp_path: Path)
             assert tested.splitlines() == ["line 1 (json): delivered", "line 2 (heartbeat): delivered"]
             assert inbox.titles("POST") == ["Test"]
             refusal = dev.refused("secret", "update", "alerts", written(file, f"nothing://{TOKEN}"))
-            assert "line 1 (nothing): Apprise does not know" in refusal
+            assert "line 1 (nothing): Apprise does not support" in refusal
             assert TOKEN not in refusal
             assert "--notify none" in dev.refused("secret", "rm", "alerts")
         finally:
@@ -81,7 +81,7 @@ def test_every_door_checks_the_urls_and_a_restored_cluster_is_silent(tmp_path: P
             "the URL in line 1 (json) of secret ops_urls cannot be notified: it answers with HTTP status 500"
         ]
         written(file, f"nothing://{TOKEN}")
-        assert "Apprise does not know" in dev.refused(*deploy)
+        assert "Apprise does not support" in dev.refused(*deploy)
         written(file, inbox.hook, f"heartbeat={inbox.heartbeat}")
         dev.covey(*deploy)
         dev.until_none("problems", lambda: own_problems(dev))

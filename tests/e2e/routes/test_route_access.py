@@ -72,7 +72,7 @@ def test_a_revocation_names_a_ready_node_whose_proxy_hangs(dev: DevCluster, tmp_
         said = dev.refused("secret", "update", "--revoke", "staff", str(file))
     finally:
         os.kill(pid, signal.SIGCONT)
-    assert "may still take the old passwords: w1 (" in said
+    assert "may still accept the old passwords: w1 (" in said
     dev.covey("secret", "update", "--revoke", "staff")
     assert client.get(SHOP, as_user("ada:first")).status == 401
     dev.covey("service", "rm", "web")

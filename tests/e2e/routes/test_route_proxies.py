@@ -311,7 +311,7 @@ def test_a_node_that_is_denied_routes_stops_its_proxy(dev: DevCluster, tmp_path:
     try:
         dev.covey("node", "update", "--routes", "deny", "w1")
         dev.until("its proxy to end", lambda: "w1" not in haproxies(dev))
-        assert "denied routes" in why_no_routes(dev.call(lambda client: client.get_node("w1")))
+        assert "not allowed to serve routes" in why_no_routes(dev.call(lambda client: client.get_node("w1")))
         assert clients[0].get(SHOP).status == 200
     finally:
         dev.covey("node", "update", "--routes", "allow", "w1")

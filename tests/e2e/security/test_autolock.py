@@ -172,7 +172,7 @@ def test_a_new_cluster_and_a_key_file_that_comes_late(
         nodes.power_loss(paths, "m1")
         assert not boot(dev, "m1")
         dev.until("a rotation", lambda: dev.covey("unlock-key", "--rotate"))
-        dev.until("a warning", lambda: f"no key in {file} opens this manager" in dev.covey("info"))
+        dev.until("a warning", lambda: f"no key in {file} unlocks this manager" in dev.covey("info"))
     finally:
         remove_cluster(paths)
 

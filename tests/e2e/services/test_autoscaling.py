@@ -44,10 +44,10 @@ def test_a_running_service_is_told_to_scale_itself(dev: DevCluster, target: str)
     dev.create("busy", "--limit-cpu", "0.05", "--stop-grace-period", "0s", dev.tools, "sh", "-c", busy)
     (first,) = dev.running("busy")
     settings = f"max=2,{target},warmup=0s"
-    assert "it scales itself between 1 and 2" in dev.covey(
+    assert "it autoscales between 1 and 2" in dev.covey(
         "service", "update", "--plan", "--autoscale", settings, "busy"
     )
     dev.covey("service", "update", "--autoscale", settings, "busy")
     dev.until("a second task", lambda: len(dev.running("busy")) == 2)
     assert first.id in {task.id for task in dev.running("busy")}
-    assert "scales itself" in dev.refused("service", "scale", "busy=5")
+    assert "autoscales" in dev.refused("service", "scale", "busy=5")

@@ -109,7 +109,7 @@ def test_why_says_what_would_help_and_it_does(dev: DevCluster) -> None:
     dev.until("an answer", lambda: "label a node disk=ssd" in dev.covey("service", "why", "picky"))
     dev.covey("node", "update", "--label-add", "disk=ssd", "w2")
     dev.until("it to run", lambda: dev.spread("picky") == {"w2": 1})
-    assert "1 of 1 tasks of picky run" in dev.covey("service", "why", "picky")
+    assert "1 of 1 tasks of picky are running" in dev.covey("service", "why", "picky")
     (task,) = dev.running("picky")
     assert "runs on w2" in dev.covey("service", "why", task.id)
     dev.covey("node", "update", "--label-rm", "disk", "w2")

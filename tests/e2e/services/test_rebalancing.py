@@ -57,7 +57,7 @@ def test_a_node_that_returns_gets_tasks_and_no_request_is_lost(dev: DevCluster) 
 
     service.covey("service", "update", "--update-order", "start-first", "web")
     try:
-        assert "well for 2s" in dev.covey("cluster", "update", "--rebalance-after", "2s")
+        assert "healthy for 2s" in dev.covey("cluster", "update", "--rebalance-after", "2s")
         with service.load(40) as load, load.phase("by the setting"):
             service.drain()
             dev.until(
@@ -67,7 +67,7 @@ def test_a_node_that_returns_gets_tasks_and_no_request_is_lost(dev: DevCluster) 
             )
         service.lose_nothing(load)
         why = dev.covey("service", "why", "web")
-        assert "well for 2s" in why
+        assert "healthy for 2s" in why
         print(plan, done, events, why, dev.covey("service", "ps", "web"), sep="\n")
     finally:
         assert "Rebalancing: off" in dev.covey("cluster", "update", "--rebalance-after", "0")

@@ -76,7 +76,7 @@ def test_a_schedule_recovers_from_a_constraint_that_no_node_meets(dev: DevCluste
     job = ("--name", "s_job", "--mode", "replicated-job", "--schedule", "*/5 * * * * *")
     dev.covey("service", "create", *job, "--constraint", nowhere, dev.tools, "sh", "-c", "echo ran $V")
     dev.until("a failed run", lambda: any(run["reason"] == "no-node" for run in runs(dev)))
-    assert "still waited for a node" in dev.covey("service", "runs", "s_job")
+    assert "still waiting for a node" in dev.covey("service", "runs", "s_job")
     dev.covey("service", "update", "--constraint-rm", nowhere, "--env-add", "V=good", "s_job")
     dev.until("complete runs", lambda: sum(run["state"] == "complete" for run in runs(dev)) >= 2)
     dev.covey("service", "update", "--schedule", "@yearly", "s_job")

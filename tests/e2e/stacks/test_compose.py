@@ -83,7 +83,7 @@ def test_what_is_refused_changes_nothing(shop: Folder) -> None:
     refused = shop.covey("stack", "deploy", "-c", "compose.yaml", "other", code=1).stderr
     assert f"services.web.volumes: no node has {shop.path}/html" in refused
     assert "create service shop_web" in shop.compose("up", "--dry-run")
-    assert "none of the services" in shop.compose("up", "--scale", "nosuch=2", code=1)
+    assert "not one of the services" in shop.compose("up", "--scale", "nosuch=2", code=1)
     assert (shop.services(), (shop.path / "html").exists()) == ([], False)
     shop.compose("up", "-d")
     assert shop.compose("exec", "web", "sh", "-c", 'echo "$WORD"') == "a b\n"
@@ -116,7 +116,7 @@ def test_a_folder_leaves_the_stack_of_its_name_alone(shop: Folder) -> None:
     shop.covey(*deploy, "--take-over")
     assert "| db is up" in shop.covey("stack", "logs", "shop").stderr
     shop.covey("stack", "rm", "shop")
-    assert "has not made stays" in shop.compose("down", "-vy")
+    assert "did not create are kept" in shop.compose("down", "-vy")
     assert shop.volumes() == ["shop_data"]
 
 
@@ -158,7 +158,7 @@ def test_some_services_and_one_off_tasks(shop: Folder) -> None:
     shop.compose("exec", "db", "sh", "-c", "echo b > /data/b")
     assert shop.covey("compose", "run", "tool", "cat", "/own/a", "/d/b").stdout == "a\nb\n"
 
-    assert "no longer have" not in shop.compose("up", "-d", "--scale", "web=2", "--remove-orphans", "web")
+    assert "no longer define" not in shop.compose("up", "-d", "--scale", "web=2", "--remove-orphans", "web")
     assert len(shop.dev.running("shop_web")) == 2
     assert shop.compose("ps", "--services").split() == ["db", "web"]
     shop.write(

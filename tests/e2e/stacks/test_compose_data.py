@@ -232,12 +232,12 @@ def test_a_project_of_the_last_release_loses_nothing_unasked(tmp_path: Path) -> 
         assert "shop_db stays on its node" in said
         shop.describe(*parts, note="changed")
         for words in (("up", "-d"), ("stop",), ("restart",)):
-            assert "Go on, and lose these files?" in _declined(shop, *words)
+            assert "Continue and delete these files?" in _declined(shop, *words)
         assert (dev.running("shop_db"), shop.rows()) == (tasks, 1000)
         shop.covey("cp", "shop_db.1:/var/lib/postgresql/data", str(tmp_path / "saved"))
         assert (tmp_path / "saved/PG_VERSION").exists()
 
-        assert "this command loses them" in shop.compose("up", "-d")
+        assert "this command deletes them" in shop.compose("up", "-d")
         assert shop.is_empty()
         shop.fill()
         assert "Warning" not in shop.compose("restart")

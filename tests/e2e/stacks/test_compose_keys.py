@@ -64,7 +64,7 @@ def test_a_project_of_an_earlier_release_keeps_its_tasks_until_they_change(
         keys, said = renewed(*words)
         assert not keys
         for key in ("network_mode: none", "entrypoint: []", "stdin_open", "links"):
-            assert f"`{key}` does not count yet" in said
+            assert f"`{key}` has no effect yet" in said
     assert "`covey compose up -d --no-deps --force-recreate alone`" in said
     assert "eth0" in interfaces(shop, "alone")
     shop.compose("exec", "app", "ping", "-c1", "-W5", "database")

@@ -42,7 +42,7 @@ def test_an_upgrade_takes_the_leader_last_and_names_what_it_skips(dev: DevCluste
         build_package(tmp_path),
     )
     told = hosts.covey(*upgrade, "m1", "w1", "w2", code=1)
-    assert "w2 does not run from the package" in told
+    assert "w2 was not installed from the package" in told
     assert hosts.installations() == ["w1", "m1"], told
     assert len(list(tmp_path.glob("covey-backup-*"))) == 1
 

@@ -47,7 +47,7 @@ def test_a_task_waits_for_its_secret_and_keeps_it(tmp_path: Path, caplog: pytest
             manager.say(full(task("t1"), revisions=[WITH_SECRET]))
             await manager.until(lambda: "t1" in manager.statuses and bool(manager.statuses["t1"].err))
             said = manager.statuses["t1"].err
-            assert said.startswith("waiting for secret db, which no manager gives now: ")
+            assert said.startswith("waiting for secret db, which no manager can provide now: ")
             assert "there is no leader" in said
             manager.files["f1"] = b"sesame"
             await manager.until(lambda: manager.state("t1") is TaskState.RUNNING)

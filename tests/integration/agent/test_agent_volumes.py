@@ -97,7 +97,7 @@ def test_a_prune_keeps_what_the_managers_have_named_also_when_they_are_away(tmp_
             assert disk.disk_usage.volume_reclaimable_bytes == len("unused")
             (pruned,) = await call(node, NodeCallRequest(remove_volumes=RemoveVolumes(named=True)))
             assert pruned.removed.names == ["unused"]
-            assert dict(pruned.removed.kept) == {"data": "service db names it", "old": "it is old"}
+            assert dict(pruned.removed.kept) == {"data": "service db uses it", "old": "it is old"}
             await call(node, NodeCallRequest(remove_volumes=RemoveVolumes(names=["data", "old"])))
             assert not node.host.volumes
 

@@ -164,7 +164,7 @@ async def test_troubles_of_the_storage_have_a_remedy_and_no_credentials(
 
     assert "401" in await refusal(replace(good, address=good.address.replace("user:", "other:")))
     server.is_full = True
-    assert "make room there" in await refusal(good)
+    assert "free some space there" in await refusal(good)
     server.shutdown()
     server.server_close()
     assert "check the server" in await refusal(good)

@@ -107,7 +107,7 @@ def test_a_cname_is_followed_unless_it_is_that_of_a_wildcard(server: NameServer)
     assert found("*.shop.test") == RecordNeeded("v", "shop.test", NAME)
     assert found("other.test") == RecordNeeded("v", "shop.test", "proof.shop.test")
     assert "has no CNAME record" in str(found("www.other.test"))
-    assert "in no zone of the secret" in str(found("away.shop.test"))
+    assert "in any zone of the secret" in str(found("away.shop.test"))
     assert isinstance(found("loop.other.test"), CallFailed)
 
 

@@ -127,7 +127,7 @@ def test_a_deploy_says_what_it_opens_and_its_automatic_rollback_opens_nothing(
 
     deploy("deploy")
     said = deploy("deploy", "--rollback-on-failure", image="broken", limited=True, code=1)
-    assert "shop_web keeps the newer limits" in said
+    assert "shop_web keeps its newer access restrictions" in said
     assert limits(cluster, "shop_web") == ([OFFICE], "shop_staff")
     assert listed(cluster, "service", "ls")[0]["spec"]["task"]["container"]["image"] == "web:latest"
     assert "No changes" in deploy("deploy", limited=True)
@@ -261,7 +261,7 @@ def test_a_revocation_fails_while_a_node_may_take_the_old_password(
     cluster.change(
         lambda draft: draft.put(Node(id="away", description=description, status=NodeStatus(NodeState.DOWN)))
     )
-    said = "may still take the old passwords: w9"
+    said = "may still accept the old passwords: w9"
     commands = (
         (deploy, 0),
         (update, 0),

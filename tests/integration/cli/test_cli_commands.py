@@ -146,7 +146,7 @@ def test_networks_are_inspected_and_pruned(fake_cluster: FakeCluster) -> None:
     assert "does not support this request" in err, "only images failed: these nodes take no calls"
     assert covey(fake_cluster, "network", "prune", "-f", "--filter", "label=ci")[0] == "spare\n"
     _, err = covey(fake_cluster, "network", "rm", "host", "spare", code=1)
-    assert "every node has it" in err
+    assert "because it is predefined" in err
     assert "there is no network 'spare'" in err
     assert covey(fake_cluster, "network", "rm", "-f", "spare")[0] == ""
     covey(fake_cluster, "service", "rm", "on")
@@ -193,7 +193,7 @@ def test_without_its_registry_a_service_gets_the_image_that_nodes_have(fake_clus
     covey(fake_cluster, "service", "create", "--name", "before", "fades.example/img:1")
     fake_cluster.silent_registries.add("fades.example")
     _, err = covey(fake_cluster, "service", "create", "-d", "--name", "after", "fades.example/img:1")
-    assert "fades.example does not answer. The service uses the image that this tag stood for last" in err
+    assert "fades.example does not answer. The service uses the image that this tag last" in err
     (found,) = json.loads(covey(fake_cluster, "service", "inspect", "after")[0])
     assert found["revision"]["spec"]["task"]["container"]["image_digest"] == "sha256:" + "a" * 64
     covey(fake_cluster, "service", "rm", "before", "after")

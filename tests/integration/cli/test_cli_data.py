@@ -64,7 +64,9 @@ def test_starting_empty_says_where_the_data_is(cluster: FakeCluster, flag: str) 
     )
     said = covey(cluster, "service", "start", "--empty", flag, "db.1")[1]
     assert said.count("to go back: covey volume use pgdata --node w1") == 1
-    assert "no task of service db waits" in covey(cluster, "service", "start", "--empty", "db", code=1)[1]
+    assert (
+        "no task of service db is waiting" in covey(cluster, "service", "start", "--empty", "db", code=1)[1]
+    )
 
 
 def test_a_note_of_the_status_is_no_failure(cluster: FakeCluster) -> None:
@@ -77,7 +79,7 @@ def test_removing_a_node_names_its_data_and_who_loses_it(cluster: FakeCluster) -
     out, warnings = covey(cluster, "node", "rm", "w1")
     assert out == "w1\n"
     assert warnings.splitlines() == [
-        "Warning: the cluster forgets the volumes of w1, whose files stay on that host: pgdata",
+        "Warning: the cluster no longer tracks the volumes of w1, whose files stay on that host: pgdata",
         "Warning: db.1 will start without the data of pgdata: empty, unless another node has a copy",
     ]
 

@@ -41,14 +41,14 @@ def test_the_cluster_logs_in_and_out(fake_cluster: FakeCluster) -> None:
     assert b"hunter2" not in wrong.stderr
     assert listed(fake_cluster, "login") == []
     done = log_in(fake_cluster, b"secret\r\n", "--username", "ann", "https://r.example.com/")
-    assert done.stdout == b"The cluster is logged in at r.example.com as ann.\n", done.stderr
+    assert done.stdout == b"The cluster is logged in to r.example.com as ann.\n", done.stderr
     (login,) = listed(fake_cluster, "login")
     assert (login["registry"], login["user"]) == ("r.example.com", "ann")
     assert "secret" not in covey(fake_cluster, "login", "--format", "{{json .}}")[0]
     assert (
         covey(fake_cluster, "logout", "r.example.com")[0] == "The cluster is logged out of r.example.com.\n"
     )
-    assert "not logged in at r.example.com" in covey(fake_cluster, "logout", "r.example.com", code=1)[1]
+    assert "not logged in to r.example.com" in covey(fake_cluster, "logout", "r.example.com", code=1)[1]
 
 
 @pytest.mark.parametrize(

@@ -177,4 +177,4 @@ def test_a_worker_that_is_down_with_an_expired_certificate_is_named(fake_cluster
     fake_cluster.change(lambda draft: draft.put(node))
     for command in (["ls"], ["inspect", "late"]):
         _, warnings = covey(fake_cluster, "node", *command)
-        assert "the certificate of late expired on 1970-01-02 00:00 UTC; run there" in warnings
+        assert "the certificate of late expired on 1970-01-02 00:00 UTC; on each such node, run" in warnings

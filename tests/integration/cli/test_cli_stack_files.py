@@ -48,13 +48,13 @@ def test_the_host_network_needs_a_grant_which_the_stack_remembers(
     assert warning in deploy(one, "other")
     assert on_host() == {"shop_a", "shop_b"}
 
-    assert "--revoke does not reach shop_b" in deploy(one, REVOKE, "shop", code=1)
+    assert "--revoke does not apply to shop_b" in deploy(one, REVOKE, "shop", code=1)
     assert warning in deploy(one, REVOKE, "--prune", "shop")
     assert warning in deploy(one, "shop")
     assert on_host() == set()
 
     assert "leave one out" in deploy(one, ALLOW, REVOKE, "shop", code=2)
-    assert "contradict" in deploy(
+    assert "conflict" in deploy(
         "{a: {image: a, network_mode: host, networks: [default]}}", ALLOW, "x", code=1
     )
     assert "so it is not remembered" in deploy("{a: {image: web}}", ALLOW, "shop")
@@ -110,7 +110,7 @@ def test_config_names_what_a_deploy_refuses_and_keeps_its_warnings(tmp_path: Pat
     )
     assert "networks.my.net: 'STACK_my.net' is not a valid name" in said
     said = stack(None, tmp_path, "{a: {image: a, ports: ['80:80']}, b: {extends: a}}", "config")
-    assert "a deploy refuses this: a publishes 80/tcp as well" in said
+    assert "a deploy would fail: a publishes 80/tcp as well" in said
     said = stack(None, tmp_path, "{a: {links: [b]}, b: {extends: a}}", "config", code=1)
     assert "services.a.links: this has no effect" in said
     assert said.count("there is no image; write one") == 2

@@ -380,7 +380,7 @@ def test_nothing_is_sent_to_a_silent_leader() -> None:
 def test_a_call_is_retried_if_leadership_was_lost_before_the_write() -> None:
     async def scenario(here: Managers) -> None:
         first, second = here.managers
-        first.failure = NotLeader("this manager does not lead any more")
+        first.failure = NotLeader("this manager is no longer the leader")
         call = asyncio.create_task(here.dial(first).call(NodeCaService.renew_certificate, REQUEST))
         await wait_until_async("the call to arrive", lambda: first.served)
         here.lead(second)
@@ -428,7 +428,7 @@ def test_reads_are_up_to_date_unless_stale_ones_are_accepted() -> None:
         await binding.handler(control_pb2.GetClusterRequest(), ROOT)
         assert follower.store.index == leader.store.index
         here.lead(None)
-        with pytest.raises(Unavailable, match="no manager leads"):
+        with pytest.raises(Unavailable, match="the cluster has no leader"):
             await binding.handler(control_pb2.GetClusterRequest(), ROOT)
         stale = Caller(Role.LOCAL, stale=True)
         await binding.handler(control_pb2.GetClusterRequest(), stale)

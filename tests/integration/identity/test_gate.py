@@ -105,7 +105,7 @@ def test_a_line_says_who_from_where_what_and_how_it_ended(tmp_path, caplog) -> N
         "operator cert-1 at 10.0.0.5: RemoveService service_id=s1(web): ok",
         'operator cert-2 at 10.0.0.5: CreateService name="a: ok\\nb": refused (InvalidArgument in env)',
         "operator cert-1 at 10.0.0.5: Backup: begun",
-        "operator cert-1 at 10.0.0.5: Backup: the caller hung up",
+        "operator cert-1 at 10.0.0.5: Backup: the client has disconnected",
     ]
 
 
@@ -174,7 +174,7 @@ def test_viewers_leave_streams_to_others(tmp_path, monkeypatch) -> None:
                 await anext(await stack.enter_async_context(aclosing(stream)))
 
             await follow("v1"), await follow("v1")
-            with pytest.raises(ResourceExhausted, match="this viewer has 2 calls in progress"):
+            with pytest.raises(ResourceExhausted, match="this viewer has 2 requests in progress"):
                 await follow("v1")
             await follow("v2")
             with pytest.raises(ResourceExhausted, match="the rest is kept for operators"):

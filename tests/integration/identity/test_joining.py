@@ -168,7 +168,7 @@ def test_a_host_with_a_manager_token_becomes_a_manager(tmp_path: Path) -> None:
 def test_a_token_of_another_cluster_is_not_sent(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     async def body(authority: Authority) -> None:
         cluster = founded(8).bootstrap.cluster
-        with pytest.raises(Unauthenticated, match="another cluster"):
+        with pytest.raises(Unauthenticated, match="a different cluster"):
             await authority.join(str(join_token(cluster, NodeRole.WORKER)))
 
     with caplog.at_level(logging.WARNING, "manager.ca"):

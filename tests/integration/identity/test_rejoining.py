@@ -57,7 +57,7 @@ def test_another_key_token_or_cluster_is_refused(tmp_path: Path) -> None:
         with pytest.raises(Unauthenticated, match="not signed with the key of node"):
             await manager_client.rejoin(token, authority.address, dataclasses.replace(own, key_pem=new_key()))
         foreign = str(join_token(founded(8).bootstrap.cluster, NodeRole.WORKER))
-        with pytest.raises(Unauthenticated, match="another cluster"):
+        with pytest.raises(Unauthenticated, match="a different cluster"):
             await manager_client.rejoin(foreign, authority.address, own)
         with pytest.raises(FailedPrecondition, match=r"already node .* belongs to cluster"):
             await manager_client.rejoin(token, authority.address, pki.Authority().expired())

@@ -24,7 +24,7 @@ def errors(message: str) -> bytes:
         (Answer(404, b"<html>certificate denied"), NotFound, "no such image"),
         (Answer(404, errors("artifact team/web:1 not found")), NotFound, "no such image"),
         (Answer(403, b"<html>"), PermissionDenied, "access denied"),
-        (Answer(503, b"<html>"), Unavailable, "error of its own"),
+        (Answer(503, b"<html>"), Unavailable, "internal error"),
         (Answer(429, headers={"Retry-After": "60"}), Unavailable, "rate limit"),
     ],
 )
@@ -46,10 +46,10 @@ def test_an_identity_token_gets_an_access_token() -> None:
 @pytest.mark.parametrize(
     ("ping", "token", "kind", "says"),
     [
-        (503, 0, Unavailable, "error of its own"),
-        (404, 0, Unavailable, "no registry"),
-        (200, 503, Unavailable, "error of its own"),
-        (200, 404, Unavailable, "server that it names"),
+        (503, 0, Unavailable, "internal error"),
+        (404, 0, Unavailable, "not a registry"),
+        (200, 503, Unavailable, "internal error"),
+        (200, 404, Unavailable, "authentication server"),
         (200, 401, Unauthenticated, "incorrect username or password"),
         (200, 403, Unauthenticated, "incorrect username or password"),
     ],
@@ -68,7 +68,7 @@ def test_only_a_refusal_is_blamed_on_the_login(
     [
         (403, False, "refuses"),
         (403, True, "refuses"),
-        (407, False, "wants a login"),
+        (407, False, "requires a login"),
         (502, False, "cannot reach"),
     ],
 )

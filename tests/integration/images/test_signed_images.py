@@ -48,7 +48,7 @@ def test_only_signed_images_run_even_if_the_node_has_others(tmp_path: Path, keys
         assert runs(images, unsigned) == "same"
         keys.demand({f"{server.address}/team": keys.signed_by})
         assert runs(images, f"{signed}@{digest}") == "same"
-        with pytest.raises(FailedPrecondition, match=f"{UNSIGNED}.*the node's own copy does not count"):
+        with pytest.raises(FailedPrecondition, match=f"{UNSIGNED}.*the node's own copy cannot be used"):
             runs(images, unsigned)
     assert runs(store(tmp_path, keys), f"{signed}@{digest}") == "same", "the next agent needs no registry"
 
@@ -68,7 +68,7 @@ def test_a_signature_counts_for_its_name_and_while_its_key_is_trusted(tmp_path: 
         keys.new_key("second")
         with pytest.raises(FailedPrecondition, match="refused by this node's signature policy"):
             runs(images, signed)
-    with pytest.raises(Unavailable, match=r"does not answer.*own copy does not count"):
+    with pytest.raises(Unavailable, match=r"does not answer.*own copy cannot be used"):
         runs(images, signed)
 
 
@@ -117,7 +117,7 @@ def test_a_policy_that_skopeo_cannot_apply_is_a_condition(tmp_path: Path, keys: 
     keys.demand({"a.test": [{**by_cosign, "ofLaterVersions": 1}]})
     assert causes(watcher).endswith('cannot read the signature policy: Unknown key "ofLaterVersions"')
     keys.demand({"a.test": [{**keys.signed_by[0], "keyPath": str(keys.policy)}]})
-    assert "no public key" in causes(watcher)
+    assert "not a public key" in causes(watcher)
     keys.policy.write_text("{")
     assert "cannot be read" in causes(watcher)
     keys.demand({"a.test": keys.signed_by})

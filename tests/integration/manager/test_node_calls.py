@@ -329,7 +329,7 @@ def test_the_end_of_an_agent_ends_its_calls_with_a_sentence() -> None:
             await anext(call.responses)
             for task in list(parts.echo.tasks):
                 task.cancel()
-            with pytest.raises(Unavailable, match=r"the agent of node .* has ended"):
+            with pytest.raises(Unavailable, match=r"the agent of node .* exited during the request"):
                 await anext(call.responses)
 
     with_calls(scenario)

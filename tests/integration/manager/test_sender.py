@@ -102,7 +102,7 @@ def test_receivers_may_take_most_of_the_time_that_the_page_allows(inbox: Receive
 def test_mail_reaches_the_recipients_beside_a_refused_one(inbox: Receivers, recipients: str) -> None:
     url = inbox.mail.replace(f"to={TOKEN}@example.test", recipients)
     assert asyncio.run(deliver(Receiver("", url), MESSAGE)) == DeliveryResult(
-        "only some of its recipients have got it: the mail server refuses a recipient with status 550", True
+        "only some of its recipients received it: the mail server refuses a recipient with status 550", True
     )
     assert [each["to"] for each in inbox.got("mail")] == ["ops@example.test"]
 
@@ -117,7 +117,7 @@ def test_mail_whose_only_recipient_is_refused_is_not_sent(inbox: Receivers) -> N
 def test_a_chat_reaches_the_topics_beside_a_refused_one(inbox: Receivers) -> None:
     url = f"ntfy://{inbox.host}:{inbox.http_port}/left/ops?mode=private"
     assert asyncio.run(deliver(Receiver("", url), MESSAGE)) == DeliveryResult(
-        "only some of its recipients have got it: it answers with HTTP status 403", True
+        "only some of its recipients received it: it answers with HTTP status 403", True
     )
     assert [each["topic"] for each in inbox.got("POST")] == ["ops"]
 

@@ -171,7 +171,7 @@ def test_an_interface_that_alone_forwards_nothing_is_named(host: Path) -> None:
     assert look(host) == [], "forwarding is off as long as there is nothing to forward"
     run_in(host, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv4.conf.eth0.forwarding=0")
     (found,) = look(host)
-    assert "arrives by eth0" in found
+    assert "arrive on eth0" in found
     run_in(host, "sysctl", "-qw", "net/ipv4/conf/eth0/forwarding=1")
     assert look(host) == []
 

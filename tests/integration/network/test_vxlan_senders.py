@@ -185,7 +185,7 @@ def test_vxlan_with_a_forged_node_address_is_dropped(bed: Bed) -> None:
                 with pytest.raises(TimeoutError):
                     print(f"by {via or 'the gateway'} to {host.node_id}:", heard.recv(100))
     assert ask_tcp(forger, "10.7.0.2"), "nodes are heard as before"
-    assert "dropped 2 VXLAN packets or more that tasks on this node made" in remarked(first)
+    assert "dropped 2 VXLAN packets or more that tasks on this node created" in remarked(first)
     assert "from addresses that no node has" not in remarked(first), "that would be somebody else's doing"
 
 

@@ -132,7 +132,7 @@ def test_addresses_and_ports_that_cannot_work_are_refused(wired: Path) -> None:
         (joining, Wanted("127.0.0.1"), "not an address that other hosts can reach"),
         (joining, Wanted(listen="0.0.0.0:5000"), "only a new cluster of one host"),
         (first, Wanted("lo:5000", listen="0.0.0.0:6000"), "another port than --listen-addr"),
-        (first, Wanted(listen="0.0.0.0:30500"), "services are given those from 30000"),
+        (first, Wanted(listen="0.0.0.0:30500"), "services are assigned ports from 30000"),
     ):
         with pytest.raises(InvalidArgument, match=why):
             choose(wired, wanted)

@@ -74,7 +74,7 @@ def test_requests_are_kept_and_followed_also_into_the_next_process(bed: ProxyBed
     found = kept(bed, ReadRouteLog(tail=2, host="shop.test"))
     assert [(each.path, each.status, each.task, each.cause) for each in found] == [
         ("/b", 200, "shop.1", ""),
-        ("/wait", 0, "shop.1", "the client left"),
+        ("/wait", 0, "shop.1", "the client disconnected"),
     ]
     assert [each.path for each in kept(bed, ReadRouteLog(tail=9, errors=True))] == ["/c", "/wait"]
 

@@ -220,7 +220,7 @@ def test_redis_without_an_append_only_file_keeps_a_load_and_outlives_a_failed_on
         assert await db.ask(REDIS.rows) == rows
 
         for bad, why in (
-            (dump[:-20], "no whole dump of Redis"),
+            (dump[:-20], "not a complete dump of Redis"),
             (dump[:999] + dump[1999:], "not loaded the whole"),
         ):
             with pytest.raises(FailedPrecondition, match=why):
@@ -281,11 +281,11 @@ def test_sqlite_fails_without_its_file_or_its_program_and_leaves_nothing(
         await filled(db)
         dump, files = await db.dump(), set(db.data.iterdir())
         monkeypatch.setattr(limits, "backup_database_ready_s", 0)
-        with pytest.raises(FailedPrecondition, match=r"no database at /data/ap\.db; .* mend the path"):
+        with pytest.raises(FailedPrecondition, match=r"no database at /data/ap\.db; .* fix the path"):
             await db.dump("sqlite:/data/ap.db")
         with pytest.raises(FailedPrecondition, match="no database at"):
             await db.load(dump, "sqlite:/dta/app.db")
-        with pytest.raises(FailedPrecondition, match="no whole dump of SQLite"):
+        with pytest.raises(FailedPrecondition, match="not a complete dump of SQLite"):
             await db.load(dump[:-4096])
         assert set(db.data.iterdir()) == files
         async with aclosing(db.pieces()) as pieces:  # as when the destination fails

@@ -71,7 +71,7 @@ def test_a_container_that_runc_lost_before_its_start_is_created_again(
 
         lose(9)
         await bed.runtime.create(bed.container("a", "true"))
-        with pytest.raises(Unavailable, match=r"ended 4 times before its start.*1\.3\.0"):
+        with pytest.raises(Unavailable, match=r"exited 4 times before it started.*1\.3\.0"):
             await bed.runtime.start("a")
         await bed.runtime.remove("a")
         await bed.runtime.close()

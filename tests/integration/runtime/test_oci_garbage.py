@@ -261,7 +261,7 @@ def test_orphaned_and_missing_containers(bed: ContainerBed) -> None:
         found = (await auditor.audit()).findings
         assert [(each.place, each.words) for each in found] == [
             ("stray", "belongs to no task of this node"),
-            ("lost", "is gone, but its task still counts on it"),
+            ("lost", "is missing, but its task still needs it"),
         ]
         assert (await auditor.audit()).findings == found, "looking changes nothing"
         mended = await auditor.audit(repair=True)

@@ -90,7 +90,7 @@ def test_a_copy_that_the_runtime_keeps_loses_the_value(
 def test_no_command_runs_without_its_secrets(bed: ContainerBed) -> None:
     async def steps() -> None:
         bed.file("a", "variables.json").readlink().unlink()
-        with pytest.raises(Unavailable, match="no command can run in it now"):
+        with pytest.raises(Unavailable, match="cannot run a command in it now"):
             await said(bed, "true")
 
     played(bed, steps, secret_variables=SECRET)

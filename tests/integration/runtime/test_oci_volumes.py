@@ -99,7 +99,7 @@ def test_a_bound_directory_keeps_its_files(bed: ContainerBed) -> None:
 def test_a_subpath_stays_in_its_volume(bed: ContainerBed) -> None:
     said(bed, "mkdir /data/sub; echo 1 > /data/sub/one; ln -s / /data/out", mounts=volume("plain", {}))
     assert said(bed, "ls /data", mounts=volume("plain", {}, subpath="sub")) == ["one"]
-    assert "'none' is no directory" in refused(bed, mounts=volume("plain", {}, subpath="none"))
+    assert "'none' is not a directory" in refused(bed, mounts=volume("plain", {}, subpath="none"))
     inside = said(bed, "ls /data", mounts=volume("plain", {}, subpath="out"))
     assert inside == ["out", "sub"], "the root of the volume, not the host's"
     assert mounted(bed) == []

@@ -52,7 +52,7 @@ def test_each_change_is_told(bed: ContainerBed, real: bool) -> None:
     async def cut() -> AsyncIterator[bytes]:
         yield ARCHIVE[:1024]
         assert [each.name for each in (await volumes.report()).volumes if each.used] == ["data"]
-        raise Unavailable("the caller has hung up")
+        raise Unavailable("the client has disconnected")
 
     async def main() -> None:
         await bed.runtime.open()
@@ -71,7 +71,7 @@ def test_each_change_is_told(bed: ContainerBed, real: bool) -> None:
         await volumes.restore("data", pieces(ARCHIVE), None)
         before = await after_change()
         assert 0 != first.restored_ns != before[0].restored_ns
-        with pytest.raises(Unavailable, match="hung up"):
+        with pytest.raises(Unavailable, match="has disconnected"):
             await volumes.restore("new", cut(), None)
         assert (await volumes.report()).volumes == before
         await bed.runtime.close()

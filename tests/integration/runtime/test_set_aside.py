@@ -170,7 +170,7 @@ def test_a_stage_stays_until_its_files_are_set_aside(tmp_path: Path) -> None:
                 await restore(volumes, "a")
                 with small_disk.mounted(tmp_path / "volumes/.trash", "1m"):  # nothing can be renamed to it
                     await restore(volumes, "b")
-                    with pytest.raises(Unavailable, match=r"stays as it was: .* is left of a restore"):
+                    with pytest.raises(Unavailable, match=r"was not changed: .*, left over from a restore"):
                         await restore(volumes, "c")
             async with agent(tmp_path):
                 assert held(tmp_path) == ["a", "b"]

@@ -145,7 +145,7 @@ def test_attributes_that_the_file_system_lacks_are_left_out_with_a_warning(bed: 
             VolumeRecord("plain", options={"type": "none", "device": str(plain), "o": "bind"})
         )
         [warning] = await volumes.restore("plain", pieces(archive), None)
-        assert warning.endswith("were left out: user.bytes of 1 file")
+        assert warning.endswith("were skipped: user.bytes of 1 file")
         assert (plain / "file").read_text() == "text\n"
         await bed.runtime.close()
 
@@ -154,11 +154,11 @@ def test_attributes_that_the_file_system_lacks_are_left_out_with_a_warning(bed: 
 
 FAULTS = {
     b"": "ends in the middle",
-    b"no archive" * 100: "no tar archive, or a damaged one",
+    b"no archive" * 100: "not a tar archive, or is damaged",
     member("a", b"text"): "ends in the middle",
-    member("../a") + END: "leads out of the volume",
-    member("/etc/a") + END: "leads out of the volume",
-    member("a", type=tarfile.LNKTYPE, linkname="../../x") + END: "leads out of the volume",
+    member("../a") + END: "points outside the volume",
+    member("/etc/a") + END: "points outside the volume",
+    member("a", type=tarfile.LNKTYPE, linkname="../../x") + END: "points outside the volume",
     member("a", type=tarfile.SYMTYPE, linkname="/tmp") + member("a/b", b"x") + END: "through a symbolic link",
     member("big", bytes(2 << 20)) + END: "No space left on device; free some space",
 }
@@ -177,7 +177,7 @@ def test_an_archive_that_cannot_be_restored_changes_nothing(bed: ContainerBed) -
         )
         before = await backed_up(volumes, "data")
         for archive, says in FAULTS.items():
-            with pytest.raises(InvalidArgument, match=f"volume data stays as it was: .*{says}"):
+            with pytest.raises(InvalidArgument, match=f"volume data was not changed: .*{says}"):
                 await volumes.restore("data", pieces(archive), None)
             assert os.listdir(small) == ["kept"]
         assert await backed_up(volumes, "data") == before
@@ -320,7 +320,7 @@ def test_nothing_that_is_mounted_or_hidden_is_deleted_with_a_volume(bed: Contain
         record.write_text(
             record.read_text().replace('"options":{}', '"options":{"type":"tmpfs","device":"x"}')
         )
-        with pytest.raises(FailedPrecondition, match=r"files of its own in .*, from before it had options"):
+        with pytest.raises(FailedPrecondition, match=r"files in .*, from before it had options"):
             await volumes.remove("data", 0)
         assert (place / "sub").exists()
         with pytest.raises(FailedPrecondition, match="is in memory, and exists only while tasks"):
@@ -348,7 +348,7 @@ def test_a_file_server_that_does_not_answer_holds_nothing_up(
             "backup": lambda: backed_up(volumes, "data"),
             "restore": lambda: volumes.restore("data", pieces(bytes(1 << 20)), None),
         }[work]
-        with pytest.raises(CoveyError, match=r"did not answer within 0.2 s; check the disk or file server"):
+        with pytest.raises(CoveyError, match=r"did not respond within 0.2 s; check the disk or file server"):
             await doing()  # type: ignore[misc]
         monkeypatch.undo()
         assert len(await backed_up(volumes, "data")) == tarfile.RECORDSIZE, "of an empty directory"

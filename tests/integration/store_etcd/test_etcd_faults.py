@@ -86,7 +86,7 @@ def test_while_etcd_is_down_there_is_no_leader_and_writes_fail() -> None:
                 await log.confirm()
             await until_lost(log)
             assert log.leader_status.leader == ""
-            with pytest.raises(NotLeader, match="nobody does"):
+            with pytest.raises(NotLeader, match="nobody is"):
                 await log.append([b"two"])
             await asyncio.to_thread(server.start)
             await until_leads(log)
@@ -315,7 +315,7 @@ def test_tls_and_a_password_are_asked_for(tmp_path: Path) -> None:
             foreign = Tls(tmp_path / "foreign")
             certificate, key = (Credential(str(path)) for path in foreign.client)
             for refused, reason in (
-                (replace(known, certificate=None, key=None), "wants a client certificate"),
+                (replace(known, certificate=None, key=None), "requires a client certificate"),
                 (replace(known, certificate=certificate, key=key), f"client certificate {certificate.path}"),
                 (replace(known, key=key), "the key is not that of the certificate"),
                 (replace(known, ca=Credential(str(foreign.ca))), f"--store-ca {foreign.ca}"),

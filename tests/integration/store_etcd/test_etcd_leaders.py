@@ -151,7 +151,7 @@ def test_a_deposed_leader_can_write_nothing_however_late(server: Server) -> None
                 etcd, keys, ValueCipher(KEY, keys), replace(won, head=head), lambda: True, lambda head: None
             )
             writing = asyncio.create_task(late.run())
-            with pytest.raises(NotLeader, match="no longer leads"):
+            with pytest.raises(NotLeader, match="no longer the leader"):
                 await late.append([b"late"])
             await writing
         await etcd.close()

@@ -43,7 +43,7 @@ def test_audits_check_the_key_file(tunnels: TunnelBed) -> None:
     first, _ = tunnels.members
     for meddle, words in (
         (_forget_keys, "does not hold the keys in use"),
-        (_show_keys, "can be read by others than root"),
+        (_show_keys, "is readable by users other than root"),
     ):
         wait_for_a_clean_audit(first)
         meddle(first)
@@ -170,10 +170,10 @@ def children() -> Iterator[str]:
 def test_a_too_small_mtu_is_refused_with_the_sizes(tmp_path: Path, tunnels: TunnelBed) -> None:
     make, why = find_wireguard(tmp_path, "probing", 1359)
     assert make is None
-    assert "1359 bytes at most, and encrypted networks need 1360" in why
+    assert "1359, and encrypted networks need 1360" in why
     first, _ = tunnels.members
     run_in(first.path, "ip", "link", "set", "eth0", "mtu", "1359")
-    wait_until("a remark about the MTU", lambda: "takes 1359 bytes at most" in first.ask("remarks"))
+    wait_until("a remark about the MTU", lambda: "has an MTU of 1359" in first.ask("remarks"))
     run_in(first.path, "ip", "link", "set", "eth0", "mtu", "1360")
     wait_until("the repair", lambda: first.ask("remarks") == "")
     meets(tunnels)

@@ -155,7 +155,7 @@ def test_an_agent_that_starts_with_an_error_keeps_its_keys_and_recovers(host: Lo
 
     async def story(tunnels: NodeTunnels) -> None:
         host.run("ip", "link", "set", "lo", "mtu", "1300")
-        with pytest.raises(TunnelFault, match="takes 1300 bytes at most"):
+        with pytest.raises(TunnelFault, match="has an MTU of 1300"):
             await tunnels.reconcile([network])
         assert host.guarded(), "nothing comes in meanwhile"
         assert await tunnels.keys() == (kept.public(),)
@@ -175,7 +175,7 @@ def test_without_the_guard_nothing_is_built(host: LoopbackHost) -> None:
     async def story(tunnels: NodeTunnels) -> None:
         await until(host.guarded)
         for _ in range(2):
-            with pytest.raises(Unguarded, match="keep plaintext out"):
+            with pytest.raises(Unguarded, match="not be blocked on"):
                 await tunnels.reconcile([network])
         assert host.device not in host.links()
 

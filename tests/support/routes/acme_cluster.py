@@ -103,7 +103,7 @@ def using_dns(dev: DevCluster, folder: Path) -> Iterator[tuple[Pebble, NameServe
         stack.callback(dev.until_none, "records", lambda: dev.rows("route", "acme", "show")[0]["dns_records"])
         stack.callback(dev.covey, "route", "acme", "disable")
         at_ca = ("--directory", pebble.directory, "--ca-file", str(pebble.ca_file), "--agree-tos")
-        assert "Hosts in acme.test are proved by DNS" in dev.covey(
+        assert "Hosts in acme.test are validated by DNS" in dev.covey(
             "route", "acme", "enable", *at_ca, "--dns", "zones"
         )
         yield pebble, names

@@ -15,7 +15,7 @@ from covey import limits
         (Exit(137, oom_killed=True), "exit code 137 (signal 9): it ran out of memory"),
         (Exit(1, oom_killed=True), "exit code 1: some of its processes ran out of memory while it ran"),
         (Exit(None, reason="conmon was killed"), "lost: conmon was killed"),
-        (Exit(None), "the container is gone from this node, and nobody saw how it ended"),
+        (Exit(None), "the container is gone from this node, and its exit status is unknown"),
     ],
 )
 def test_exits_are_described(exit: Exit, words: str) -> None:

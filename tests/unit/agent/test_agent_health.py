@@ -270,7 +270,7 @@ def test_an_exit_ends_the_checks_and_a_late_result_does_no_harm() -> None:
     host.end("t1", 3)
     assert host.state("t1") is S.FAILED
     assert host.reports[-1].status.err == "exit code 3"
-    host.answer("t1", error="container t1 has ended meanwhile")
+    host.answer("t1", error="container t1 has exited meanwhile")
     host.run()
     host.step(AssignmentsReceived(full(revisions=[])))
     host.run()

@@ -26,7 +26,9 @@ S = TaskState
 DB = FileReference("f1", "db", 2, uid=7, mode=0o400)
 CONF = FileReference("f2", "conf", 1, target="/etc/app.conf")
 WITH_FILES = revision(secrets=(DB,), configs=(CONF,))
-NO_MANAGER = ActionFailure(FailureKind.NOT_ATTEMPTED, "waiting for secret db, which no manager gives now")
+NO_MANAGER = ActionFailure(
+    FailureKind.NOT_ATTEMPTED, "waiting for secret db, which no manager can provide now"
+)
 
 
 def until(host: TaskHost, kind: type) -> object:

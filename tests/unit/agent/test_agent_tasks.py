@@ -119,7 +119,7 @@ def test_an_exit_ends_the_task_with_its_code() -> None:
         "exit code 3",
     )
     assert statuses["t3"].exit_code is None
-    assert "nobody saw" in statuses["t3"].err
+    assert "its exit status is unknown" in statuses["t3"].err
     host.run()
     assert host.attached == set()
     assert set(host.containers) == {"t1", "t2", "t3"}  # with their logs

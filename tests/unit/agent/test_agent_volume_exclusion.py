@@ -76,7 +76,7 @@ def test_who_waits_for_whom(old: TaskState, successor: Task, second: Revision, w
     inspect(host)
     assert host.state("new") is (S.READY if waits else S.RUNNING)
     said = [each.status.err for each in host.reports if each.task_id == "new" and each.status.err]
-    assert said == ["waits for task web.1.old to end, which still has volume data"] * waits
+    assert said == ["waits for task web.1.old to end, which still uses volume data"] * waits
     host.end("old", 0)
     host.run()
     assert (host.state("new"), host.tasks.records["new"].status.err) == (S.RUNNING, "")
@@ -126,7 +126,7 @@ def test_a_container_of_which_nothing_is_saved_is_waited_for() -> None:
         )
     )
     assign(host, new())
-    assert host.tasks.records["new"].status.err == "waits for task old to end, which still has volume data"
+    assert host.tasks.records["new"].status.err == "waits for task old to end, which still uses volume data"
     host.end("old", 0)
     host.run()
     assert (host.starts, list(host.containers)) == (["new"], ["new"])

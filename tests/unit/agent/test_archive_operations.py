@@ -83,7 +83,7 @@ def test_where_links_lead(tmp_path: Path) -> None:
     ("requests", "words"),
     [
         ((NodeCallRequest(read_archive=ReadArchive(path="/no")),), "find the file /no in container a"),
-        ((NodeCallRequest(read_archive=ReadArchive(path="")),), "'' is no path"),
+        ((NodeCallRequest(read_archive=ReadArchive(path="")),), "'' is not a path"),
         ((NodeCallRequest(read_path_status=ReadPathStatus(path="/file/x")),), "find the file /file/x"),
         ((NodeCallRequest(write_archive=WriteArchive(path="/no")), END), "find the file /no in container a"),
         ((NodeCallRequest(write_archive=WriteArchive(path="/file")), END), "/file is not a directory"),

@@ -30,7 +30,7 @@ def running(**options) -> TaskHost:
 def test_it_runs_only_while_its_owner_is_healthy() -> None:
     host = running(health=CHECK)
     assert host.starts == ["vpn"]
-    assert "waits until the owner" in host.tasks.records["app"].status.err
+    assert "waits until the task whose" in host.tasks.records["app"].status.err
     host.tick(2_000)
     host.answer("vpn")
     host.run()

@@ -153,7 +153,7 @@ def test_removing_goes_on_after_a_problem_and_names_it() -> None:
     ("settings", "says"),
     [
         ({"driver": "rexray"}, "driver 'rexray' is not supported; use local"),
-        ({"options": {"size": "1g"}}, "'size' is not an option of volumes; use type, device and o"),
+        ({"options": {"size": "1g"}}, "'size' is not a volume option; use type, device and o"),
         ({"options": {"o": "bind"}}, "'o' needs type, too"),
         ({"options": {"type": "none", "device": "/srv", "o": "rw"}}, "needs o=bind, too"),
         ({"options": {"type": "nfs", "device": ":/srv", "o": "rbind"}}, "is not an absolute path"),
@@ -180,7 +180,7 @@ def test_files_are_only_restored_while_no_task_uses_them() -> None:
     node = VolumesOfNode()
     restore = NodeCallRequest(restore_volume=RestoreVolume(name="data-1"))
     archive = [NodeCallRequest(data=b"ab"), NodeCallRequest(data=b"c")]
-    with pytest.raises(Unavailable, match="not come whole; the volume stays as it was"):
+    with pytest.raises(Unavailable, match="is incomplete; the volume was not changed"):
         node.call(restore, *archive)
     assert node.names() == []
     node.call(restore, *archive, END)

@@ -79,7 +79,7 @@ def holder(cluster: PlannerCluster, address: str) -> Task:
     [
         (ON_LAN, {"mode": ServiceMode(replicas=2)}, "has 2 replicas"),
         (ON_LAN, {"mode": ServiceMode(ServiceModeKind.GLOBAL)}, "every node"),
-        (ON_LAN, {"autoscale": Autoscale(1, 2, connections=5)}, "scales itself"),
+        (ON_LAN, {"autoscale": Autoscale(1, 2, connections=5)}, "autoscales"),
         (ON_LAN, {"canary": Canary(1)}, "canaries"),
         (ON_LAN, {"update": UpdateConfig(order=UpdateOrder.START_FIRST)}, "update order"),
         (ON_LAN, {"rollback": UpdateConfig(order=UpdateOrder.START_FIRST)}, "rollback order"),
@@ -88,10 +88,10 @@ def holder(cluster: PlannerCluster, address: str) -> Task:
         ("name=lan,gw-priority=high", {}, "whole number"),
         ("name=lan,ip=10.9.0.5", {}, "use an address of 10.6.0.0/24"),
         ("name=lan,ip=10.6.0.1", {}, "gateway"),
-        ("name=lan,ip=10.6.0.255", {}, "an end of its subnet"),
+        ("name=lan,ip=10.6.0.255", {}, "the first or last address of its subnet"),
         ("name=bridge,ip=10.6.0.5", {}, "network of your own"),
         ("name=both,ip=10.7.0.5,ip6=fd00:7::5", {}, "fd00:7::a07:5"),
-        ("name=both,ip6=fd00:7::5", {}, "follows from the IPv4 address"),
+        ("name=both,ip6=fd00:7::5", {}, "is derived from the IPv4 address"),
         ("name=six,ip6=fd00:6::1:0:5", {}, "last 32 bits"),
     ],
 )
@@ -228,7 +228,7 @@ def test_a_deploy_warns_of_an_impossible_address_unless_one_would_be_lost(cluste
     cluster.run()
     assert [holder(cluster, each).service_id for each in (LAN, "10.7.0.5")] == ["svc-x", "svc-z"]
     file.services["x"] = spec("x", "name=lan,ip=10.9.0.53")
-    with pytest.raises(InvalidArgument, match="is in no subnet"):
+    with pytest.raises(InvalidArgument, match="is not in any subnet"):
         file.deploy()
 
 

@@ -126,10 +126,10 @@ def test_links_lead_nowhere_outside(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("data", "words"),
     [
-        (made(entry("a/../../x")), "points upward"),
-        (made(entry("x", tarfile.LNKTYPE, "../secret")), "points upward"),
-        (made(entry("x", tarfile.LNKTYPE, "")), "link to nothing"),
-        (b"this is a letter, and no archive" * 20, "no tar archive"),
+        (made(entry("a/../../x")), "points to a parent directory"),
+        (made(entry("x", tarfile.LNKTYPE, "../secret")), "points to a parent directory"),
+        (made(entry("x", tarfile.LNKTYPE, "")), "link with an empty target"),
+        (b"this is a letter, and no archive" * 20, "not a tar archive"),
         (b"", "there is no data"),
         (b"short", "not sent completely"),
         (made(entry("new/x"), data=b"x" * 9_000)[:5_000], "not sent completely"),
@@ -138,7 +138,7 @@ def test_links_lead_nowhere_outside(tmp_path: Path) -> None:
         (gzip.compress(made(entry("new/x"))[:512], mtime=0)[:-8], "not sent completely"),
         (gzip.compress(made(entry("new/x"))[:512], mtime=0) + b"and something else", "other data follow"),
         (made(entry("new/x", tarfile.SYMTYPE, "x" * 200 + "\0")), "damaged at new/x"),
-        (made(entry("/".join("a" * 600) + "/x")), "no file can have"),
+        (made(entry("/".join("a" * 600) + "/x")), "invalid file name"),
         (made(entry("n" * 300)), "File name too long"),
         (made(entry("folder")), "folder is a folder"),
         (made(entry("file", tarfile.DIRTYPE)), "a folder cannot replace it"),

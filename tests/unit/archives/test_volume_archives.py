@@ -61,7 +61,7 @@ def restored(archive: bytes, tmp_path: Path, left_out: str = "") -> Path:
     if (tmp_path / "stage").exists():
         shutil.rmtree(tmp_path / "stage")
     said = volume_files.unpack(str(tmp_path / "stage"), io.BytesIO(archive))
-    assert said.partition("were left out: ")[2] == left_out
+    assert said.partition("were skipped: ")[2] == left_out
     return tmp_path / "stage" / "new"
 
 
@@ -287,9 +287,9 @@ def test_a_compressed_archive_is_checked_to_its_end(
         (member("a") + END + member("b") + END, "several were joined"),
         (member("a") + END + b"Done.\n", "data follow its end marker"),
         (b"\x28\xb5\x2f\xfd" + b"\xff" * 20, "compressed archive is damaged"),
-        (member("a/../../b") + END, "leads out of the volume"),
-        (member("/a") + END, "leads out of the volume"),
-        (member("a", type=tarfile.LNKTYPE, linkname="../../outside/file") + END, "leads out of the volume"),
+        (member("a/../../b") + END, "points outside the volume"),
+        (member("/a") + END, "points outside the volume"),
+        (member("a", type=tarfile.LNKTYPE, linkname="../../outside/file") + END, "points outside the volume"),
         (member("a", type=tarfile.SYMTYPE, linkname="../../outside") + member("a/b") + END, "symbolic link"),
         (
             member("a", type=tarfile.SYMTYPE, linkname="../../outside")

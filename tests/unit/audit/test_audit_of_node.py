@@ -209,7 +209,7 @@ def test_strays_and_lost_containers() -> None:
     seen = findings.compare_containers(KnownTasks(frozenset({"b", "c"}), frozenset({"b", "c"})), here)
     assert [(each.place, each.words) for each in seen.findings] == [
         ("a", "belongs to no task of this node"),
-        ("c", "is gone, but its task still counts on it"),
+        ("c", "is missing, but its task still needs it"),
     ]
     assert seen.compared == 3
 

@@ -77,13 +77,13 @@ def test_connections_are_not_counted_on_the_network_of_the_host() -> None:
 
 def test_the_note_names_the_bounds_the_target_and_the_window() -> None:
     assert autoscale_note(SCALED) == (
-        "it scales itself between 1 and 5 replicas, with a target of 10 connections per task; "
-        "it scales down after 5m of lower load"
+        "it autoscales between 1 and 5 replicas, with a target of 10 connections per task; it "
+        "scales down after 5m of lower load"
     )
 
 
 def test_scaling_by_hand_is_refused_but_for_zero() -> None:
-    with pytest.raises(InvalidArgument, match=r"web scales itself .* `--autoscale none`"):
+    with pytest.raises(InvalidArgument, match=r"web autoscales .* `--autoscale none`"):
         scale_spec(SCALED, 3)
     assert scale_spec(scale_spec(SCALED, 0), 3).mode.replicas == 3
     assert update_spec(SCALED, {"autoscale": "none", "replicas": 3}) == with_replicas(WEB, 3)

@@ -143,7 +143,7 @@ def test_tasks_without_samples_never_speak_for_a_change() -> None:
     cluster.go(16)
     cluster.cpus = 2.1  # two tasks are 40 % above their target, but the third may be idle
     assert cluster.go(10) == 3
-    assert "1 without a sample taken as 0 CPUs" in cluster.why()
+    assert "1 without a sample counted as 0 CPUs" in cluster.why()
     cluster.cpus = 0.3  # and it may use all that it has reserved
     assert cluster.go(10) == 3
     cluster.unsampled = {"a", "b", "c"}

@@ -128,7 +128,7 @@ def test_a_failure_is_tried_again_and_is_a_problem_only_by_its_age(cluster: Back
     assert cluster.begun(19) == []
     (attempt,) = cluster.begun(15 * MINUTE_S)
     assert cluster.problems() == [
-        "backup-overdue: there is no good one yet: a file shrank; to try at once: covey backup run db"
+        "backup-overdue: no backup has succeeded yet: a file shrank; to try at once: covey backup run db"
     ]
     cluster.finish(attempt)
     assert cluster.problems() == []
@@ -355,7 +355,9 @@ async def test_the_command_that_loads_a_dump_has_a_time_limit(
     store = Mock(wraps=cluster.tables, update=AsyncMock(side_effect=cluster.call))
     catalog = Mock(repository=AsyncMock(return_value=Repository("s3:there", "key")))
     restorer = Restorer(store, catalog, hanging, plan._replace(load_limit_ns=10**7), force=True)
-    with pytest.raises(FailedPrecondition, match=r"(?s)exceeded its time limit of 10ms.*gets no clients now"):
+    with pytest.raises(
+        FailedPrecondition, match=r"(?s)exceeded its time limit of 10ms.*accepts no connections now"
+    ):
         _ = [step async for step in restorer.load_dump(dump, "psql")]
     assert (ended, cluster.service(plan.service_id).unloaded) == (["psql"], ("1",))
 

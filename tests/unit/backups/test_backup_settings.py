@@ -57,10 +57,10 @@ def test_flags_and_labels_set_and_remove_backups() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", "has no times"),
-        ("keep-daily=7", "has no times"),
-        ("@daily keep-dayly=7", "'keep-dayly' is no setting"),
-        ("@daily overlap=wait", "'overlap' is no setting"),
+        ("", "has no schedule"),
+        ("keep-daily=7", "has no schedule"),
+        ("@daily keep-dayly=7", "'keep-dayly' is not a backup setting"),
+        ("@daily overlap=wait", "'overlap' is not a backup setting"),
         ("@daily keep-daily=0", "not a number of backups"),
         ("@daily keep-daily=7,keep-weekly=4", "followed by a space"),
         ("@daily keep-daily=7 keep-daily=8", "twice"),
@@ -131,11 +131,11 @@ def test_logins_and_keys_are_read_and_never_shown() -> None:
         (S3 + "RESTIC_PASSWORD=hunter2", "twice"),
         (S3.replace("hunter2", ""), "no RESTIC_PASSWORD"),
         (S3.replace("k3y", ""), "no AWS_SECRET_ACCESS_KEY"),
-        (S3.replace(".com/b", ".com"), "not an address"),
-        (S3.replace("s3:https://s3.example.com/b", "rclone:hunter2"), "not an address"),
+        (S3.replace(".com/b", ".com"), "not a supported address"),
+        (S3.replace("s3:https://s3.example.com/b", "rclone:hunter2"), "not a supported address"),
         (S3.replace("s3:https://s3.example.com/b", "rest:https://u:hunter2/x@h"), "login"),
         (S3.replace("s3:https://s3.example.com/b", "sftp:u@h:/b"), "no SSH_KNOWN_HOSTS"),
-        ("\0hunter2", "no text"),
+        ("\0hunter2", "not text"),
     ],
 )
 def test_a_bad_secret_is_refused_without_quoting_it(data: str, said: str) -> None:

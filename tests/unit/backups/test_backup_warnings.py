@@ -25,7 +25,7 @@ from tests.unit.stacks.test_deploy_stack import service
 
 PLAIN = with_mounts(service("db"), mount("files"))
 SAVED = replace(PLAIN, backup=backup_policy("@daily keep-last=1"))
-ENDED = f"service {PLAIN.name}: this ends its backups (@daily keep-last=1); the old ones stay"
+ENDED = f"service {PLAIN.name}: this disables its backups (@daily keep-last=1); existing backups are kept"
 THERE = BackupSettings("secret", "s3:there")
 
 
@@ -43,7 +43,7 @@ def project() -> Project:
 
 def test_a_deploy_names_the_volumes_of_the_image_once_and_the_end_of_backups(project: Project) -> None:
     deployed(project, PLAIN)
-    assert "its backups leave out /data" in deployed(project, SAVED)
+    assert "its backups do not include /data" in deployed(project, SAVED)
     assert deployed(project, SAVED) == ""
     assert deployed(project, PLAIN) == ENDED
 
@@ -69,7 +69,7 @@ def test_a_volume_that_was_created_for_a_file_server_is_named_beside_a_local_one
     change(project.tables, VolumeLocation(location_id("w1", "nfs"), name="nfs", node_id="w1", shared=True))
     remote = replace(mount("nfs"), target="/data")
     (warning,) = deployed(project, with_mounts(SAVED, mount("files"), remote)).splitlines()
-    assert "leave out /data on w1, where volume nfs is on a file server" in warning
+    assert "do not include /data on w1, where volume nfs is on a file server" in warning
     assert "add data=external" in deployed(
         project, with_mounts(replace(SAVED, backup_command="dump"), remote)
     )
@@ -97,7 +97,7 @@ async def test_an_update_names_the_volumes_of_the_image_and_a_rollback_the_end_o
 
     update = pb.UpdateServiceRequest(service_id=id, version=version(), spec=saved, resolve_image=True)
     (warning,) = (await server._update_service(update, caller)).warnings
-    assert "its backups leave out /data, where" in warning
+    assert "its backups do not include /data, where" in warning
     back = pb.RollBackServiceRequest(service_id=id, version=version())
     assert list((await server._roll_back_service(back, caller)).warnings) == [ENDED]
     await store.close()

@@ -69,7 +69,7 @@ def test_an_older_client_keeps_the_schedule_and_none_ends_it(cluster: SavedClust
     with pytest.raises(FailedPrecondition, match="covey cluster update --backup"):
         cluster.write(lambda draft: request_cluster_backups(draft, cluster.now_ns()))
     cluster.write(clear_destination)
-    with pytest.raises(FailedPrecondition, match="has no destination"):
+    with pytest.raises(FailedPrecondition, match="has no backup destination"):
         cluster.schedule(backup_policy("@daily"))
 
 

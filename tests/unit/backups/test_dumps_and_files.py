@@ -60,7 +60,7 @@ def test_a_dump_stands_only_for_the_files_of_its_database(spec: ServiceSpec, fil
     ("given", "said"),
     [
         ({"backup_database": "mongo"}, "--backup-command"),
-        ({"backup_database": "sqlite:app.db"}, "whole path"),
+        ({"backup_database": "sqlite:app.db"}, "absolute path"),
         ({"backup_database": "redis:/data"}, "takes no path"),
         ({"backup_database": "postgres"}, "dump-covers=PATH"),
         ({"backup_database": "sqlite:/db/a", "backup_command": "dump"}, "--backup-command none"),
@@ -110,7 +110,7 @@ def test_a_dump_brings_the_volumes_along_that_were_saved_with_it() -> None:
     assert chosen(both, f"{DUMP.name}:5") == ["5", "up9"], "not the nearer one of the run before"
     assert chosen(both, f"{DUMP.name}:1", f"{UPLOADS.name}:up4") == ["1", "up4"]
     assert chosen(both, UPLOADS.name) == ["up9"]
-    with pytest.raises(FailedPrecondition, match="may mean several series"):
+    with pytest.raises(FailedPrecondition, match="matches several series"):
         chosen([*both, series("data", 7)], "db")
 
 
@@ -122,7 +122,7 @@ def test_a_dump_that_stood_for_more_volumes_makes_no_name_ambiguous() -> None:
 
 def test_a_dump_is_loaded_over_later_files_of_its_database_only_by_its_name() -> None:
     both = [series("", 1, database="sqlite:/d/a.db", beside=("db.1.up.x",)), series("up", 5, path="/d")]
-    with pytest.raises(FailedPrecondition, match="has the database itself by now"):
+    with pytest.raises(FailedPrecondition, match="now contains the database files"):
         chosen(both, "db")
     assert chosen(both, f"{DUMP.name}:1") == ["1", "up5"]
 

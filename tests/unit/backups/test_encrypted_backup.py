@@ -79,7 +79,7 @@ def test_a_file_that_lacks_frames_or_has_them_in_another_order_is_refused(tmp_pa
     frames = [data[at : at + sealed] for at in range(begin, len(data), sealed)]
     for wrong in (frames[:3], frames[1:], [frames[1], frames[0], *frames[2:]], [*frames, frames[3]], []):
         path.write_bytes(data[:begin] + b"".join(wrong))
-        with pytest.raises(Corrupt, match="cut short or damaged"):
+        with pytest.raises(Corrupt, match="truncated or damaged"):
             list(decrypt(path, "correct horse"))
 
 

@@ -110,7 +110,7 @@ def test_a_restore_changes_the_generation_and_a_move_does_not(cluster: BackupClu
 def test_a_refused_restore_advises_no_backup_that_would_become_the_newest(cluster: BackupCluster) -> None:
     cluster.stop(cluster.back_up(cluster.deploy_on_c()))
     cluster.run(2)
-    with pytest.raises(FailedPrecondition, match="sets the present files aside") as refusal:
+    with pytest.raises(FailedPrecondition, match="sets the current files aside") as refusal:
         cluster.restore(cluster.series()[0])
     assert "backup run" not in str(refusal.value)
 
@@ -200,7 +200,7 @@ def test_a_dump_empties_only_the_volume_of_its_database(cluster: BackupCluster) 
     assert written(plan_restore(cluster.tables, chosen[:1], "", "", force=True)) == {"pg": False}
     later = chosen[0]._replace(backup=replace(chosen[0].backup, at_ns=10**9, beside=("gone",)))
     earlier, lacking = plan_restore(cluster.tables, [later, chosen[1]], "", "", force=True).warnings
-    assert ("but the dump of" in earlier, "is not restored" in lacking) == (True, True)
+    assert ("but the dump is from" in earlier, "is not restored" in lacking) == (True, True)
 
 
 def test_files_keep_their_old_backups_while_their_dump_fails(cluster: BackupCluster) -> None:

@@ -63,7 +63,7 @@ def test_who_was_left_behind(epoch: int, theirs: pb.GetClusterStatusResponse, is
 
 def test_a_manager_left_behind_does_not_start() -> None:
     others = Others({2: told(9, 2)})
-    with pytest.raises(Removed, match="went on without this manager"):
+    with pytest.raises(Removed, match="was recovered without this manager"):
         asyncio.run(check_epoch(FakeGroup(MEMBERS[0], MEMBERS[1:]), lambda: 1, others))
     assert sorted(others.asked) == ["192.0.2.2:2377", "192.0.2.3:2377"]
 

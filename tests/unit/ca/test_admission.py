@@ -39,7 +39,7 @@ def test_a_token_gives_its_role() -> None:
 
 
 def test_a_token_of_another_cluster_is_refused_even_with_the_right_secret() -> None:
-    with pytest.raises(Unauthenticated, match="another cluster"):
+    with pytest.raises(Unauthenticated, match="a different cluster"):
         role_of_token(CLUSTER, str(make_token("e" * 50, "w" * 25)))
 
 

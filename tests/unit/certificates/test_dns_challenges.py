@@ -195,7 +195,7 @@ def test_a_restored_cluster_leaves_dns_alone_until_it_is_resumed() -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("hunter2", "line 1 is in no zone"),
+        ("hunter2", "line 1 is not in a zone"),
         (ZONE + "  hunter2", "line 4 is neither"),
         (ZONE + ZONE, "line 4 repeats"),
         (ZONE + ZONE.lower(), "a zone twice"),
@@ -204,7 +204,7 @@ def test_a_restored_cluster_leaves_dns_alone_until_it_is_resumed() -> None:
         (ZONE + "zone_id =", "has no value"),
         (ZONE.replace("any", "localzone"), "give it a provider"),
         (ZONE.replace("any", "rfc2136"), "needs server, key_name, key_secret"),
-        ("[*.shop.test]", "is no zone"),
+        ("[*.shop.test]", "is not a zone"),
         ("[shop.test]\nprovider = cname", "no zone to write to"),
     ],
 )

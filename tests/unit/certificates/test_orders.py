@@ -255,7 +255,7 @@ def test_without_acme_its_certificate_serves_to_its_end() -> None:
         (
             CallFailed("connection", address="192.0.2.9"),
             "name-points-elsewhere",
-            "192.0.2.9, which is no node's",
+            "192.0.2.9, which is not the",
         ),
         (CallFailed("connection"), "port-closed", "cannot connect to port 80"),
         (CallFailed(problems.WRONG_ANSWER), "name-points-elsewhere", "another server answered"),

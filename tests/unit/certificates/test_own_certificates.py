@@ -96,8 +96,8 @@ def test_an_rsa_key_is_accepted() -> None:
         (lambda: "hunter2\0", "no certificate in PEM"),
         (lambda: LEAF, "no private key; put the chain and its key into one file"),
         (lambda: LEAF + KEY + KEY, "2 private keys"),
-        (lambda: LEAF + ROOT[:200] + KEY, "a certificate that is damaged or cut off"),
-        (lambda: LEAF + KEY[:100], "a key that is damaged or cut off"),
+        (lambda: LEAF + ROOT[:200] + KEY, "a certificate that is damaged or truncated"),
+        (lambda: LEAF + KEY[:100], "a key that is damaged or truncated"),
         (damaged_rsa, "a key that is damaged"),
         (lambda: encrypted(serialization.PrivateFormat.PKCS8), "an encrypted key; decrypt it first"),
         (lambda: encrypted(serialization.PrivateFormat.TraditionalOpenSSL), "an encrypted key"),
@@ -133,7 +133,7 @@ def test_a_label_that_comes_later_has_the_data_checked() -> None:
     [
         (StoredFileSpec(FileKind.CONFIG, "tls", SPEC.labels), "viewers can read configs"),
         (StoredFileSpec(name="tls", labels={CERTIFICATE_LABEL: HOST}), "use true or false"),
-        (StoredFileSpec(name="tls", labels=SPEC.labels, templated=True), "is no template"),
+        (StoredFileSpec(name="tls", labels=SPEC.labels, templated=True), "cannot be a template"),
     ],
 )
 def test_the_label_is_refused_where_it_cannot_be_followed(spec: StoredFileSpec, message: str) -> None:
@@ -190,7 +190,7 @@ def test_people_are_told_before_and_after_their_certificate_ends() -> None:
     cluster.skip(75)
     assert shown() == ["secret tls, until 2027-04-15"]
     cluster.skip(2)
-    assert shown() == ["secret tls, until 2027-04-15; the certificate ends soon, and nothing renews it"]
+    assert shown() == ["secret tls, until 2027-04-15; the certificate expires soon, and nothing renews it"]
     cluster.skip(14)
     (advice,) = certificate_advice(cluster.tables, spec)
     assert advice.endswith("has expired; give the secret a new one: covey secret update tls FILE")

@@ -94,7 +94,7 @@ def test_a_switch_ends_when_it_is_taken_back_or_acme_is_turned_off() -> None:
         cluster.calls.clear()
         cluster.skip(1)
         assert (cluster.of(HOST).issuer, cluster.of(HOST).problem, cluster.calls) == (SECRET, None, [])
-    with pytest.raises(FailedPrecondition, match="To switch to ACME, turn that on"):
+    with pytest.raises(FailedPrecondition, match="To switch to ACME, enable ACME"):
         cluster.write(lambda draft: renew_now(draft, HOST))
 
 

@@ -27,10 +27,10 @@ def test_a_dockerfile_names_its_bases() -> None:
 @pytest.mark.parametrize(
     ("named", "says"),
     [
-        ("none", "no service with the key build"),
-        ("db", "no service with"),
+        ("none", "not a service with a build"),
+        ("db", "not a service with"),
         ("off", "its profile"),
-        ("b", "lead back"),
+        ("b", "form a cycle with"),
     ],
 )
 def test_a_context_must_be_a_service_that_can_be_built_first(named: str, says: str) -> None:

@@ -177,5 +177,5 @@ def test_an_uncertain_step_is_not_rewritten_or_cached(machine: Machine, before: 
 
 def test_a_mount_follows_no_link_out_of_the_context(machine: Machine) -> None:
     (machine.folder / "context/link").symlink_to(machine.folder)
-    with pytest.raises(InvalidArgument, match="link of a mount leads out"):
+    with pytest.raises(InvalidArgument, match="link of a mount points outside"):
         machine.steps("FROM a\nRUN --mount=source=link,target=/s true")

@@ -18,8 +18,8 @@ ASKED = BackupSeries(id="cluster.images.1", source=IMAGES, wanted=1)
     ("present", "failed", "said"),
     [
         ([SAVED], 0, "last image was removed"),
-        ([], 1, "has no backups any more"),
-        ([replace(ASKED, wanted=0)], 1, "no backups any"),
+        ([], 1, "its backups were disabled"),
+        ([replace(ASKED, wanted=0)], 1, "its backups were disabled"),
     ],
     ids=["the last image is removed", "backups are turned off", "and on again"],
 )

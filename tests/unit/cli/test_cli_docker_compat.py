@@ -70,7 +70,7 @@ def test_boolean_flags_after_a_name_can_have_values() -> None:
         ("login -p secret docker.io", "use --password-stdin"),
         ("image history web:1", "skopeo inspect --config"),
         ("service ls --format {{.Name", "character 1: these braces are not closed; write }} at the end"),
-        ("node inspect --format {{ID}} w1", "ID is no function; write .ID for a field"),
+        ("node inspect --format {{ID}} w1", "ID is not a function; write .ID for a field"),
     ],
 )
 def test_missing_docker_commands_and_flags_have_an_alternative(
@@ -168,7 +168,7 @@ def test_labels_that_are_alternatives_unlike_in_docker_get_a_warning(
     found.make_context(path, ["--filter=label=env=test"])
     assert not capsys.readouterr().err
     found.make_context(path, ["--filter=label=env=test", "--filter=label=team"])
-    assert ("selects what has any of env=test, team" in capsys.readouterr().err) is warns
+    assert ("matches objects with any of env=test, team" in capsys.readouterr().err) is warns
 
 
 class Full:

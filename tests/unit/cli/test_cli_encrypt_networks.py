@@ -28,6 +28,6 @@ def test_only_plaintext_on_a_public_address_warns(address: str, encrypts: bool |
 def test_a_coveyd_that_would_ignore_the_flag_creates_no_cluster() -> None:
     channel = AsyncMock()
     channel.call.return_value = InfoResponse(version="0.4.0")
-    with pytest.raises(FailedPrecondition, match=r"0\.4\.0 does not know --encrypt-networks"):
+    with pytest.raises(FailedPrecondition, match=r"0\.4\.0 does not support --encrypt-networks"):
         asyncio.run(DaemonClient(channel).init(encrypt_networks=True))
     assert channel.call.await_count == 1

@@ -46,7 +46,7 @@ def test_secrets_and_configs_of_a_service(text: str, reference: FileReference) -
         ("source=db,mode", "mode '' is not a file mode"),
         ("source=db,uid=www", "uid 'www' is not a number; write the id of a user"),
         ("source=db,version=latest", "version 'latest' is not a number"),
-        ("source=db,owner=1", "unknown key 'owner'; there are source, target, uid, gid, mode and version"),
+        ("source=db,owner=1", "unknown key 'owner'; valid keys: source, target, uid, gid, mode and version"),
     ],
 )
 def test_invalid_secrets_and_configs(text: str, says: str) -> None:

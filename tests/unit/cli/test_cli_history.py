@@ -148,12 +148,12 @@ def test_an_explanation_begins_with_the_cause_and_the_remedy() -> None:
 
 def test_only_some_of_many_nodes_are_listed() -> None:
     names = tuple(f"n{number}" for number in range(1000))
-    ruled_out = (RuledOut("resources", names[10:], "needs 64 cpus, best free is 8 on n10"),)
+    ruled_out = (RuledOut("resources", names[10:], "needs 64 cpus, the most available is 8 on n10"),)
     told = Explanation(summary="web waits", ruled_out=ruled_out, open=names[:10], nodes=1000)
     assert why_text(told).splitlines()[2:] == [
         "Nodes that could run another task: 10 of 1000 (n0, n1, n2, n3, n4, n5, n6, n7, and 2 more)",
-        "  resources rules out 990 (n10, n11, n12, n13, n14, n15, n16, n17, and 982 more): needs 64 cpus, best free is 8 "
-        "on n10",
+        "  resources rules out 990 (n10, n11, n12, n13, n14, n15, n16, n17, and 982 more): "
+        "needs 64 cpus, the most available is 8 on n10",
     ]
 
 

@@ -56,7 +56,7 @@ def test_a_package_that_is_cut_anywhere_is_refused(tmp_path: Path) -> None:
     whole = build_package(tmp_path).read_bytes()
     for size in range(len(whole)):
         (tmp_path / "cut.deb").write_bytes(whole[:size])
-        with pytest.raises(InvalidArgument, match=r"cut\.deb is not a whole Debian package"):
+        with pytest.raises(InvalidArgument, match=r"cut\.deb is not a complete Debian package"):
             read_package(str(tmp_path / "cut.deb"))
 
 
@@ -112,8 +112,8 @@ def test_a_host_gets_the_first_package_that_fits(hosts: FakeHosts) -> None:
 
 def test_a_failed_installation_is_not_complete_and_a_changed_file_is_not_installed(hosts: FakeHosts) -> None:
     package = read_package(str(build_package(hosts.folder)))
-    hosts.set("h1", postinst="echo 'the manager has ended'; exit 1")
-    with pytest.raises(FailedPrecondition, match="the manager has ended"):
+    hosts.set("h1", postinst="echo 'the manager has exited'; exit 1")
+    with pytest.raises(FailedPrecondition, match="the manager has exited"):
         asyncio.run(inspect("h1").install(package))
     assert not inspect("h1").has(package)
     hosts.set("h1", postinst="")

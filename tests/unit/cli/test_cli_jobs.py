@@ -156,7 +156,7 @@ def test_waiting_ends_when_a_task_keeps_failing() -> None:
     fine = task(2, RUNNING, RUNNING)
     said = assess_service(moment(failed, again, fine, mode=web), ConvergeGoal.TASKS).failure
     assert said.startswith(
-        f"task web.1 keeps ending soon after it starts ({often} times in a row, last error: exit code 7)"
+        f"task web.1 keeps exiting soon after it starts ({often} times in a row, last error: exit code 7)"
     )
     assert "covey service why web" in said
     assert not assess_service(
@@ -176,7 +176,7 @@ def test_waiting_ends_when_a_command_ends_well_again_and_again() -> None:
     first, second = (task(1, COMPLETE, SHUTDOWN, created=created) for created in (S, 2 * S))
     third = task(1, TaskState.READY, RUNNING, created=8 * S)
     said = assess_service(moment(first, second, third, mode=web), ConvergeGoal.TASKS).failure
-    assert said.startswith("the command of task web.1 ends with exit code 0, and the service starts it again")
+    assert said.startswith("the command of task web.1 exits with code 0, and the service restarts it")
     assert "--mode replicated-job" in said
 
     def waits(*tasks: Task) -> bool:

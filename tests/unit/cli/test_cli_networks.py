@@ -143,7 +143,7 @@ def test_ipv4_and_ipv6_are_chosen_as_in_docker(words: list[str], spec: NetworkSp
 
 def test_attachable_is_explained() -> None:
     noted = replace(NET, spec=replace(NET.spec, attachable=True))
-    assert "Note: attachable has no effect: services and one-off tasks can join" in show.pretty(
+    assert "Note: attachable has no effect: services and single containers can join" in show.pretty(
         noted, NetworkTruth()
     )
     assert "attachable" not in show.pretty(NET, NetworkTruth())

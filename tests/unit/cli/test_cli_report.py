@@ -63,7 +63,7 @@ def test_the_summary_names_each_reason_once() -> None:
     )
     assert "It covers 1 of 2 nodes." in text
     assert "- Node w2 is down: heartbeat failure\n" in text
-    assert "- Service web: 0 of 2 tasks run, 2 of its tasks failed within the last hour\n" in text
+    assert "- Service web: 0 of 2 tasks are running, 2 of its tasks failed within the last hour\n" in text
     assert text.count("no such image") == 1
     assert "fine" not in text
     assert "w1: 2026-01-01T00:00:01.000Z agent   ERROR   a: disk full" in text

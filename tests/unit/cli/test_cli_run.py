@@ -115,7 +115,7 @@ def test_access_to_the_node_that_comes_from_the_service_is_named(
         "--no-privileged" not in typed,
         Device("/dev/fuse"),
     )
-    assert capsys.readouterr() == ("", f"Warning: the task takes access to its node from probe: {taken}\n")
+    assert capsys.readouterr() == ("", f"Warning: the container inherits host access from probe: {taken}\n")
 
 
 def test_a_service_without_access_to_its_node_gives_no_warning(capsys: pytest.CaptureFixture[str]) -> None:

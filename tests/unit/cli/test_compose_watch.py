@@ -172,7 +172,7 @@ def test_a_name_that_is_not_text_is_warned_of(tmp_path: Path, capsys: pytest.Cap
     [
         (
             "{action: synk, path: a}",
-            r"yaml:6:20: services.web.develop.watch.0.action: 'synk' is none of sync, ",
+            r"yaml:6:20: services.web.develop.watch.0.action: 'synk' is not one of sync, ",
         ),
         ("{action: sync, path: a}", r"yaml:6:11: services.web.develop.watch.0: sync needs .* target: /app"),
         ("{action: restart}", "has no path; add"),
@@ -182,12 +182,12 @@ def test_a_name_that_is_not_text_is_warned_of(tmp_path: Path, capsys: pytest.Cap
         ("./src", "is not a map"),
         (
             "{action: rebuild, path: a}",
-            "yaml:4:5: services.web.develop: the action rebuild needs the key build",
+            "yaml:4:5: services.web.develop: the action rebuild needs a build",
         ),
         ("{action: restart, path: '*.py'}", "pattern into include"),
         (
             "{action: restart, path: a, ignore: ['[z-a]']}",
-            r"yaml:4:5: .*'\[z-a\]' in ignore is no valid pattern",
+            r"yaml:4:5: .*'\[z-a\]' in ignore is not a valid pattern",
         ),
     ],
 )
@@ -203,7 +203,9 @@ def test_rules_without_effect_are_warned_of(tmp_path: Path, capsys: pytest.Captu
     (tmp_path / ".dockerignore").write_text("src\n")
     Watched(tmp_path, SYNC, "{action: restart, path: typo}", service="build: .\n    volumes: ['.:/app']")
     said = capsys.readouterr().err
-    assert all(each in said for each in (".dockerignore leaves out all", "in a bind mount", "typo yet"))
+    assert all(
+        each in said for each in (".dockerignore excludes all", "in a bind mount", "typo does not exist")
+    )
 
 
 def test_a_project_without_rules_says_how_to_write_one(tmp_path: Path) -> None:

@@ -68,7 +68,20 @@ async def follow(*endings: CoveyError | str | None) -> list[int | str | None]:
 
 def test_a_feed_is_resumed_after_its_last_version_however_it_ended() -> None:
     seen = asyncio.run(follow(Unavailable("stopping"), None, SILENCE, None))
-    assert seen == [1, 2, "stopping", 3, 4, None, 5, 6, "the manager's change feed is silent", 7, 8, None]
+    assert seen == [
+        1,
+        2,
+        "stopping",
+        3,
+        4,
+        None,
+        5,
+        6,
+        "the manager's change feed has stopped responding",
+        7,
+        8,
+        None,
+    ]
 
 
 def test_an_error_that_is_not_retried_reaches_the_reader() -> None:

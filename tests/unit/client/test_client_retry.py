@@ -11,7 +11,7 @@ from covey.errors import AlreadyExists, Conflict, NotLeader, Unavailable
 
 def test_messages_between_managers_are_not_shown_to_users() -> None:
     async def ask() -> None:
-        raise NotLeader("member 1674044368476120168 does not lead")
+        raise NotLeader("member 1674044368476120168 is not the leader")
 
     with pytest.raises(
         Unavailable, match=r"no manager was leader .* nothing was changed; check `covey cluster status`"

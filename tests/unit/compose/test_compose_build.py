@@ -82,7 +82,7 @@ def test_a_printed_build_is_read_as_it_was() -> None:
     ("build", "says"),
     [
         ("{contxt: .}", "did you mean context?"),
-        ("[a]", "a list stands where text should be"),
+        ("[a]", "a list is not a string"),
         ("{dockerfile: a, dockerfile_inline: b}", "leave one out"),
         ("{secrets: [none]}", "the secret 'none' is not on this machine"),
     ],

@@ -61,12 +61,12 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
         (
             web("")
             + "networks: {default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}",
-            "the network is no bridge; ports are published on all addresses",
+            "the network is not a bridge; ports are published on all addresses",
         ),
-        (web("ports: [!reset '80:80']"), "!reset takes back no single entry of a list"),
+        (web("ports: [!reset '80:80']"), "!reset cannot remove a single entry of a list"),
         (web("pull_policy: daily"), "daily has no effect: each deploy looks for a new image"),
         (web("pull_policy: every_12h"), "every_12h has no effect"),
-        (web("pull_policy: build"), "build has no effect without the key build"),
+        (web("pull_policy: build"), "build has no effect without a build"),
         (
             web("network_mode: bridge"),
             "network_mode: this has no effect, so the service has a network of its own",
@@ -75,7 +75,10 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
         (web("container_name: _web"), "'_web' has no effect: it is not a DNS name"),
         (web("deploy: {placement: {preferences: [{spread: node.id}]}}"), "'node.id' has no effect"),
         (web("user: $A$A, hostname: '${A}${B:-}'"), "user: the variable A is not set, so it is empty"),
-        (web("scale: 2, deploy: {replicas: 0}"), "scale: this has no effect; deploy.replicas counts"),
+        (
+            web("scale: 2, deploy: {replicas: 0}"),
+            "scale: this has no effect; deploy.replicas takes precedence",
+        ),
         (web("mem_limit: 1g, deploy: {resources: {limits: {memory: 2g}}}"), "mem_limit: this has no effect"),
         (web("volumes: ['./a:/a:nocopy']"), "'nocopy' has no effect on a path"),
         (web("volumes: ['data:/a:rshared']"), "'rshared' has no effect on a volume"),

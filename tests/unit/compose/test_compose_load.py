@@ -33,7 +33,7 @@ services:
     ports: []
 """
     assert problems(text) == [
-        "1.yml:5:5: services.web.port: there is no such key; did you mean ports?",
+        "1.yml:5:5: services.web.port: unknown key; did you mean ports?",
         "1.yml:6:13: services.web.ports.0: '80:80x' is not a published port: write it like 8080:80, "
         "8080:80/udp or published=8080,target=80,mode=host",
         "1.yml:7:16: services.web.networks.front: the network 'front' is not in the networks of the stack; "
@@ -180,8 +180,8 @@ def test_services_extend_others_also_of_other_files() -> None:
     assert services["a"].environment == {"X": "1", "Y": "2"}
     assert (services["a"].image, services["c"].image, services["c"].command) == ("d", "c", ("x",))
     assert problems("services: {a: {extends: b}, b: {extends: a}}") == [
-        "1.yml:1:25: services.a.extends: services extend each other in a circle: 1.yml a -> 1.yml b -> 1.yml a",
-        "1.yml:1:42: services.b.extends: services extend each other in a circle: 1.yml b -> 1.yml a -> 1.yml b",
+        "1.yml:1:25: services.a.extends: services extend each other in a cycle: 1.yml a -> 1.yml b -> 1.yml a",
+        "1.yml:1:42: services.b.extends: services extend each other in a cycle: 1.yml b -> 1.yml a -> 1.yml b",
     ]
     assert problems("services: {a: {extends: b}}")[0].endswith("1.yml has no service 'b'; it has a")
 
@@ -193,7 +193,7 @@ def test_included_files_are_local_and_form_no_circle() -> None:
     assert set(stack.services) == {"db", "web"}
     assert "'oci://a/b' is not a local file" in problems("include: oci://a/b")[0]
     assert (
-        "include each other in a circle: 1.yml -> a.yml -> 1.yml"
+        "include each other in a cycle: 1.yml -> a.yml -> 1.yml"
         in problems("include: a.yml", a_yml="include: 1.yml")[0]
     )
 

@@ -61,7 +61,10 @@ def test_the_name_needs_neither_files_nor_their_variables() -> None:
 def test_a_file_that_is_not_read_is_named() -> None:
     read = reader({"compose.yaml": one("a"), "docker-compose.yml": one("b")})
     (warning,) = load_project(find_project(ProjectOptions(), {}, read, FOLDER), read).warnings
-    assert str(warning) == f"{FOLDER}/docker-compose.yml: this is not read, as compose.yaml is; remove one"
+    assert (
+        str(warning)
+        == f"{FOLDER}/docker-compose.yml: this file is ignored, because compose.yaml takes precedence; remove one"
+    )
 
 
 def test_a_named_service_brings_its_profile_and_dependencies() -> None:

@@ -80,8 +80,8 @@ def test_what_needs_a_network_beside_none_is_still_taken(more: str) -> None:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        (web("links: ['db:x']", "links: ['web:x']"), "it stands for db and web"),
-        (web("links: ['db:web']"), "it stands for db and web"),
+        (web("links: ['db:x']", "links: ['web:x']"), "it refers to db and web"),
+        (web("links: ['db:web']"), "it refers to db and web"),
         (web("links: ['db:-x']"), "it is not a DNS name"),
         (web("links: ['nosuch:x']"), "the project has no service 'nosuch'"),
         (web("links: ['db:x']", "network_mode: host"), "share no network"),
@@ -112,7 +112,7 @@ def test_a_variable_is_text_unless_it_is_a_template_of_ours(value: str, filled: 
     loaded = project(web(f"environment: {{T: '{value}'}}"))
     (variable,) = of(loaded).task.container.env
     assert template.expand("env", variable, template.Facts(task_slot="3")) == f"T={filled or value}"
-    assert ("so it stays as it is" in said(loaded)) == ("Slott" in value)
+    assert ("so it is kept as text" in said(loaded)) == ("Slott" in value)
 
 
 def test_a_stack_is_told_how_to_keep_braces() -> None:

@@ -12,7 +12,7 @@ CANNOT = [
     ("depends_on: [app]", "", "vpn depends on app"),
     ("profiles: [rare]", "", "its profile is not chosen"),
     ("network_mode: 'service:app'", "", "vpn is a sidecar itself"),
-    ("", "deploy: {update_config: {order: start-first}}", "app has the order start-first"),
+    ("", "deploy: {update_config: {order: start-first}}", "app has the update order start-first"),
     ("", "ports: ['80:80']", "app has published ports"),
     ("", "networks: [default]", "app has networks"),
     ("", "dns: 192.0.2.1", "app has DNS settings"),

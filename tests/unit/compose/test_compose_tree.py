@@ -74,8 +74,8 @@ def test_values_and_keys_have_their_places() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("a: 1\na: 2", "a.yml:2:1: the key a is there twice, first at 1:1; remove one"),
-        ("1: 2", "a.yml:1:1: the key 1 is not text; put it in quotes"),
+        ("a: 1\na: 2", "a.yml:2:1: the key a appears twice, first at 1:1; remove one"),
+        ("1: 2", "a.yml:1:1: the key 1 is not a string; put it in quotes"),
         ("a: {<<: 5}", "a.yml:1:9: <<: this needs a map"),
         ("a: !env 5", "a.yml:1:4: the tag !env has no effect"),
         ("a: 1\n---\nb: 2", "a.yml:2:1: only the first document of a file is read"),

@@ -78,8 +78,8 @@ def test_a_wrong_line_of_a_dotenv_file_is_left_out_with_a_warning() -> None:
         "C": "3",
     }
     assert [str(each).partition(";")[0] for each in noted.warnings] == [
-        ".env:2:1: this line is not NAME=VALUE, so it is left out",
-        ".env:3:1: B is left out: a ${ in this text has no }",
+        ".env:2:1: this line is not NAME=VALUE, so it is ignored",
+        ".env:3:1: B is ignored: a ${ in this text has no }",
     ]
 
 

@@ -216,11 +216,11 @@ UNSOUND = {
         resources=ResourceRequirements(Resources(memory_bytes=4 << 20), Resources(memory_bytes=8 << 20))
     ),
     # the container
-    "hostname: 'web-{{.Task.Slt}}' names .Task.Slt, which does not exist; there are .Service.ID": container(
+    "hostname: 'web-{{.Task.Slt}}' names .Task.Slt, which does not exist; valid fields: .Service.ID": container(
         hostname="web-{{.Task.Slt}}"
     ),
-    "env A: '{{.Task.Slot' does not end what": container(env=("A={{.Task.Slot",)),
-    "mount source: '{{env \"HOME\"}}' calls 'env', which is no function here": container(
+    "env A: '{{.Task.Slot' has an unclosed": container(env=("A={{.Task.Slot",)),
+    "mount source: '{{env \"HOME\"}}' calls 'env', which is not a function here": container(
         mounts=(Mount(kind=MountKind.VOLUME, source='{{env "HOME"}}', target="/d"),)
     ),
     "mount target: '{{.Service.Name}}' becomes 'web', which is not an absolute path": container(
@@ -247,7 +247,7 @@ UNSOUND = {
                 "o": "bind",
             },
             "volume-opt: 'type=none' needs o=bind, too": {"type": "none", "device": "/srv", "o": "rw"},
-            "volume-opt: 'size' is not an option of volumes; use type, device and o": {"size": "1g"},
+            "volume-opt: 'size' is not a volume option; use type, device and o": {"size": "1g"},
         }.items()
     },
     "the seccomp profile has the action 'ALLOW'; use one of SCMP_ACT_ALLOW": container(
@@ -342,7 +342,7 @@ UNSOUND = {
     "published-address: 'one' is not an IP address; use one of your nodes, like 192.0.2.1": ports(
         replace(HOST_PORT, published_address="one")
     ),
-    "published-address: 'fd00:0::1' is not in the usual form of addresses; write fd00::1": ports(
+    "published-address: 'fd00:0::1' is not in the canonical form of addresses; write fd00::1": ports(
         replace(HOST_PORT, published_address="fd00:0::1")
     ),
     "published-address: 'fe80::1' cannot be the address of a node; use one of your nodes, like 192.0.2.1": ports(

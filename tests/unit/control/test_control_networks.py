@@ -92,7 +92,7 @@ UNSOUND_NETWORKS = {
         macvlan(options={"parent": "eth1", "mode": "vepa", "macvlan_mode": "vepa"})
     ),
     "opt: 'parent' is not an option of overlay networks": NetworkSpec(name="n", options={"parent": "eth1"}),
-    "name: 'Host' is the name of a network that every node has; use another name": NetworkSpec(name="Host"),
+    "name: 'Host' is the name of a predefined network; use another name": NetworkSpec(name="Host"),
     "ipv4: 'n' would have neither IPv4 nor IPv6; leave ipv4 on, or add ipv6": NetworkSpec(
         name="n", ipv4=False
     ),

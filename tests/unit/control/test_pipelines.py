@@ -190,7 +190,7 @@ def test_it_decides_only_about_images() -> None:
         cluster.ask(pb.RollBackServiceRequest, service, together=[{"service_id": "other"}])
     service = cluster.put("web", "shop/web:2", canary=Canary(1), user="root")
     for kind in (pb.UpdateServiceImageRequest, pb.PromoteServiceRequest, pb.RollBackServiceRequest):
-        with pytest.raises(PermissionDenied, match="try more than another image"):
+        with pytest.raises(PermissionDenied, match="change more than the image"):
             cluster.ask(kind, service)
 
 

@@ -39,7 +39,7 @@ def test_addresses_with_the_ip_version_of_the_tasks_are_accepted(
 @pytest.mark.parametrize(
     ("wanted", "joined", "ingress", "says"),
     [
-        (spec("fd00::1"), (BOTH,), (OLD,), "is IPv6, which the ingress network 'old' has not"),
+        (spec("fd00::1"), (BOTH,), (OLD,), "is IPv6, which the ingress network 'old' does not"),
         (spec("fd00::1", host=True), (), (BOTH,), "is IPv6, which no network of the service has"),
         (spec("fd00::1", host=True), (OLD,), (), "publish on an IPv4 address"),
         (spec("192.0.2.1", host=True), (SIX,), (), "is IPv4, which no network of the service has"),

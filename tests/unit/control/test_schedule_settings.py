@@ -38,9 +38,9 @@ def test_valid_schedules(text: str, wanted: Schedule) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", "has no times"),
-        ("0 0 30 2 *", "no month of it has that day"),
-        ("0 0 31 2,4 *", "no month of it has that day"),
+        ("", "has no schedule"),
+        ("0 0 30 2 *", "that day does not exist in any of its months"),
+        ("0 0 31 2,4 *", "that day does not exist in any of its months"),
         ("61 * * * *", "bad minute"),
         ("* * *", "write minute, hour, day, month and weekday"),
         ("@every 5m", "or @hourly"),
@@ -52,7 +52,7 @@ def test_valid_schedules(text: str, wanted: Schedule) -> None:
         ("@daily zone=localtime", "is not known"),
         ("@daily zone=A/../../../etc/passwd", "is not known"),
         ("@daily overlap=allow", "one run at a time; use skip, wait or replace"),
-        ("@daily timezone=UTC", "there are zone and overlap"),
+        ("@daily timezone=UTC", "valid settings: zone and overlap"),
         (",".join("1" * 300) + " * * * *", "use ranges and steps"),
     ],
 )

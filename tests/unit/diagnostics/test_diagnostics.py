@@ -61,7 +61,7 @@ def test_all_is_well() -> None:
     cluster.create(web(2))
     cluster.run(1)
     explained = explain(cluster.tables, "web")
-    assert explained.summary == "2 of 2 tasks of web run"
+    assert explained.summary == "2 of 2 tasks of web are running"
     assert (list(explained.advice), list(explained.ruled_out), list(explained.open), explained.nodes) == (
         [],
         [],
@@ -78,9 +78,10 @@ def test_what_waits_for_other_services() -> None:
     cluster.create(replace(web(1), depends_on=(Dependency("db", DependencyCondition.SERVICE_HEALTHY),)))
     cluster.run(1)
     explained = explain(cluster.tables, "web")
-    assert explained.summary == "0 of 1 tasks of web run; it waits for db to be healthy, at most 5m"
+    assert explained.summary == "0 of 1 tasks of web are running; it waits for db to be healthy, at most 5m"
     assert list(explained.advice) == [
-        "`covey service why db` says what it lacks; `covey service update --depends-on-rm db web` starts web without it"
+        "`covey service why db` shows why it is not ready; `covey service update "
+        "--depends-on-rm db web` starts web without it"
     ]
     assert texts(explained) == {"web.1": "is ready on b, and waits for db to be healthy, at most 5m"}
 
@@ -92,7 +93,9 @@ def test_what_finds_no_node_names_every_filter_and_what_would_help() -> None:
     cluster.create(web(2, cpus=1.5, constraints=("node.labels.disk==ssd",)))
     cluster.run(1)
     explained = explain(cluster.tables, "web")
-    assert explained.summary.startswith("1 of 2 tasks of web run; 1 waits: no suitable node (3 checked)")
+    assert explained.summary.startswith(
+        "1 of 2 tasks of web are running; 1 waits: no suitable node (3 checked)"
+    )
     assert [(each.filter, list(each.nodes)) for each in explained.ruled_out] == [
         ("constraint", ["a", "c"]),
         ("resources", ["b"]),
@@ -115,7 +118,7 @@ def test_all_that_wait_are_counted_whatever_each_waits_for() -> None:
     cluster.run(1)
     explained = explain(cluster.tables, "web")
     assert explained.summary.startswith(
-        "1 of 4 tasks of web run, one on each node that fits; 3 wait, 1 of them: "
+        "1 of 4 tasks of web are running, one on each suitable node; 3 wait, 1 of them: "
     )
 
 
@@ -199,7 +202,7 @@ def test_jobs_and_global_services() -> None:
     cluster.create(replace(web(), mode=job))
     cluster.run(2)
     explained = explain(cluster.tables, "web")
-    assert explained.summary == "2 of 4 tasks of job web have completed, 2 run"
+    assert explained.summary == "2 of 4 tasks of job web have completed, 2 are running"
     assert texts(explained)["web.0"] == "completed"
     unsaid = ServiceMode(kind=ServiceModeKind.REPLICATED_JOB, max_concurrent=3)  # as many as run at once
     cluster.create(replace(web(), name="some", mode=unsaid))
@@ -208,7 +211,7 @@ def test_jobs_and_global_services() -> None:
     cluster.create(replace(web(), name="all", mode=ServiceMode(kind=ServiceModeKind.GLOBAL)))
     cluster.run(1)
     explained = explain(cluster.tables, "all")
-    assert explained.summary == "3 of 3 tasks of all run, one on each node that fits"
+    assert explained.summary == "3 of 3 tasks of all are running, one on each suitable node"
     assert sorted(texts(explained)) == ["all.a", "all.b", "all.c"]
 
 
@@ -225,7 +228,7 @@ def test_a_place_of_a_job_that_completed_twice_is_done_once() -> None:
     cluster.report(lost, TaskState.COMPLETE)
     cluster.report(other, TaskState.COMPLETE)
     cluster.run(1)
-    assert explain(cluster.tables, "web").summary == "1 of 3 tasks of job web have completed, 2 run"
+    assert explain(cluster.tables, "web").summary == "1 of 3 tasks of job web have completed, 2 are running"
 
 
 def test_a_task_is_found_by_its_id_the_beginning_of_it_and_its_place() -> None:

@@ -144,7 +144,7 @@ def test_a_node_keeps_what_a_service_names(
     cluster.only("a")
     cluster.deploy("db", words, mount(source))
     found = kept_on_c(cluster, start(Sessions(cluster.tables), "c"), *kept, *others)
-    assert found == dict.fromkeys(kept, "service db names it")
+    assert found == dict.fromkeys(kept, "service db uses it")
 
 
 def test_a_node_is_told_of_each_change_of_what_it_keeps() -> None:
@@ -162,7 +162,7 @@ def test_a_node_is_told_of_each_change_of_what_it_keeps() -> None:
     spec = replace(with_mounts(first.spec, mount("{{.Service.Labels.x}}")), labels={"x": "other"})
     assert after(replace(first, id="r2", meta=Meta(), spec=spec), replace(service, revision_id="r2")) == {
         "data": "it has data of service db",
-        "other": "service db names it",
+        "other": "service db uses it",
     }
     service = cluster.tables.get(Service, db)
     assert service is not None

@@ -157,7 +157,7 @@ def test_invalid_cpu_limits(host: dict[str, object]) -> None:
 
 
 def test_services_have_no_cpu_set() -> None:
-    with pytest.raises(InvalidArgument, match="only be a limit of a single container"):
+    with pytest.raises(InvalidArgument, match="only for single containers"):
         check_one_off(replace(created(HostConfig={"CpusetCpus": "0"}).revision.spec, one_off=None))
 
 

@@ -208,7 +208,7 @@ def test_a_drained_node_is_no_place() -> None:
 
 def test_a_plan_that_is_given_up_says_so() -> None:
     plan = dry_run_of(cluster_of(), creating(with_replicas(3)), given_up=lambda: True)
-    assert plan.warnings == ["the plan is incomplete: working it out to the end would take too long"]
+    assert plan.warnings == ["the plan is incomplete: computing all of it would take too long"]
 
 
 def test_what_was_planned_is_what_happens() -> None:

@@ -239,7 +239,7 @@ def test_the_variables_of_a_container_have_a_limit_together() -> None:
 def test_a_final_line_end_gets_one_warning(data: bytes, warned: bool) -> None:
     world = world_with(data)
     warnings = variable_warnings(world.tables, web(PASSWORD), None)
-    assert ["secret db ends with a line end" in each and "sesame" not in each for each in warnings] == [
+    assert ["secret db ends with a newline" in each and "sesame" not in each for each in warnings] == [
         True
     ] * warned
     assert variable_warnings(world.tables, web(FileReference("db")), None) == []

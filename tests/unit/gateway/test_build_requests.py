@@ -27,8 +27,8 @@ from gateway.docker_api.local.build_query import read_build_options
         ("remote", "https://hush@example.com", "remote is not supported"),
         ("networkmode", "front", "'front'"),
         ("memory", "2000", "memory=2000 is more"),
-        ("shmsize", "-1", "no number"),
-        ("buildargs", '{"A":["hush"]}', "no JSON object"),
+        ("shmsize", "-1", "not a number"),
+        ("buildargs", '{"A":["hush"]}', "must be a JSON object"),
         ("buildargs", '{"A=hush":""}', "'A' in buildargs"),
         ("t", "Web", "Web"),
     ],
@@ -56,7 +56,7 @@ def test_a_context_leads_to_no_file_outside(tmp_path: Path, link: str, named: st
     entry.type, entry.linkname = tarfile.SYMTYPE, "../outside"
     with tarfile.open(fileobj=data, mode="w:gz") as archive:
         archive.addfile(entry)
-    with pytest.raises(InvalidArgument, match="leads out of the build context"):
+    with pytest.raises(InvalidArgument, match="points outside the build context"):
         unpack_context(io.BytesIO(data.getvalue()), tmp_path / "context", named)
 
 

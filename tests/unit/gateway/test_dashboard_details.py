@@ -108,7 +108,7 @@ def test_nothing_leads_to_the_log_of_a_rejected_task() -> None:
 def test_a_task_in_back_off_waits_to_restart() -> None:
     tables = tables_with([task(S.READY, desired_state=S.READY, quick_ends=2)])
     for handler in (service.service, nodes.node):
-        assert "Waits to restart" in html(handler, tables, {**OF_WEB, "id": "n"})
+        assert "Waiting to restart" in html(handler, tables, {**OF_WEB, "id": "n"})
 
 
 def test_advice_is_left_out_if_it_was_said_or_has_a_button() -> None:
@@ -178,7 +178,7 @@ def test_lists_are_sorted_before_they_are_paged() -> None:
     page = html(nodes.nodes, tables, sort="-name")
     assert page.index('id="n-w150"') < page.index('id="n-w51"')
     assert 'aria-sort="descending"><a href="./?sort=name">' in page
-    with pytest.raises(InvalidArgument, match="'colour' is no column"):
+    with pytest.raises(InvalidArgument, match="'colour' is not a column"):
         html(nodes.nodes, tables, sort="colour")
     for sort, expected in (("x", [0, 2, None]), ("-x", [2, 0, None])):
         visit = dataclasses.replace(visit_of(tables), query={"sort": sort})

@@ -43,5 +43,5 @@ def test_a_history_that_takes_long_is_read_to_its_end() -> None:
 
 
 def test_a_silent_manager_is_reported() -> None:
-    with pytest.raises(Unavailable, match="nothing of its events for 10 s"):
+    with pytest.raises(Unavailable, match="no events for 10 s"):
         read(pause_s=11)

@@ -35,6 +35,6 @@ def test_a_container_that_does_not_run() -> None:
 def test_the_read_only_socket_gives_no_files_away() -> None:
     for path in ("/containers/a/archive", "/containers/a/export"):
         for method in ("GET", "HEAD"):
-            with pytest.raises(PermissionDenied, match="no files of containers"):
+            with pytest.raises(PermissionDenied, match="does not expose containers' files"):
                 check_read_only(method, path)
     check_read_only("GET", "/containers/a/stats")

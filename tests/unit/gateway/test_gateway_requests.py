@@ -181,7 +181,7 @@ def test_options_of_logs() -> None:
     ],
 )
 def test_the_read_only_socket_refuses_changes_and_what_allows_them(method: str, path: str) -> None:
-    with pytest.raises(PermissionDenied, match="this socket only reads"):
+    with pytest.raises(PermissionDenied, match="this socket is read-only"):
         check_read_only(method, path)
 
 

@@ -13,12 +13,12 @@ from tests.support.planners.counted_lines import counted_lines
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("{{if 0}}{{$a := 1}}{{else}}{{$a}}{{end}}", "is set only in a part that was left out"),
-        ("{{or 1 ($a := 1)}}{{$a = 2}}", "is set only in a part that was left out"),
+        ("{{if 0}}{{$a := 1}}{{else}}{{$a}}{{end}}", "is set only in a branch that did not run"),
+        ("{{or 1 ($a := 1)}}{{$a = 2}}", "is set only in a branch that did not run"),
         ("{{0x" + "f" * 5000 + "}}", "too long for a number"),
         ('{{len "\udcff"}}', "not UTF-8"),
         ('{{json "\udcff"}}', "not UTF-8"),
-        ("{{slice . 0 0}}", "slice takes a text or a list"),
+        ("{{slice . 0 0}}", "slice takes a string or a list"),
     ],
     ids=lambda text: ascii(text[:30]),
 )
@@ -38,7 +38,7 @@ def test_an_odd_template_is_refused(text: str, says: str) -> None:
     ids=["widths", "json", "nested lists", "operands"],
 )
 def test_all_work_counts(text: str, value: Any) -> None:
-    with pytest.raises(GoTemplateFault, match="too much work"):
+    with pytest.raises(GoTemplateFault, match="too expensive to evaluate"):
         parse(text).execute(value, FUNCTIONS, 10_000)
 
 

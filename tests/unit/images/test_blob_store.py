@@ -56,7 +56,7 @@ def test_a_written_blob_is_found_and_read(store: BlobStore) -> None:
 
 @pytest.mark.parametrize(
     ("sent", "said"),
-    [(DATA[:-1], "ends after"), (DATA + b"x", "more than"), (DATA[::-1], "damaged")],
+    [(DATA[:-1], "is truncated after"), (DATA + b"x", "more than"), (DATA[::-1], "damaged")],
     ids=range(3),
 )
 def test_other_bytes_leave_nothing(store: BlobStore, sent: bytes, said: str) -> None:
@@ -91,7 +91,7 @@ def test_the_next_agent_removes_partial_files(store: BlobStore) -> None:
 
 
 def test_a_blob_that_would_take_the_last_room_is_refused(store: BlobStore, tmp_path: Path) -> None:
-    with pytest.raises(ResourceExhausted, match="must stay so"):
+    with pytest.raises(ResourceExhausted, match="must remain free"):
         asyncio.run(store.write(DIGEST, free_bytes(tmp_path) * 2, pieces()))
     assert files(store.root) == []
 

@@ -167,7 +167,7 @@ def test_the_next_version_goes_where_its_layers_are() -> None:
 def test_a_load_avoids_nodes_until_none_is_left() -> None:
     bed = Bed("m1 a")
     assert (bed.begin("1"), bed.begin("1", "m1")) == ("m1", "a")
-    with pytest.raises(FailedPrecondition, match="no other node can take"):
+    with pytest.raises(FailedPrecondition, match="no other node can store"):
         bed.begin("1", "m1", "a")
 
 

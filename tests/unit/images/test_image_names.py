@@ -34,5 +34,5 @@ def test_a_push_needs_a_registry_or_an_account() -> None:
     assert push_name(KEPT, "team/web:1") == "team/web:1"
     assert push_name(KEPT, "web:1", "registry.example.com/web") == "registry.example.com/web:latest"
     for wanted in ("web:1", "localhost/web:1", "dbdb"):
-        with pytest.raises(InvalidArgument, match="to which registry"):
+        with pytest.raises(InvalidArgument, match="include a registry"):
             push_name(KEPT, wanted)

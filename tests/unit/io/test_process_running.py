@@ -35,7 +35,7 @@ def test_a_daemon_left_behind_is_not_waited_for() -> None:
 
 def test_a_program_is_killed_after_its_timeout(tmp_path: Path) -> None:
     note = tmp_path / "pid"
-    with pytest.raises(Unavailable, match=r"did not end within 0\.2 s"):
+    with pytest.raises(Unavailable, match=r"did not finish within 0\.2 s"):
         asyncio.run(run(["/bin/sh", "-c", f"echo $$ > {note}; exec sleep 30"], timeout_s=0.2))
     with pytest.raises(ProcessLookupError):
         os.kill(int(note.read_text()), 0)

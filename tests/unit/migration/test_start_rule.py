@@ -102,15 +102,15 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
         ),
         (
             facts(service(), no_node="no node allows CAP_SYS_ADMIN"),
-            "no node would take its tasks (no node allows",
+            "no node can run its tasks (no node allows",
         ),
         (
             facts(replace(service(), last_run=LastRun(1, is_half_updated=True))),
-            "another release than its spec's",
+            "a different release from its spec's",
         ),
         (
             facts(replace(service(), image_id="old", last_run=LastRun(1, image="new"))),
-            "another image by its tag",
+            "have run a different image with the same tag",
         ),
         (
             facts(service(BIND), folders=[FolderFacts("/srv/site", {"h1": "new", "h2": "old"}, writes=True)]),
@@ -296,7 +296,7 @@ def test_the_way_back_starts_no_slot_that_may_get_the_node_of_another() -> None:
     db = replace(service(DATA), nodes=("h1", "h2"), volumes=volumes)
     back = outcome(SwarmActivity(services={"db": replace(db, is_stopped=True)}), db).way_back("ssh://h1")
     assert "scale" not in " ".join(back.commands())
-    assert "It leaves db stopped. First see that each of h1" in " ".join(back.notes())
+    assert "It leaves db stopped. First make sure that each of h1" in " ".join(back.notes())
 
 
 def test_no_rollback_is_advised_after_the_stop() -> None:

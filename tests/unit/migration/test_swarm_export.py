@@ -246,7 +246,7 @@ def test_all_that_has_no_spec_is_named() -> None:
         Named("secret", "key"),
     ]
     assert translation.notes == [
-        "the setting TaskTemplate.Resources.SwapBytes of service web: Covey does not have it"
+        "the setting TaskTemplate.Resources.SwapBytes of service web: Covey does not support it"
     ]
 
 
@@ -289,7 +289,7 @@ def test_only_a_whole_export_with_its_passphrase_is_read(tmp_path: Path) -> None
     with pytest.raises(InvalidArgument, match="the passphrase is wrong"):
         read_export(path, "wrong")
     path.write_bytes(path.read_bytes()[:-1])
-    with pytest.raises(Corrupt, match="cut short"):
+    with pytest.raises(Corrupt, match="truncated"):
         read_export(path, "right")
     backup = Encryptor("right", cost=1)
     for other in (
@@ -298,5 +298,5 @@ def test_only_a_whole_export_with_its_passphrase_is_read(tmp_path: Path) -> None
         backup.start() + backup.add(b"a backup of a cluster, say") + backup.finish(),
     ):
         path.write_bytes(other)
-        with pytest.raises(InvalidArgument, match="is no export"):
+        with pytest.raises(InvalidArgument, match="is not an export"):
             read_export(path, "right")

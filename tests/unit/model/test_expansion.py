@@ -127,7 +127,7 @@ def test_hostnames_have_underscores_as_the_services_of_stacks_do() -> None:
         (spec(hostname="{{.Node.Labels}}"), "names all of .Node.Labels; name one of them"),
         (spec(hostname="_ab"), "hostname: '_ab' is not a host name"),
         (spec(hostname="a b"), "letters, digits, -, _ and ., starting and ending with a letter or digit"),
-        (spec(env=("A={{secret}}",)), "env A: '{{secret}}' calls 'secret', which is no function here"),
+        (spec(env=("A={{secret}}",)), "env A: '{{secret}}' calls 'secret', which is not a function here"),
         (spec(env=('A={{"\\x00"}}',)), "becomes '\\x00', which contains a zero byte"),
         (spec(env=("={{.Service.Name}}",)), "env: '={{.Service.Name}}' is not NAME=value"),
         (spec(mounts=(volume("{{.Service.Labels.none}}"),)), "becomes '', which is empty"),
@@ -135,7 +135,7 @@ def test_hostnames_have_underscores_as_the_services_of_stacks_do() -> None:
             spec(mounts=(volume("x", "{{.Task.Slot}}"),)),
             "mount target: '{{.Task.Slot}}' becomes '1', which is not an",
         ),
-        (spec(mounts=(volume("x", a="{{"),)), "volume-label: '{{' does not end what '{{' begins"),
+        (spec(mounts=(volume("x", a="{{"),)), "volume-label: '{{' has an unclosed '{{'"),
         (
             spec(ServiceModeKind.GLOBAL, hostname="{{.Task.Slot}}-{{.Task.Slot}}-{{.Task.Slot}}"),
             "which is not a host name; use up to 64",

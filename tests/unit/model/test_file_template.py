@@ -41,7 +41,9 @@ def test_templates_cannot_exhaust_a_node() -> None:
 
 def test_errors_show_where_and_of_a_secret_nothing_more() -> None:
     data = b"first\nsecond {{ sesame }}"
-    with pytest.raises(InvalidArgument, match="config conf: the template in line 2: sesame is no function"):
+    with pytest.raises(
+        InvalidArgument, match="config conf: the template in line 2: sesame is not a function"
+    ):
         check_file_template("config", "conf", data)
     with pytest.raises(InvalidArgument, match="secret conf: the template in line 2 is not valid") as refused:
         check_file_template("secret", "conf", data)

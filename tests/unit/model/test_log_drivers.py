@@ -147,7 +147,7 @@ def test_a_pattern_that_needs_more_stays_valid_and_chooses_nothing_with_a_warnin
     log = LogConfig("journald", {"labels": "b", "labels-regex": pattern})
     check_log(log)
     (doubt,) = log_doubts(log)
-    assert doubt.startswith("labels-regex chooses nothing")
+    assert doubt.startswith("labels-regex matches nothing")
     assert origin("journald", log.options, {"AA": "1", "b": "2"}).attributes == {"b": "2"}
 
 

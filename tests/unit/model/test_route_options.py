@@ -91,8 +91,8 @@ def test_what_was_a_list_of_hosts_stays_one_with_a_warning() -> None:
     ("text", "said"),
     [
         ("a.test,sticky", "like sticky=true"),
-        ("a.test,stiky=true", "is no option; .* sticky=true"),
-        ("a.test,b.test", "is no option"),
+        ("a.test,stiky=true", "is not an option; .* sticky=true"),
+        ("a.test,b.test", "is not an option"),
         ("sticky=true", "after its route"),
         ("a.test,hsts=1h,hsts=2h", "twice"),
         ("a.test,acme=maybe", "true or false"),

@@ -306,9 +306,9 @@ def test_what_cannot_be_built_is_refused_with_the_reason() -> None:
         check_sandbox(Sandbox("t", (Attachment(Network(spec=NetworkSpec(name="front")), Endpoint()),)))
     with pytest.raises(FailedPrecondition, match="e1 on network n1 has no address"):
         check_sandbox(Sandbox("t", (Attachment(NET, Endpoint(id="e1")),)))
-    with pytest.raises(FailedPrecondition, match="fd00::1 is in no subnet of network n1"):
+    with pytest.raises(FailedPrecondition, match="fd00::1 is not in any subnet of network n1"):
         check_sandbox(Sandbox("t", (Attachment(NET, Endpoint(id="e1", addresses=("fd00::1",))),)))
-    with pytest.raises(FailedPrecondition, match=r"10\.9\.9\.9 is in no subnet of network n1"):
+    with pytest.raises(FailedPrecondition, match=r"10\.9\.9\.9 is not in any subnet of network n1"):
         check_sandbox(Sandbox("t", (at(NET, "10.9.9.9"),)))
 
 

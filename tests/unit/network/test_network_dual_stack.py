@@ -226,7 +226,7 @@ def test_an_mtu_too_small_for_ipv6_is_refused() -> None:
     with pytest.raises(FailedPrecondition, match="both has IPv6, which needs an MTU of 1280"):
         check_mtu(Sandbox("t1", (at(small, 9),)), HOST)
     check_mtu(Sandbox("t1", (at(small, 9),)), dataclasses.replace(HOST, ipv6=False))
-    with pytest.raises(FailedPrecondition, match="fd09::1 is in no subnet"):
+    with pytest.raises(FailedPrecondition, match="fd09::1 is not in any subnet"):
         check_sandbox(Sandbox("t1", (Attachment(BOTH, Endpoint(addresses=("10.1.0.9", "fd09::1"))),)))
 
 

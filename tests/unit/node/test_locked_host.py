@@ -140,7 +140,7 @@ def test_a_copy_of_a_locked_manager_gives_no_secret_and_does_not_start(state: Pa
         with pytest.raises(FailedPrecondition, match="covey unlock"):
             read(copy)
     (copy / "manager" / "key").write_bytes(old_key)
-    with pytest.raises(FailedPrecondition, match="encrypted with another key"):
+    with pytest.raises(FailedPrecondition, match="encrypted with a different key"):
         log_of(copy)
 
     daemon = restart(state)

@@ -37,7 +37,7 @@ def test_the_address_is_chosen_only_if_there_is_exactly_one() -> None:
     assert addresses.choose_advertise_address("", {"br0": "10.0.0.1", "eth6": "fd00::6"}) == "10.0.0.1"
     with pytest.raises(InvalidArgument, match=r"10\.0\.0\.1 \(br0\), 10\.1\.0\.1 \(eth1\)"):
         addresses.choose_advertise_address("", INTERFACES)
-    with pytest.raises(FailedPrecondition, match="no IPv4 address but loopback"):
+    with pytest.raises(FailedPrecondition, match="no IPv4 address except loopback"):
         addresses.choose_advertise_address("", {})
 
 

@@ -138,7 +138,7 @@ def test_a_failure_ends_also_if_there_is_nothing_to_say_any_more() -> None:
     cluster.errors[HOOK] = "no"
     with_problems(cluster, 70, A)
     cluster.errors.clear()
-    assert with_problems(cluster, 300) == ["Notifications arrive again"]
+    assert with_problems(cluster, 300) == ["Notifications are being delivered again"]
     assert cluster.problems() == []
 
 

@@ -250,7 +250,7 @@ def test_settings_read_back_as_they_were_written(text: str) -> None:
         ("-1", WEB, "does not begin with the number"),
         ("10%", WEB, "write a number or all"),
         ("1,preview", WEB, "has no value"),
-        ("1,promote=0s", WEB, "leave it out to promote by hand"),
+        ("1,promote=0s", WEB, "leave it out to promote manually"),
         ("1,promote=5", WEB, "not a duration"),
         ("1,preview=WEB", WEB, "use preview=web-next"),
         ("1", replace(WEB, mode=ServiceMode(ServiceModeKind.GLOBAL)), "only for replicated services"),

@@ -322,7 +322,7 @@ def test_the_setting_waits_for_a_node_that_flaps_and_then_rests() -> None:
     assert cluster.spread("svc-web") == {"n0": 2, "n1": 2}
     assert cluster.leader.wake_at_ms is None
     (note,) = service_notes(cluster.tables, cluster.service("svc-web"), cluster.revision("svc-web"))
-    assert "well for 1m" in note
+    assert "healthy for 1m" in note
 
 
 def test_the_setting_comes_back_to_a_service_that_was_unsettled() -> None:

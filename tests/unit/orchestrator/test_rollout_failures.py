@@ -481,7 +481,7 @@ def test_one_before_it_that_does_not_stop_in_time() -> None:
     cluster.holds = lambda task, state: image_of(cluster, task) == "web:1"
     new_image(cluster, service_id)
     cluster.run(6)
-    wanted = f"(not running within 5 s: the task before it, {old.id}, has not stopped)"
+    wanted = f"(not running within 5 s: the previous task, {old.id}, has not stopped)"
     assert wanted in message_of(cluster, service_id)
 
 

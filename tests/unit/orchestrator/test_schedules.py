@@ -324,7 +324,9 @@ def test_a_run_that_has_found_no_node_fails_when_the_next_is_due(overlap: str) -
     assert cluster.go(180) == ["failed", "failed", "running"]
     assert cluster.due() == ["01 00:01", "01 00:02", "01 00:03"]
     assert cluster.runs[0].reason == RunReason.NO_NODE
-    assert "it still waited for a node when the next run was due: no suitable node" in cluster.runs[0].error
+    assert (
+        "it was still waiting for a node when the next run was due: no suitable node" in cluster.runs[0].error
+    )
     cluster.set_node("a", db="yes")
     assert cluster.go(15) == ["failed", "failed", "complete"]
 
@@ -343,7 +345,7 @@ def test_a_failed_run_by_hand_is_told_although_the_next_one_has_begun() -> None:
     assert cluster.go(60) == ["failed", "running"]
     service, revision = cluster.service(cluster.id), cluster.revision(cluster.id)
     progress = Progress(ServiceDetail(service, revision), tuple(cluster.tasks(cluster.id)))
-    said = "run 1 has failed: it still waited for a node"
+    said = "run 1 has failed: it was still waiting for a node"
     assert assess_schedule(progress, after_update=True).failure.startswith(said)
     assert any(note.startswith(said) for note in service_notes(cluster.tables, service, revision))
 
@@ -399,7 +401,7 @@ def test_one_node_that_cannot_run_a_global_job_does_not_stop_the_others(
         cluster.describe(name, nano_cpus=2 * S)
     trouble(cluster)
     assert cluster.go(125)[0] == "failed"
-    assert "waited for node b" in cluster.runs[0].error
+    assert "waiting for node b" in cluster.runs[0].error
     done = [task for task in cluster.tasks(cluster.id) if task.status.state is TaskState.COMPLETE]
     assert sorted((task.node_id, task.run) for task in done) == [("a", 1), ("a", 2), ("a", 3)]
 

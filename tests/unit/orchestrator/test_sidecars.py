@@ -64,13 +64,13 @@ def test_a_dump_is_refused_while_the_other_would_keep_its_task_from_running() ->
     pair.stop(pair.app)
     pair.stop(pair.vpn)
     pair.run(2)
-    assert (obstacle("vpn"), obstacle("app")) == ("", "its owner vpn does not run; start that first")
+    assert (obstacle("vpn"), obstacle("app")) == ("", "its main service vpn is not running; start that first")
 
 
 def test_the_reservations_of_both_count() -> None:
     pair = Pair("cpus=1.5", "cpus=1")
     assert "needs 2.5 cpus" in pair.live(pair.vpn)[0].status.err
-    assert "needs the network of vpn, which does not run" in pair.live(pair.app)[0].status.err
+    assert "needs the network of vpn, which is not running" in pair.live(pair.app)[0].status.err
     pair.change(pair.app, "cpus=0.5")
     pair.wait(10)
     assert pair.node_of_both()

@@ -140,7 +140,7 @@ def test_without_a_login_a_warning_says_where_it_was_looked_for(
 ) -> None:
     assert registry_login_option("r.example/app:1") == {}
     shown = capsys.readouterr().err
-    assert "Warning: --with-registry-auth sends no login for r.example: none is kept in" in shown
+    assert "Warning: --with-registry-auth sends no login for r.example: no login is stored in" in shown
     assert str(home / "docker" / "config.json") in shown
     assert "skopeo login r.example" in shown
     (home / "docker" / "config.json").write_text('{"credsStore": "gone"}')

@@ -90,7 +90,7 @@ def test_two_leaders_in_one_term_are_noticed() -> None:
 def test_a_leader_hears_of_no_entries_that_it_never_had() -> None:
     network = RaftNetwork(3)
     network.elect(1)
-    with pytest.raises(errors.PeerFault, match="speaks of entry 9; the last is 1"):
+    with pytest.raises(errors.PeerFault, match="refers to entry 9; the last is 1"):
         network[1].core.step(AppendReply(sender=2, to=1, term=1, index=9))
 
 

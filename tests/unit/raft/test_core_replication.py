@@ -476,7 +476,7 @@ def test_only_the_leader_takes_proposals_and_others_say_who_leads() -> None:
     with pytest.raises(errors.NotLeader, match="no leader"):
         network[2].core.propose([b"x"])
     network.elect(1)
-    with pytest.raises(errors.NotLeader, match="member 1 does"):
+    with pytest.raises(errors.NotLeader, match="member 1 is"):
         network[2].core.propose([b"x"])
 
 

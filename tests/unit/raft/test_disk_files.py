@@ -151,7 +151,7 @@ def test_a_missing_key_is_said_and_no_other_is_drawn(tmp_path: Path) -> None:
     run(fill(tmp_path))
     (tmp_path / "key").rename(tmp_path / "elsewhere")
     with pytest.raises(
-        errors.FailedPrecondition, match=rf"key .* is missing.* put the key back. Or, .*{REMEDY}"
+        errors.FailedPrecondition, match=rf"key .* is missing.* restore the key. Or, .*{REMEDY}"
     ):
         load(tmp_path)
     assert not (tmp_path / "key").exists()
@@ -162,7 +162,7 @@ def test_a_missing_key_is_said_and_no_other_is_drawn(tmp_path: Path) -> None:
 def test_a_wrong_key_is_said(tmp_path: Path) -> None:
     run(fill(tmp_path))
     KeyFile(tmp_path / "key").create()
-    with pytest.raises(errors.FailedPrecondition, match=r"log\.db is encrypted with another key"):
+    with pytest.raises(errors.FailedPrecondition, match=r"log\.db is encrypted with a different key"):
         load(tmp_path)
 
 
@@ -465,7 +465,7 @@ def test_a_foreign_snapshot_is_refused(tmp_path: Path) -> None:
 
 def test_a_snapshot_with_another_key_is_refused(tmp_path: Path) -> None:
     write(SnapshotFiles(tmp_path, "c1", DataKey(bytes(32))), 7, b"x")
-    with pytest.raises(errors.FailedPrecondition, match="encrypted with another key"):
+    with pytest.raises(errors.FailedPrecondition, match="encrypted with a different key"):
         SnapshotFiles(tmp_path, "c1", KEY).newest()
 
 

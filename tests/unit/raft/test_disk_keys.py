@@ -23,7 +23,7 @@ def test_a_key_is_drawn_once_and_read_back(tmp_path: Path) -> None:
 
 
 def test_a_missing_key_is_said(tmp_path: Path) -> None:
-    with pytest.raises(errors.FailedPrecondition, match=r"key .*/key is missing.* put the key back"):
+    with pytest.raises(errors.FailedPrecondition, match=r"key .*/key is missing.* restore the key"):
         KeyFile(tmp_path / "key").key()
 
 

@@ -60,7 +60,7 @@ def test_an_installation_that_fails_half_way_is_finished_at_the_next_start(
         await disk.stage_snapshot(mark, leaders())
         with monkeypatch.context() as patched:
             patched.setattr(SnapshotFiles, "promote", failing)
-            with pytest.raises(LogFailed, match="restart the manager: it finishes that"):
+            with pytest.raises(LogFailed, match="restart the manager to complete the operation"):
                 await disk.install_snapshot(mark, HardState(4))
             with pytest.raises(LogFailed, match="restart the manager"):
                 await disk.write(HardState(5), [])

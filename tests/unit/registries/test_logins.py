@@ -47,7 +47,7 @@ def test_a_second_login_replaces_the_first_and_a_logout_forgets_it() -> None:
     log_out(draft, "r.example:5000")
     tables.commit(draft.transaction())
     assert find_login(tables, "r.example:5000") is None
-    with pytest.raises(NotFound, match="not logged in at"):
+    with pytest.raises(NotFound, match="not logged in to"):
         log_out(Draft(tables), "r.example")
 
 

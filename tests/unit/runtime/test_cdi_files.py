@@ -54,7 +54,7 @@ def test_a_key_without_a_value_is_as_good_as_none(tmp_path: Path) -> None:
 def test_a_file_that_is_cut_after_a_name_gives_no_device_without_edits(tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text(device("0") + '- name: "1"\n')
     assert edits(tmp_path, "0").env
-    with pytest.raises(InvalidArgument, match=r"no containerEdits in .*a\.yaml, which may be cut"):
+    with pytest.raises(InvalidArgument, match=r"no containerEdits in .*a\.yaml, which may be truncated"):
         edits(tmp_path, "1")
 
 

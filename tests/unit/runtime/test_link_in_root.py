@@ -35,5 +35,5 @@ def test_what_is_in_the_way_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
     (tmp_path / "dangling").symlink_to("/nowhere")
     for path in ("/run/docker.sock", "/file/docker.sock", "/dangling/docker.sock"):
-        with pytest.raises(InvalidArgument, match=f"something else at {path}"):
+        with pytest.raises(InvalidArgument, match=f"a conflicting file at {path}"):
             link(tmp_path, path)

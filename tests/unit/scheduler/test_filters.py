@@ -121,10 +121,10 @@ def test_the_reason_names_the_missing_resource_and_the_best_node() -> None:
     taken = Reservation("w1", "a", 1, True, Demand(nano_cpus=2_500_000_000))
     _, ruled_out = ask(reserving(cpus=2), host(GOOD, taken))
     assert explain(ruled_out, 1) == (
-        "no suitable node (1 checked): needs 2.0 cpus, best free is 1.5 on w1; hint: free 0.5 cpus on w1"
+        "no suitable node (1 checked): needs 2.0 cpus, the most available is 1.5 on w1; hint: free 0.5 cpus on w1"
     )
     _, ruled_out = ask(reserving(memory=16 * GIB), host())
-    assert "needs 16.0 GiB memory, best free is 8.0 GiB on w1" in explain(ruled_out, 1)
+    assert "needs 16.0 GiB memory, the most available is 8.0 GiB on w1" in explain(ruled_out, 1)
 
 
 def test_free_cpus_and_free_memory_on_different_nodes_are_explained() -> None:
@@ -153,7 +153,9 @@ def test_no_hint_says_to_free_more_than_a_node_has() -> None:
 def test_amounts_that_are_nearly_the_same_are_told_apart() -> None:
     taken = Reservation("w1", "a", 1, True, Demand(memory_bytes=4 * GIB + 3 * MIB))
     _, ruled_out = ask(reserving(memory=4 * GIB), host(GOOD, taken))
-    assert "needs 4096 MiB memory, best free is 4093 MiB on w1; hint: free 3 MiB" in explain(ruled_out, 1)
+    assert "needs 4096 MiB memory, the most available is 4093 MiB on w1; hint: free 3 MiB" in explain(
+        ruled_out, 1
+    )
 
 
 def test_constraints_that_fail_are_named() -> None:

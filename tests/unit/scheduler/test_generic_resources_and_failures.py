@@ -49,7 +49,7 @@ def test_named_ones_are_handed_out_once_each_and_come_back() -> None:
     assert given(cluster, ml) == ["GPU-a", "GPU-b"]
     (waiting,) = [task for task in cluster.live(ml) if task.status.state is TaskState.PENDING]
     assert waiting.status.err == (
-        "no suitable node (2 checked): needs 1 gpu, best free is 0 on a; hint: free 1 gpu on a"
+        "no suitable node (2 checked): needs 1 gpu, the most available is 0 on a; hint: free 1 gpu on a"
     )
     cluster.scale(ml, 1)
     cluster.run(1)

@@ -94,7 +94,7 @@ def test_a_global_task_stays_with_its_node_and_waits_for_room_there() -> None:
     assert [task.node_id for task in cluster.running(agent)] == ["n1"]
     (waiting,) = [task for task in cluster.live(agent) if task.node_id == "n0"]
     assert waiting.status.err == (
-        "node n0 is not suitable: needs 2.0 cpus, best free is 1.0 on n0; hint: free 1.0 cpus on n0"
+        "node n0 is not suitable: needs 2.0 cpus, the most available is 1.0 on n0; hint: free 1.0 cpus on n0"
     )
     cluster.remove(other)
     cluster.run(1)

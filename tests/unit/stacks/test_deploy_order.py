@@ -198,7 +198,8 @@ def test_an_old_failure_of_a_job_only_warns_a_later_deploy() -> None:
     world = deployed()
     world.play("break m:2\ndeploy migrate image=m:2\nrun 1s")
     assert (
-        "warning: depends-on: app is not held for migrate" in world.play("deploy app image=app:2\nrun 1s")[0]
+        "warning: depends-on: app does not wait for migrate"
+        in world.play("deploy app image=app:2\nrun 1s")[0]
     )
     assert running(world) == ["app:2"]
 
@@ -273,7 +274,7 @@ def test_the_command_waits_and_then_fails_with_the_reason_but_a_scale_succeeds()
     assert assessed(world, ConvergeGoal.TASKS, revision_before=2).failure == failure, "the same file again"
     assert assessed(world, ConvergeGoal.TASKS).converged
     why = explain(world.tables, "app")
-    assert why.summary == f"1 of 1 tasks of app run; its update {paused_for(world)}"
+    assert why.summary == f"1 of 1 tasks of app are running; its update {paused_for(world)}"
     assert "`covey service rollback app`" in why.advice[-1]
 
 

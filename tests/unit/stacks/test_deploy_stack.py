@@ -199,7 +199,7 @@ def test_networks_cannot_be_changed_or_taken_over(world: World) -> None:
     world.deploy(stack(service("web")))
     done = world.deploy(stack(service("web"), networks=(replace(NET, internal=True, driver="macvlan"),)))
     (warning,) = done.warnings
-    assert "network shop_default stays as it is, because driver, internal cannot be changed" in warning
+    assert "network shop_default was not updated, because driver, internal cannot be changed" in warning
     change(world.tables, Network(id="mine", spec=NetworkSpec("mine")))
     with pytest.raises(AlreadyExists, match="network mine: it exists, and was not made by a stack"):
         world.deploy(stack(networks=(NetworkSpec("mine", LABELS),)))
@@ -262,7 +262,7 @@ def test_a_secret_gets_data_that_no_variable_can_have_only_if_it_becomes_a_file(
     container = replace(file.task.container, secrets=(FileReference("shop_key", env="KEY"),))
     variable = replace(file, task=replace(file.task, container=container))
     (warning,) = world.deploy(stack(variable, files=(secret(b"one\n"),))).warnings
-    assert warning.startswith("secret shop_key ends with a line end")
+    assert warning.startswith("secret shop_key ends with a newline")
     assert world.deploy(stack(variable, files=(secret(b"one\n"),))).warnings == ()
     with pytest.raises(InvalidArgument, match="service shop_web: secret shop_key cannot be the variable KEY"):
         world.deploy(stack(variable, files=(secret(b"\0"),)))

@@ -167,7 +167,7 @@ def test_a_service_that_was_only_updated_by_hand_is_not_advised_to_be_removed(wo
 def test_stricter_limits_stay(world: World) -> None:
     world.deploy(stack(service("web")))
     world.deploy(stack(replace(service("web"), endpoint=EndpointSpec(allow_from=("192.0.2.0/24",)))))
-    assert "keeps the newer limits" in roll_back(world)
+    assert "keeps its newer access restrictions" in roll_back(world)
     assert world.spec("web").endpoint.allow_from == ("192.0.2.0/24",)
 
 

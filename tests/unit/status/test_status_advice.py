@@ -131,4 +131,4 @@ def test_with_etcd_only_the_leader_counts() -> None:
     assert not leaderless.has_quorum
     assert "electing a leader" in advise(leaderless)[0]
     full = "etcd at 192.0.2.5:2379 says: database space exceeded"
-    assert advise(replace(leaderless, problem=full)) == (f"no manager leads: {full}",)
+    assert advise(replace(leaderless, problem=full)) == (f"the cluster has no leader: {full}",)

@@ -55,7 +55,7 @@ def test_the_tasks_are_created_after_the_other_objects() -> None:
     ("data", "present", "kind", "message"),
     [
         (RELEASED, ("t3",), errors.Conflict, "task old was deleted"),
-        (RELEASED, ("old", "t3"), errors.Conflict, "task t3 exists already"),
+        (RELEASED, ("old", "t3"), errors.Conflict, "task t3 already exists"),
         (RELEASED.replace(b"t4", b"t3"), ("old",), errors.InvalidArgument, "once only"),
         (RELEASED.replace(b"t4", b"t1"), ("old",), errors.InvalidArgument, "once only"),
         (RELEASED.replace(b"t4", b"t0"), ("old",), errors.InvalidArgument, "once only"),

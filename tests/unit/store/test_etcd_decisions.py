@@ -82,7 +82,7 @@ def test_a_refused_client_certificate_is_named(tmp_path: Path) -> None:
         access, now_ns = StoreAccess(certificate=certificate), time.time_ns() + days * DAY_NS
         return str(error_of("e:2379", "UNAVAILABLE", "Unwrap failed (TSI_DATA_CORRUPTED)", access, now_ns))
 
-    assert "wants a client certificate" in said(None)
+    assert "requires a client certificate" in said(None)
     assert f"{path}; it must be signed by" in said(Credential(path))
     assert f"{path}, which expired on" in said(Credential(path), days=2)
     assert f"{path}, which is not valid before" in said(Credential(path), days=-2)

@@ -44,7 +44,7 @@ def test_only_the_leader_takes_a_change() -> None:
     async def test() -> None:
         log = FakeLog(leads=False)
         async with started(log) as store:
-            with pytest.raises(errors.NotLeader, match="nobody does"):
+            with pytest.raises(errors.NotLeader, match="nobody is"):
                 await store.commit(create(store, "t"))
             log.lead()
             assert await store.commit(create(store, "t")) == 1
@@ -74,7 +74,7 @@ def test_a_follower_reads_what_the_leader_acknowledged() -> None:
         disk = FakeLogDisk()
         follower = FakeLog(disk, leads=False)
         async with started(FakeLog(disk)) as leading, started(follower) as following:
-            with pytest.raises(errors.Unavailable, match="no manager leads"):
+            with pytest.raises(errors.Unavailable, match="the cluster has no leader"):
                 await following.barrier()
             follower.follow("fake-manager")
             await leading.commit(create(leading, "t"))

@@ -91,7 +91,7 @@ def test_a_slot_that_has_moved_since_waits_and_names_both_copies(
         assert f"{USE_A}, or {USE_C}" in text
     with pytest.raises(FailedPrecondition, match="would not start empty"):
         cluster.write(lambda draft: start_empty(draft, id))
-    with pytest.raises(FailedPrecondition, match="is in doubt"):
+    with pytest.raises(FailedPrecondition, match="may be out of date"):
         cluster.begin("b")
     cluster.use(chosen)
     assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == ([chosen], [])
@@ -115,7 +115,7 @@ def test_the_list_of_volumes_names_the_doubt_and_no_command_picks_a_copy() -> No
         "data of db.1",
     ]
     assert copies.doubts(["data"]) == texts_of(volumes_in_doubt, cluster.tables)
-    with pytest.raises(InvalidArgument, match="is in doubt"):
+    with pytest.raises(InvalidArgument, match="may be out of date"):
         copies.current("data")
 
 
@@ -170,7 +170,7 @@ def test_a_slot_waits_for_a_node_that_has_not_said_what_it_has(way: str) -> None
     restore(cluster, backup, "bc")
     cluster.set_node("a", NodeState.DOWN)
     cluster.wait(200)
-    assert "node a may have newer data of volume data" in why(cluster, id)
+    assert "node a may have newer data for volume data" in why(cluster, id)
     assert "covey node rm a" in texts_of(volumes_in_doubt, cluster.tables)[0]
     match way:
         case "report":
@@ -200,7 +200,7 @@ def test_a_task_that_still_runs_goes_on_and_its_service_tells_of_the_doubt() -> 
     restore(cluster, backup, ended=False)
     assert cluster.where(id) == ["c"]
     (note,) = left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))
-    assert note.startswith("the next task of service db will wait: volume data is in doubt")
+    assert note.startswith("the next task of service db will wait: volume data may be out of date")
 
 
 def test_a_task_that_was_about_to_start_waits_too() -> None:
@@ -257,7 +257,7 @@ def test_the_files_of_a_host_that_is_a_new_node_now_are_named_with_its_id() -> N
     cluster.run(2)
     cluster.volume("new", "data", used=True)
     cluster.run(2)
-    assert "is on node c (new); hint: choose the copy that counts: covey volume use data --node new" in why(
+    assert "is on node c (new); hint: choose which copy to use: covey volume use data --node new" in why(
         cluster, id
     )
     cluster.use("new")

@@ -83,9 +83,9 @@ def test_no_move_leaves_a_folder_behind_unasked() -> None:
     cluster = DataCluster()
     id = cluster.deploy_on_c("db", "", FOLDER, mount("data"))
     tie(cluster, id)
-    with pytest.raises(FailedPrecondition, match=f"no move copies.*--label-rm {FOLDERS_LABEL} db"):
+    with pytest.raises(FailedPrecondition, match=f"a move does not copy.*--label-rm {FOLDERS_LABEL} db"):
         plan_moves(cluster.tables, ["data"], "a")
-    with pytest.raises(FailedPrecondition, match="no move copies"):
+    with pytest.raises(FailedPrecondition, match="a move does not copy"):
         plan_drain(cluster.tables, "c", {})
     tie(cluster, id, "")
     assert [each.volumes for each in plan_moves(cluster.tables, ["data"], "a")] == [("data",)]

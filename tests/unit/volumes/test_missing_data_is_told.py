@@ -124,7 +124,7 @@ def test_a_wait_is_told_everywhere_with_the_node_and_the_ways_out(
     for text in (event, logged, note, why(cluster), why(cluster, "db.1"), *plans):
         assert all(part in text for part in (f"volume data is on node c ({how})", *WAYS)), text
     assert ("only once c is back can you move" in note) == (how == "down")
-    assert "0 of 1 tasks of db run" in why(cluster)
+    assert "0 of 1 tasks of db are running" in why(cluster)
     assert metric(cluster, "covey_service_tasks_awaiting_data") == {("db", "data", "c"): 1}
 
 
@@ -220,7 +220,7 @@ def test_an_empty_start_is_told_until_the_old_copy_is_removed(
     cluster.crash(DB)
     cluster.run(6)
     assert progress(cluster).detail.left_data == (
-        f"service db went on without the data of volume data: {BACK}",
+        f"service db started without the data of volume data: {BACK}",
     )
     assert BACK in why(cluster)
     assert metric(cluster, "covey_service_data_left_behind") == {("db", "data", "c"): 1}

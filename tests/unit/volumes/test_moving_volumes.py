@@ -65,11 +65,11 @@ def test_after_a_move_is_called_off_the_source_counts_and_it_can_be_repeated(
     assert cluster.where(id) == ["c"]
     assert (cluster.location("a") is not None) == copied
     for late in (cluster.renew, cluster.end):
-        with pytest.raises(FailedPrecondition, match="have not heard of the move"):
+        with pytest.raises(FailedPrecondition, match="have received no progress report on the move"):
             late(move)
     again = cluster.begin("a")
     cluster.copy(again)
-    with pytest.raises(FailedPrecondition, match="have not heard of the move"):
+    with pytest.raises(FailedPrecondition, match="have received no progress report on the move"):
         cluster.end(move)
     assert not cluster.end(move, verified=False)
     assert cluster.end(again)
@@ -115,7 +115,7 @@ def test_a_leftover_attracts_nobody_until_a_backup_is_restored_to_it() -> None:
     cluster.volume("a", "data", used=True)  # the copy is completed only now
     id = cluster.deploy()
     assert cluster.where(id) == ["c"]
-    with pytest.raises(FailedPrecondition, match="left of a move that was called off"):
+    with pytest.raises(FailedPrecondition, match="left over from a cancelled move"):
         cluster.use("a")
     cluster.set_node("c", NodeState.DOWN)
     cluster.run(2)
@@ -171,7 +171,7 @@ def test_of_several_replicas_only_the_chosen_one_moves() -> None:
     cluster.only("a", "b", "c")
     with pytest.raises(InvalidArgument, match="2 nodes have a volume data: b, c; choose one with --from"):
         cluster.begin("a")
-    with pytest.raises(AlreadyExists, match=r"which is that of db\.1; choose another node"):
+    with pytest.raises(AlreadyExists, match=r"which is used by db\.1; choose another node"):
         cluster.begin("b", source="c")
     first = cluster.running(id)[0]
     cluster.move("a", source="c")

@@ -54,8 +54,8 @@ def test_one_slot_can_be_chosen() -> None:
 @pytest.mark.parametrize(
     ("stopped", "slot", "message"),
     [
-        (False, None, "no task of service db waits for its data, so nothing was changed"),
-        (False, 1, "db.1 does not wait for its data"),
+        (False, None, "no task of service db is waiting for its data, so nothing was changed"),
+        (False, 1, "db.1 is not waiting for its data"),
         (False, 2, "there is no task db.2"),
         (True, None, "the service stays stopped; start it with `covey service start db`"),
     ],

@@ -95,7 +95,7 @@ def test_for_a_restored_copy_the_slot_is_chosen_by_its_node() -> None:
     id = cluster.deploy("db", "replicas=2")
     cluster.only("a", "b", "c")
     cluster.volume("a", "data", used=True, restored_ns=1)
-    with pytest.raises(InvalidArgument, match="on each of b, c; say with --from"):
+    with pytest.raises(InvalidArgument, match="on each of b, c; use --from"):
         cluster.use("a")
     with pytest.raises(InvalidArgument, match="no task has another copy of volume data on node a"):
         cluster.use("a", source="a")

@@ -32,7 +32,7 @@ _WAITING_BYTES = 256 * 1024  # of output that the caller has not read; then the 
 async def attached(handle: ContainerHandle) -> AsyncIterator[CommandSession]:
     """Connect to the streams of a container that is created or runs, for the time of the block."""
     if handle.has_ended:
-        raise FailedPrecondition(f"container {handle.record.id} has ended")
+        raise FailedPrecondition(f"container {handle.record.id} has exited")
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK) as client:
         directory = os.open(handle.bundle.directory, os.O_PATH)  # its path may be too long for a socket
         try:
@@ -138,8 +138,6 @@ class _Streams:
         assert handle.exit is not None, "every known container is watched"
         await asyncio.wait([handle.exit])
         if handle.exit.cancelled() or handle.record.phase is RecordedPhase.CREATED:
-            raise Unavailable(
-                f"container {handle.record.id} was removed before its command had run to its end"
-            )
+            raise Unavailable(f"container {handle.record.id} was removed before its command had finished")
         ended = handle.exit.result()
         return ExecResult(ended.code, reason=ended.reason)

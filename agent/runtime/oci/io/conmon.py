@@ -229,7 +229,7 @@ def _pid(line: bytes, container_id: str) -> int:
         answer = msgspec.json.decode(line, type=_Answer)
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Unavailable(
-            f"container {container_id}: conmon ended without a valid answer ({line!r})"
+            f"container {container_id}: conmon exited without a valid answer ({line!r})"
         ) from None
     pid = max(answer.pid, answer.data)
     if pid <= 0:

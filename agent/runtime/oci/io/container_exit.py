@@ -69,7 +69,7 @@ async def _kill_others(record: ContainerRecord, host: HostInfo) -> None:
             return
         await asyncio.sleep(_POLL_S_MAX)
     _log.warning(
-        "container %s has ended, but some of its processes cannot be killed yet (cgroup %s)",
+        "container %s has exited, but some of its processes cannot be killed yet (cgroup %s)",
         record.id,
         cgroup,
     )

@@ -40,7 +40,7 @@ def files_of_running(pid: int) -> Iterator[int]:
     thread.join()
     if isinstance(found[0], OSError):
         raise Unavailable(
-            f"the container's files cannot be reached ({found[0]}); it may just have ended"
+            f"the container's files cannot be reached ({found[0]}); it may just have exited"
         ) from found[0]
     try:
         yield found[0]
@@ -69,8 +69,8 @@ def files_of_ended(bundle: Bundle) -> Iterator[int]:
         layers = msgspec.json.decode(bundle.lower.read_bytes(), type=list[str])
     except FileNotFoundError:
         raise FailedPrecondition(
-            f"container {bundle.id} has ended, and an older release of Covey made it, which did not note its layers; "
-            "copy from a task that runs"
+            f"container {bundle.id} has exited, and an older release of Covey made it, which "
+            "did not record its layers; copy from a running task"
         ) from None
     _require_disks(spec := read_specification(bundle))
     try:
@@ -79,7 +79,7 @@ def files_of_ended(bundle: Bundle) -> Iterator[int]:
         root = os.open(bundle.rootfs, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     except OSError as error:
         raise Unavailable(
-            f"the files of ended container {bundle.id} cannot be read: {error}; its image may have been removed"
+            f"the files of exited container {bundle.id} cannot be read: {error}; its image may have been removed"
         ) from error
     try:
         _mount_sources(spec, root)

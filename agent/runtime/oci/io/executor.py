@@ -358,7 +358,7 @@ async def _beginning(session: RunningCommand) -> str:
 
 
 def _cannot_run(bundle: Bundle, error: OSError) -> Unavailable:
-    return Unavailable(f"container {bundle.id}: no command can run in it now: {error}")
+    return Unavailable(f"container {bundle.id}: cannot run a command in it now: {error}")
 
 
 def _why_not_started(
@@ -371,7 +371,7 @@ def _why_not_started(
     text = error_message(line)
     besides = text.replace(program, "")
     if "paused" in besides or "frozen" in besides:
-        raise Unavailable(f"container {container_id} is paused: no command can run in it now")
+        raise Unavailable(f"container {container_id} is paused: cannot run a command in it now")
     # The threads of the OCI runtime counted, too, and they are gone by now.
     spare = _RUNTIME_THREADS if is_process_limit(output) else 0
     limit = cgroups.pids_limit_reached(host.trees, cgroup, spare)

@@ -82,7 +82,7 @@ class KeptStore:
             try:
                 self._put(msgspec.json.decode((each / _FILE).read_bytes(), type=_KeptRecord))
             except (OSError, msgspec.DecodeError) as error:
-                _log.warning("%s cannot be read; the next start writes it anew: %s", each / _FILE, error)
+                _log.warning("%s cannot be read; the next start writes it again: %s", each / _FILE, error)
                 self._put(_KeptRecord(KeptContainer(Owner(each.name), each.stat().st_mtime_ns)))
 
     def _put(self, record: _KeptRecord) -> None:
@@ -120,7 +120,7 @@ class KeptStore:
             return
         async with self.exclusive(owner.id):
             if (other := self._live(owner.id)) is not None and other.record.id != container.id:
-                raise Unavailable(f"container {other.record.id} still has its files")
+                raise Unavailable(f"container {other.record.id} is still using the files")
             if owner.id not in self._records:
                 new = KeptContainer(owner, time.time_ns(), name=container.service, epoch=self.epoch)
                 await self._save(_KeptRecord(new))

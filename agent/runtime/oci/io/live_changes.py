@@ -37,7 +37,7 @@ async def freeze(handle: ContainerHandle, host: HostInfo) -> None:
         while handle.is_paused and not cgroups.is_frozen(host.trees, cgroup):
             if not await poll.again():
                 raise Unavailable(
-                    f"container {handle.record.id} cannot be paused: a process in it may wait for a disk"
+                    f"container {handle.record.id} cannot be paused: a process in it may be waiting for a disk"
                 )
     except BaseException:
         thaw(handle, host)

@@ -92,7 +92,7 @@ def unpack(stage: str, source: BinaryIO) -> str:
         for name, count in refused.most_common(_ATTRIBUTES_NAMED)
     ]
     more = " and others" if len(refused) > len(named) else ""
-    return f"extended attributes that the volume's file system does not take were left out: {', '.join(named)}{more}"
+    return f"extended attributes that the volume's file system does not support were skipped: {', '.join(named)}{more}"
 
 
 @contextmanager

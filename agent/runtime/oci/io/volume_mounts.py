@@ -80,7 +80,7 @@ class VolumeMounts:
         with directory_in_root(volume, subpath) as source:
             if source is None:
                 raise InvalidArgument(
-                    f"volume-subpath {subpath!r} is no directory of the volume on this node; create it there first"
+                    f"volume-subpath {subpath!r} is not a directory of the volume on this node; create it there first"
                 )
             data = self._data([container_id, number, subpath])
             self._use(data, container_id)

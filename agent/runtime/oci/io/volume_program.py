@@ -29,7 +29,7 @@ async def work_on_files(work: str, *paths: Path) -> None:
     try:
         done = await run(_argv(work, *paths), timeout_s=limits.volume_work_timeout_s)
     except ProcessTimeout:
-        raise VolumeFault(f"not done within {limits.volume_work_timeout_s:g} s") from None
+        raise VolumeFault(f"timed out after {limits.volume_work_timeout_s:g} s") from None
     if done.code != 0:
         raise VolumeFault(done.stderr_tail or f"exit code {done.code}")
 
@@ -129,5 +129,5 @@ async def _within(most_s: float, coming: Awaitable[T]) -> T:
             return await coming
     except TimeoutError:
         raise VolumeFault(
-            f"its files did not answer within {most_s:g} s; check the disk or file server"
+            f"its file system did not respond within {most_s:g} s; check the disk or file server"
         ) from None

@@ -167,8 +167,9 @@ async def _say_what_next(host: Host, in_etcd: bool) -> None:
         async with open_manager(host) as channel:
             if images := [each.image.title for each in await ClusterImages(channel).list()]:
                 echo(
-                    f"- the backup has no layers of the cluster's images ({listed(images)}); if their holders do not "
-                    "return, load them again, or restore their scheduled backups: covey backup restore cluster.images"
+                    f"- the backup does not contain the layers of the cluster's images ({listed(images)}); "
+                    "if the nodes that store them do not return, load them again, or restore their scheduled "
+                    "backups: covey backup restore cluster.images"
                 )
     except CoveyError:  # the cluster has been restored in any case
         return

@@ -44,7 +44,9 @@ _CONTINUES = "the rotation continues in the background, and `covey cluster statu
     type=ParsedType("duration", duration_ns),
     help="Validity period of new node certificates.",
 )
-@click.option("--revoke-clients", is_flag=True, help="Accept that the new root ends all client certificates.")
+@click.option(
+    "--revoke-clients", is_flag=True, help="Accept that the new root invalidates all client certificates."
+)
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the rotation to end.")
 @click.option("-q", "--quiet", is_flag=True, help="Do not show the progress.")
 @click.pass_obj
@@ -129,8 +131,8 @@ def _consequences(before: Cluster, digest: str) -> list[str]:
         each.arguments for each in before.client_certificates if each.expires_at_ns > time.time_ns()
     ):
         lines.append(
-            f"These client certificates end with step 1: {', '.join(names)}. "
-            "Issue them again, with these flags: covey cluster client-certificate NAME"
+            f"These client certificates become invalid in step 1: {', '.join(names)}. Issue "
+            "them again, with these flags: covey cluster client-certificate NAME"
         )
     return lines
 

@@ -59,7 +59,7 @@ _DAY_NS = 24 * 3_600 * 1_000_000_000
     "--deploys",
     "stack",
     metavar="STACK",
-    help="Make it for a pipeline, which only reads this stack and changes its images.",
+    help="Issue it for a CI pipeline, which can only read this stack and change its images.",
 )
 @click.option(
     "--revoke", is_flag=True, help="Revoke the certificate NAME at once, also for open connections."
@@ -120,7 +120,11 @@ def _create(
     except OSError as error:
         raise FailedPrecondition(f"cannot write to {directory}: {error.strerror or error}") from error
     path = directory.absolute()
-    may = "owns the cluster" if role is ClientRole.OPERATOR else "can read settings, variables and logs"
+    may = (
+        "has full control of the cluster"
+        if role is ClientRole.OPERATOR
+        else "can read settings, variables and logs"
+    )
     if stack:
         may = f"chooses the images of stack {stack}, and so has its secrets and data"
     echo(f"{directory}: ca.pem, cert.pem and key.pem. Whoever has these files {may}.\n")

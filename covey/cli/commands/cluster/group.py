@@ -131,20 +131,21 @@ def status(host: Host, form: str | ListTemplate) -> int:
     "--notify",
     "notify_secret",
     metavar="SECRET",
-    help="Send the cluster's problems to the URLs in this secret, one a line: mail, webhooks and chat services, as "
-    "Apprise writes them. A line heartbeat=URL is called each minute. none: send nothing.",
+    help="Send the cluster's problems to the URLs in this secret, one per line: mail, webhooks and chat "
+    "services, in Apprise's format. A line heartbeat=URL is called each minute. none: send nothing.",
 )
 @click.option(
     "--notify-after",
     "notify_after_ns",
     type=ParsedType("duration", duration_ns),
-    help="How long a problem must last before it is sent, and be gone before its end is sent. [default: 1m]",
+    help="How long a problem must last before it is reported, or be gone before it is reported "
+    "as resolved. [default: 1m]",
 )
 @click.option(
     "--backup",
     type=ParsedType("settings", lambda text: backup_policy(text) or BackupPolicy()),
-    help="Save the cluster's state and images at the destination of backups at these times, as in '@hourly keep-daily=7'."
-    " The settings are those of services. none ends it.",
+    help="Back up the cluster's state and images on this cron schedule, as in '@hourly keep-daily=7'. Takes "
+    "the same settings as a service's --backup. none disables backups.",
 )
 @click.option("--route-http-port", type=_PORT, help="Port on which nodes serve routes by HTTP. [default: 80]")
 @click.option(
@@ -153,8 +154,8 @@ def status(host: Host, form: str | ListTemplate) -> int:
 @click.option(
     "--route-trusted-proxies",
     type=ParsedType("subnets", trusted_proxies),
-    help="Addresses or subnets of the load balancers in front of routes, with commas between them, or none. Their "
-    "X-Forwarded-For and X-Forwarded-Proto are believed.",
+    help="Addresses or subnets of the load balancers in front of routes, comma-separated, or "
+    "none. Their X-Forwarded-For and X-Forwarded-Proto are trusted.",
 )
 @click.option(
     "--route-proxy-protocol",
@@ -220,12 +221,12 @@ def _check_known(chosen: Mapping[str, Any], stored: ClusterSpec) -> None:
 
 @cluster.command(
     "accept-loss",
-    short_help="Accept that the managers have lost changes, and go on.",
+    short_help="Accept that the managers have lost changes, and continue.",
     epilog=example("covey cluster accept-loss"),
 )
 @click.pass_obj
 def accept_loss(host: Host) -> None:
-    """Go on without changes that the managers have lost.
+    """Continue without changes that the managers have lost.
 
     After a start from an old disk or a restored etcd, nodes that have seen newer changes keep their tasks and follow no
     manager. With this command they follow the state that is left, and stop the tasks that it does not have.

@@ -37,7 +37,7 @@ def rebalance(host: Host, planned: bool, detach: bool) -> int:
 
     result = run(work)
     if detach and not planned:
-        echo("Rebalancing has begun. `covey cluster rebalance` waits for its end.")
+        echo("Rebalancing has started. `covey cluster rebalance` waits for it to finish.")
         return OK
     for line in result.latest if planned else ():
         echo(line)
@@ -62,8 +62,8 @@ async def _follow(manager: ClusterClient, begun: RebalanceRun) -> RebalanceRun:
             return now
         if not await poll.again():
             raise FailedPrecondition(
-                f"no move has ended for {limits.rebalance_wait_s} s, and rebalancing goes on; "
-                "`covey service why NAME` shows the task of a service that is being moved"
+                f"no move has finished for {limits.rebalance_wait_s} s, and rebalancing continues; `covey "
+                "service why NAME` shows the task of a service that is being moved"
             )
 
 

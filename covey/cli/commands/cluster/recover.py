@@ -45,9 +45,9 @@ from .backup import restore
 def recover(context: click.Context, /, destination: DestinationFile, name: str, **options: Any) -> None:
     """Restore a cluster from its scheduled backups.
 
-    FILE says where they are: it is your copy of the secret that you gave to `covey backup destination`. The command takes
-    the newest backup of the cluster's state, or the one that is named, and goes on as `covey cluster restore`. Then
-    restore images and data with `covey backup restore`.
+    FILE says where they are: it is your copy of the secret that you gave to `covey backup destination`. The command
+    takes the newest backup of the cluster's state, or the one that is named, and continues as `covey cluster
+    restore`. Then restore images and data with `covey backup restore`.
     """
     require_linux("covey cluster recover", "run it on the host that is to become the manager")
     passphrase = secrets.token_urlsafe(32)  # so that the cluster's keys are on no disk in plain text
@@ -101,6 +101,6 @@ async def _renew_secret(host: Host, destination: DestinationFile) -> None:
         await retry_on_conflict(update)
     except CoveyError as error:
         raise FailedPrecondition(
-            f"the cluster is restored, but may have old keys for its backups ({error}); give it the present ones: "
-            "covey secret update SECRET FILE"
+            f"the cluster is restored, but may have old keys for its backups ({error}); give "
+            "it the current ones: covey secret update SECRET FILE"
         ) from error

@@ -18,7 +18,7 @@ def resume(host: Host) -> None:
     """Resume what is paused after a restore of the cluster.
 
     A restored cluster makes no scheduled backups, sends no notifications, calls no heartbeat URL and changes no DNS
-    record, so that a drill disturbs nobody. Run this only in the cluster that serves your users.
+    record, so that a test restore does not affect production. Run this only in the production cluster.
     """
 
     async def work() -> pb.ResumeClusterResponse:

@@ -88,7 +88,7 @@ def upgrade(
     checked, and the cluster is backed up. Then come the workers, the managers, and last the leader. No manager is
     restarted while another one is unreachable, and those with autolock are unlocked.
 
-    It stops at the first host that does not come back. Run it again to go on. Hosts that do not run from the
+    It stops at the first host that does not come back. Run it again to continue. Hosts that do not run from the
     package are left out, and the exit code is then 1, unless --skip names them.
     """
     version = as_usage_error(lambda: common_version(packages))
@@ -96,7 +96,7 @@ def upgrade(
     async def work() -> int:
         hosts = await _find_hosts(host, logins, skipped)
         left_out = [node_name(node) for node, remote in hosts if not remote.runs_from_package]
-        print_warnings(f"{name} does not run from the package, and is skipped" for name in left_out)
+        print_warnings(f"{name} was not installed from the package, and is skipped" for name in left_out)
         upgrades = {
             node.id: await _upgrade_of(remote, packages) for node, remote in hosts if remote.runs_from_package
         }
@@ -195,8 +195,8 @@ def _refuse_endangered_quorum(
 def _refuse_restart(node: Node, blocking: Sequence[str]) -> None:
     if blocking:
         raise FailedPrecondition(
-            f"{node_name(node)} is not restarted while another manager is unreachable ({listed(blocking)}); bring "
-            "that back or demote it (see `covey cluster status`), then run this command again"
+            f"{node_name(node)} is not restarted while another manager is unreachable ({listed(blocking)}); "
+            "bring it back or demote it (see `covey cluster status`), then run this command again"
         )
 
 

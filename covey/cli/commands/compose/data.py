@@ -88,7 +88,10 @@ def marked(host: Host, read: ReadStack, specs: StackSpecs, *, recreates: bool, r
 
     if (unnamed := run(find_unnamed)) is None:
         print_warnings(
-            ["until all managers are upgraded, no task keeps its anonymous volumes or stays with a folder"]
+            [
+                "until all managers are upgraded, tasks do not keep their anonymous volumes or "
+                "stay on the node of a bind mount"
+            ]
         )
         return specs
 
@@ -154,10 +157,10 @@ def warn_before_replacing(host: Host, services: Sequence[ServiceDetail]) -> None
 def confirm_loss(unkept: Sequence[UnkeptFiles], *, asks: bool) -> None:
     """Warn that files are about to be lost. On a terminal, only a yes lets the command go on."""
     print_warnings(
-        f"{_describe(files)}, and this command loses them. {_how_to_save(files)}"
+        f"{_describe(files)}, and this command deletes them. {_how_to_save(files)}"
         for files in _by_service(unkept).values()
     )
-    if unkept and asks and is_terminal(0) and not click.confirm("Go on, and lose these files?", err=True):
+    if unkept and asks and is_terminal(0) and not click.confirm("Continue and delete these files?", err=True):
         raise FailedPrecondition("no service was changed; save the files, and run the command again")
 
 
@@ -167,13 +170,13 @@ def _by_service(unkept: Sequence[UnkeptFiles]) -> Mapping[str, list[UnkeptFiles]
 
 def _describe(files: Sequence[UnkeptFiles]) -> str:
     targets = listed(sorted({each.target for each in files}))
-    return f"service {files[0].service} still has the files of {targets} in its containers, not in volumes that last"
+    return f"service {files[0].service} still has the files of {targets} in its containers, not in persistent volumes"
 
 
 def _how_to_save(files: Sequence[UnkeptFiles]) -> str:
     return (
-        f"To save them: `covey cp {files[0].task}:{files[0].target} FOLDER`, or for a database, make a dump. "
-        "After `covey compose up -V`, the service has volumes that last"
+        f"To save them: `covey cp {files[0].task}:{files[0].target} FOLDER`, or for a "
+        "database, make a dump. After `covey compose up -V`, the service has persistent volumes"
     )
 
 

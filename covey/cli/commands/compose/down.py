@@ -107,11 +107,16 @@ async def _volumes_of(
                 f"volume {each.name} is on node {each.node}, which does not answer; bring it back or remove it, or "
                 "leave out -v. Nothing was changed"
             )
-    print_notes(f"the volumes of {node_name(node)} stay: {error}" for node, error in copies.answers.problems)
+    print_notes(
+        f"the volumes of {node_name(node)} were not removed: {error}"
+        for node, error in copies.answers.problems
+    )
     foreign = [each for each in own if maker_of(each.labels) is StackMaker.STACK and not take_over]
     if foreign:
         kept = listed([f"{each.name} on {each.node}" for each in foreign])
-        print_notes([f"what `covey compose` has not made stays, unless you add --take-over: {kept}"])
+        print_notes(
+            [f"objects that `covey compose` did not create are kept, unless you add --take-over: {kept}"]
+        )
     own += [each for each in found if each.name in of_runs and not each.unreachable]
     return [each for each in own if each not in foreign]
 
@@ -128,7 +133,7 @@ async def _anonymous_volumes_of_runs(host: Host, stack: str) -> set[str]:
                 if container := await OneOffs(cluster).container(each.service.id):
                     names.update(mount.name for mount in container.mounts if mount.anonymous)
             except Unavailable as error:
-                print_notes([f"the anonymous volumes of {spec.name} stay: {error}"])
+                print_notes([f"the anonymous volumes of {spec.name} were not removed: {error}"])
     return names
 
 
@@ -145,7 +150,7 @@ def _confirm(volumes: Sequence[NodeVolume], *, asks: bool) -> None:
             raise
         echo(err=True)
     raise FailedPrecondition(
-        "nothing was removed; leave out -v to keep the volumes, or add --yes not to be asked"
+        "nothing was removed; leave out -v to keep the volumes, or add --yes to skip the confirmation"
     )
 
 

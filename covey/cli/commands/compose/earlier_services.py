@@ -136,7 +136,7 @@ def _names(spec: ServiceSpec) -> set[str]:
 
 
 _CHANGES = {
-    "network_mode: none": "takes it off its networks",
+    "network_mode: none": "disconnects it from its networks",
     "entrypoint: []": "runs its command without the image's entrypoint",
     "stdin_open": "keeps its input open",
     "links": "gives it their names and order",
@@ -145,7 +145,7 @@ _CHANGES = {
 
 def _warning(stack: str, name: str, key: str) -> str:
     return (
-        f"service {name} was made by an earlier release, so `{key}` does not count yet. It {_CHANGES[key]} with the "
-        "next change that needs new tasks, or now with "
-        f"`covey compose up -d --no-deps --force-recreate {name.removeprefix(f'{stack}_')}`"
+        f"service {name} was made by an earlier release, so `{key}` has no effect yet. It "
+        f"{_CHANGES[key]} with the next change that needs new tasks, or now with `covey "
+        f"compose up -d --no-deps --force-recreate {name.removeprefix(f'{stack}_')}`"
     )

@@ -61,9 +61,9 @@ _services = click.argument("keys", nargs=-1, metavar="[SERVICE]...")
     help="Compose file, or - for standard input. Default: compose.yaml or docker-compose.yml, and its override file.",
 )
 @click.option(
-    "-p", "--project-name", "name", default="", help="Name of the stack. Default: that of the folder."
+    "-p", "--project-name", "name", default="", help="Name of the stack. Default: the name of the directory."
 )
-@click.option("--project-directory", "directory", default="", help="Folder at which relative paths begin.")
+@click.option("--project-directory", "directory", default="", help="Base directory for relative paths.")
 @click.option("--env-file", "env_files", multiple=True, metavar="FILE", help="Read this instead of .env.")
 @click.option("--profile", "profiles", multiple=True, help="Also use the services of this profile.")
 @click.option("--ansi", "--progress", "--parallel", hidden=True, expose_value=False)  # only how Compose looks
@@ -95,7 +95,7 @@ def config(ctx: click.Context, quiet: bool, only: str | None, keys: Sequence[str
 
 @compose.command(epilog=example("covey compose build", "covey compose build --no-cache web"))
 @click.option(
-    "--build-arg", "args", type=containers.VARIABLE, multiple=True, help="Set a variable of the build."
+    "--build-arg", "args", type=containers.VARIABLE, multiple=True, help="Set a build-time variable."
 )
 @click.option("--no-cache", is_flag=True, help="Do not use the layers of earlier builds.")
 @click.option("--pull", is_flag=True, help="Look for newer base images.")
@@ -118,7 +118,7 @@ def build(ctx: click.Context, /, args: Sequence[str], keys: Sequence[str], **opt
 @_services
 @click.pass_context
 def ps(ctx: click.Context, /, ended: bool, only_keys: bool, keys: Sequence[str], **options: Any) -> None:
-    """List the tasks of the project, and where its services answer."""
+    """List the tasks of the project, and the addresses of its services."""
     project = ComposeProject.of(ctx)
 
     async def work() -> None:
@@ -161,9 +161,7 @@ def logs(
     context_settings={"allow_interspersed_args": False},
     epilog=example("covey compose exec web sh", "covey compose exec -T db pg_dump shop > shop.sql"),
 )
-@click.option(
-    "-T", "--no-tty", "--no-TTY", is_flag=True, help="Give the command no terminal, even if this is one."
-)
+@click.option("-T", "--no-tty", "--no-TTY", is_flag=True, help="Do not allocate a pseudo-TTY.")
 @click.option("-i", "--interactive", "-t", "--tty", is_flag=True, hidden=True, expose_value=False)
 @click.option("--index", type=click.IntRange(1), help="Slot of the task, if the service has several.")
 @containers.exec_options

@@ -81,7 +81,7 @@ class ComposeProject:
         known = [*loaded.stack.services, *loaded.left_out]
         if missing := [key for key in keys if key not in known]:
             raise NotFound(
-                f"the files have no service {missing[0]!r}; they have {listed(known, 20) or 'none'}"
+                f"the Compose files define no service {missing[0]!r}; they define {listed(known, 20) or 'none'}"
             )
         return loaded
 

@@ -54,18 +54,20 @@ _OF_SERVICES = (
 )
 @click.argument("key", metavar="SERVICE")
 @click.argument("words", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARG]...")
-@click.option("-d", "--detach", is_flag=True, help="Start the command, print the task's id, and return.")
-@click.option("--rm", is_flag=True, help="Remove it when it ends; without -d, also if this command dies.")
-@click.option("--name", help="Its name, for other commands and in DNS. [default: made from the service's]")
+@click.option("-d", "--detach", is_flag=True, help="Run in the background, and print the container's id.")
 @click.option(
-    "-T", "--no-tty", "--no-TTY", is_flag=True, help="Give the command no terminal, even if this is one."
+    "--rm", is_flag=True, help="Remove the container when it exits; without -d, also if this command dies."
 )
+@click.option(
+    "--name", help="Container name, for other commands and in DNS. [default: made from the service's]"
+)
+@click.option("-T", "--no-tty", "--no-TTY", is_flag=True, help="Do not allocate a pseudo-TTY.")
 @click.option("-i", "--interactive/--no-interactive", default=True, help="Pass stdin on to the command.")
 @click.option("-t", "--tty", is_flag=True, hidden=True, expose_value=False)
 @click.option("--build", is_flag=True, help="Build the images first.")
 @click.option("--no-deps", is_flag=True, help="Do not start the services that it depends on.")
 @click.option(
-    "-P", "--service-ports", is_flag=True, help="Publish the ports of the service, which must not run."
+    "-P", "--service-ports", is_flag=True, help="Publish the ports of the service, which must not be running."
 )
 @volume_option
 @some_options(_OF_SERVICES)
@@ -73,7 +75,7 @@ _OF_SERVICES = (
 @take_over_option
 @click.pass_context
 def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **options: Any) -> int:
-    """Run a command once, in a new container of a service as the files have it.
+    """Run a command once, in a new container of a service as the Compose files define it.
 
     It gets none of the service's requests. The exit codes are those of `covey run`.
     """
@@ -113,7 +115,9 @@ def _with_dependencies_up(project: ComposeProject, key: str, options: dict[str, 
     others = replace(specs, services=tuple(each for each in specs.services if each.name != name))
     steps = bring_up(project, read, others, resolution(read, "policy"), quiet=True)
     if not wait_for_stack(project.host, read.name, steps, quiet=True):
-        raise FailedPrecondition(f"what {key} depends on does not run; --no-deps runs the command without it")
+        raise FailedPrecondition(
+            f"the dependencies of {key} are not running; --no-deps runs the command without them"
+        )
     service = next(each for each in specs.services if each.name == name)
     folders = folders_label(written_folders(read.loaded, service))  # it goes to the node that has them
     return with_label(_spec(service, options), FOLDERS_LABEL, folders)

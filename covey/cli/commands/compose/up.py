@@ -89,8 +89,10 @@ ENDED_POLL_S = 1.0  # while the logs are followed
     is_flag=True,
     help="Replace the tasks, and give them new anonymous volumes.",
 )
-@click.option("--no-deps", is_flag=True, help="Leave out the services that the named ones depend on.")
-@click.option("--remove-orphans", is_flag=True, help="Remove services that the files no longer have.")
+@click.option("--no-deps", is_flag=True, help="Do not start the services that the named ones depend on.")
+@click.option(
+    "--remove-orphans", is_flag=True, help="Remove services that are no longer in the Compose files."
+)
 @click.option(
     "-w", "--watch", is_flag=True, help="Also sync, restart or rebuild when files change, as `watch` does."
 )
@@ -174,7 +176,7 @@ def _print_dry_run(
 def _watch_session(project: ComposeProject, read: ReadStack, *, detach: bool) -> "WatchSession":
     if detach:
         raise click.UsageError(
-            "--watch needs the command to go on; leave out -d, or use `covey compose watch`"
+            "--watch cannot run in the background; leave out -d, or use `covey compose watch`"
         )
     from .watch.session import WatchSession  # here, because only it needs the library that watches files
 
@@ -225,13 +227,13 @@ def with_only(read: ReadStack, keys: Collection[str]) -> ReadStack:
 
 def _scaled(read: ReadStack, replicas: Mapping[str, int]) -> ReadStack:
     if not read.specs.services:
-        remedy = "choose a profile with --profile" if read.loaded.left_out else "write one into them"
+        remedy = "choose a profile with --profile" if read.loaded.left_out else "add a service to them"
         raise InvalidArgument(f"the files have no service to start; {remedy}")
     services = {each.name: each for each in read.specs.services}
     for key, count in replicas.items():
         if (name := f"{read.name}_{key}") not in services:
             raise InvalidArgument(
-                f"--scale {key}={count}: {key!r} is none of the services that this command starts"
+                f"--scale {key}={count}: {key!r} is not one of the services that this command starts"
             )
         services[name] = scale_spec(services[name], count)
     return dataclasses.replace(read, specs=replace(read.specs, services=tuple(services.values())))
@@ -378,7 +380,7 @@ def _attach(
             if not run(follow):
                 raise SomeFailedError
             return
-        echo("\nStopping the services; press Ctrl-C again not to wait for that.", err=True)
+        echo("\nStopping the services; press Ctrl-C again to stop waiting.", err=True)
         stop_in_order(project.host, dependents_first(run(present)))
     echo("Stopped. `covey compose up` starts them again, and `covey compose down` removes them.", err=True)
     if session:

@@ -49,7 +49,7 @@ from .copy_places import CopyPlace, Existing, means_content, parse_place, place_
     is_flag=True,
     help="Keep the owners of files. Without it, copies belong to root in a task, and to you on this machine.",
 )
-@click.option("-L", "--follow-link", is_flag=True, help="If SRC is a symbolic link, copy what it leads to.")
+@click.option("-L", "--follow-link", is_flag=True, help="If SRC is a symbolic link, copy its target.")
 @click.option("-q", "--quiet", is_flag=True, help="Do not say how much was copied.")
 @click.pass_obj
 def cp(host: Host, source: str, target: str, archive: bool, follow_link: bool, quiet: bool) -> None:
@@ -108,7 +108,7 @@ class _Copy:
             return written
         status = await self._status(self._source.path, follow_link=self._follow_link)
         if status is None:
-            raise NotFound(f"there is no {self._source}; check the path")
+            raise NotFound(f"{self._source} does not exist; check the path")
         folder, asked.name = place_copy(self._source, stat.S_ISDIR(status.mode), *_target_here(self._target))
         asked.sparse = True
         unpacking = _Unpacked(folder, UnpackRules(keep_owners=self._archive, privileged=self._archive))
@@ -140,7 +140,7 @@ class _Copy:
         if self._source.is_stream:
             if there is not Existing.FOLDER:
                 raise InvalidArgument(
-                    f"{self._target} is no folder; an archive is unpacked into one that exists"
+                    f"{self._target} is not a folder; an archive is unpacked into one that exists"
                 )
             return await self._send(target.path, _standard_input())
         place, source = _open_source(self._source.path, follow_link=self._follow_link)

@@ -19,10 +19,12 @@ def _cpus(text: str) -> str:
 cpu_shares_option = click.option(
     "--cpu-shares",
     type=BoundedInt(CPU_SHARES_MIN, CPU_SHARES_MAX),
-    help="Its relative weight when the CPUs are busy, such as 512.",
+    help="Relative weight when the CPUs are busy, such as 512.",
 )
 cpuset_option = click.option(
-    "--cpuset-cpus", type=ParsedType("list", _cpus), help="The CPUs that it may run on, such as 0-2,5."
+    "--cpuset-cpus",
+    type=ParsedType("list", _cpus),
+    help="CPUs on which the container may run, such as 0-2,5.",
 )
 memory_swap_option = click.option(
     "--memory-swap",

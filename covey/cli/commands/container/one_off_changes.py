@@ -33,7 +33,7 @@ def _change(
 @click.argument("new_name")
 @click.pass_obj
 def rename(host: Host, name: str, new_name: str) -> None:
-    """Give a one-off task another name, also in DNS."""
+    """Rename a container. Its DNS name changes too."""
     _change(
         host, [name], f"update --network-add name=NETWORK,alias={new_name}", lambda it: it.rename(new_name)
     )
@@ -44,7 +44,7 @@ def rename(host: Host, name: str, new_name: str) -> None:
 @click.option(
     "--restart",
     type=ParsedType("policy", restart_policy),
-    help="When to start it again: no, on-failure[:ATTEMPTS], always or unless-stopped.",
+    help="Restart policy: no, on-failure[:ATTEMPTS], always or unless-stopped.",
 )
 @click.option(
     "-m",
@@ -52,21 +52,21 @@ def rename(host: Host, name: str, new_name: str) -> None:
     "--limit-memory",
     "memory_bytes",
     type=ParsedType("bytes", size_bytes),
-    help="Limit its memory; 0: no limit.",
+    help="Memory limit; 0: no limit.",
 )
 @click.option(
     "--cpus",
     "--limit-cpu",
     "nano_cpus",
     type=ParsedType("cpus", nano_cpus),
-    help="Limit its CPUs; 0: no limit.",
+    help="CPU limit; 0: no limit.",
 )
 @click.option(
     "--pids-limit",
     "--limit-pids",
     "pids",
     type=BoundedInt(0, 1_000_000_000),
-    help="Limit its processes; 0: no limit.",
+    help="Process limit; 0: no limit.",
 )
 @cpu_shares_option
 @cpuset_option
@@ -75,7 +75,7 @@ def rename(host: Host, name: str, new_name: str) -> None:
 def update(
     ctx: click.Context, /, names: tuple[str, ...], restart: RestartPolicy | None, **given: Any
 ) -> None:
-    """Change the restart policy or the limits of one-off tasks, without restarting them."""
+    """Change the restart policy or the limits of single containers, without restarting them."""
     limits = {name: value for name, value in given.items() if value is not None}
     has_policy = ctx.get_parameter_source("restart") is click.core.ParameterSource.COMMANDLINE
     if not (limits or has_policy):
@@ -94,7 +94,7 @@ def update(
 @NAMES
 @click.pass_obj
 def pause(host: Host, names: tuple[str, ...]) -> None:
-    """Freeze the processes of one-off tasks."""
+    """Pause all processes of containers."""
     _change(host, names, "stop", lambda it: it.set_paused(paused=True))
 
 
@@ -102,22 +102,20 @@ def pause(host: Host, names: tuple[str, ...]) -> None:
 @NAMES
 @click.pass_obj
 def unpause(host: Host, names: tuple[str, ...]) -> None:
-    """Let paused one-off tasks go on."""
+    """Resume paused containers."""
     _change(host, names, "start", lambda it: it.set_paused(paused=False))
 
 
 @click.command("connect", epilog=example("covey network connect --alias db backend demo"))
 @click.argument("network")
 @click.argument("name")
-@click.option(
-    "--alias", "aliases", multiple=True, metavar="NAME", help="Give it a further name on the network."
-)
-@click.option("--ip", type=ParsedType("address", address), help="Give it this IPv4 address.")
-@click.option("--ip6", type=ParsedType("address", address), help="Give it this IPv6 address.")
+@click.option("--alias", "aliases", multiple=True, metavar="NAME", help="Add a DNS alias on the network.")
+@click.option("--ip", type=ParsedType("address", address), help="IPv4 address of the container.")
+@click.option("--ip6", type=ParsedType("address", address), help="IPv6 address of the container.")
 @click.option(
     "--gw-priority",
     type=ParsedType("number", gateway_priority),
-    help="Its network with the highest number has the default route. [default: 0]",
+    help="Gateway priority: the network with the highest one provides the default route. [default: 0]",
 )
 @click.pass_obj
 def connect_network(
@@ -129,7 +127,7 @@ def connect_network(
     ip6: str | None,
     gw_priority: int | None,
 ) -> None:
-    """Connect a one-off task to a network, also while it runs."""
+    """Connect a container to a network, even while it runs."""
     wanted = NetworkAttachmentSpec(network, aliases, ip or "", ip6 or "", gw_priority or 0)
     _change(host, [name], f"update --network-add {network}", lambda it: it.connect(wanted))
 
@@ -140,5 +138,5 @@ def connect_network(
 @click.option("-f", "--force", is_flag=True, expose_value=False, help="Accepted as in Docker; no effect.")
 @click.pass_obj
 def disconnect_network(host: Host, network: str, name: str) -> None:
-    """Take a one-off task off a network, also while it runs."""
+    """Disconnect a container from a network, even while it runs."""
     _change(host, [name], f"update --network-rm {network}", lambda it: it.disconnect(network))

@@ -28,9 +28,9 @@ from ..service import logs as service_logs
 )
 @click.pass_context
 def logs(ctx: click.Context, /, target: str, **options: Any) -> None:
-    """Show the logs of a one-off task, a service or a single task.
+    """Show the logs of a single container, a service or a task.
 
-    A one-off task has the output of all its runs on its node. Without --restart, -f ends with the last one.
+    A single container has the output of all its runs on its node. Without --restart, -f ends with the last one.
     """
     if options["number"] is not None or not run(lambda: _print_one_off(ctx.obj, target, options)):
         ctx.invoke(service_logs.logs, target=target, **options)

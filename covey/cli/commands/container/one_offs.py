@@ -59,7 +59,7 @@ def for_each_one_off(
 
 
 @click.command(epilog=example("covey ps", "covey ps -a --filter status=exited"))
-@click.option("-a", "--all", "everything", is_flag=True, help="List those that have ended, too.")
+@click.option("-a", "--all", "everything", is_flag=True, help="Also list stopped containers.")
 @filters("id name label status", status=OneOffState)
 @output_format
 @quiet_ids
@@ -68,7 +68,7 @@ def for_each_one_off(
 def ps(
     host: Host, everything: bool, filters: Filters, form: str | ListTemplate, quiet: bool, no_trunc: bool
 ) -> None:
-    """List the one-off tasks that run.
+    """List running single containers.
 
     `covey service ps SERVICE` and `covey node ps NODE` list the tasks of services.
     """
@@ -111,11 +111,11 @@ def _wanted(item: OneOffTask, filters: Filters) -> bool:
     "--time",
     "seconds",
     type=BoundedInt(0, 86_400),
-    help="Kill it after so many seconds, in place of its --stop-timeout.",
+    help="Seconds to wait before killing the container; overrides its --stop-timeout.",
 )
 @click.pass_obj
 def stop(host: Host, names: tuple[str, ...], seconds: int | None) -> None:
-    """Stop one-off tasks, and wait until they have ended."""
+    """Stop containers, and wait until they have exited."""
     grace_ms = None if seconds is None else seconds * 1000
     for_each_one_off(host, names, "stop", lambda cluster, found: OneOffs(cluster).stop(found.id, grace_ms))
 
@@ -126,14 +126,14 @@ def stop(host: Host, names: tuple[str, ...], seconds: int | None) -> None:
 @click.option("-i", "--interactive", is_flag=True, help="Attach, and pass stdin on, if it was run with -i.")
 @click.pass_obj
 def start(host: Host, names: tuple[str, ...], attach: bool, interactive: bool) -> int:
-    """Run one-off tasks again that have ended.
+    """Start stopped containers.
 
-    Each runs on the node that has its files, and finds them as it has left them.
+    Each starts on the node that has its files, and keeps them.
     """
     if attach or interactive:
         first, *others = names
         if others:
-            raise click.UsageError("only one task can be attached; name one, or leave out -a and -i")
+            raise click.UsageError("only one container can be attached; name one, or leave out -a and -i")
         return with_exit_code(lambda: _start_attached(host, first, interactive))
     for_each_one_off(host, names, "start", _start_detached)
     return 0
@@ -162,11 +162,11 @@ async def _start_attached(host: Host, name: str, interactive: bool) -> int:
 
 @click.command(epilog=example("covey rm report", "covey rm -f demo"))
 @NAMES
-@click.option("-f", "--force", is_flag=True, help="Kill it if it runs.")
+@click.option("-f", "--force", is_flag=True, help="Kill the container if it is running.")
 @click.option("-v", "--volumes", is_flag=True, help="Remove its anonymous volumes, too.")
 @click.pass_obj
 def rm(host: Host, names: tuple[str, ...], force: bool, volumes: bool) -> None:
-    """Remove one-off tasks, with their containers and logs. The files that they have changed go to the trash."""
+    """Remove containers, with their logs. The files that they have changed go to the trash."""
 
     async def remove(cluster: ClusterClient, found: OneOffTask) -> None:
         preview = await preview_removal(cluster, found.id, volumes=volumes)
@@ -179,7 +179,7 @@ def rm(host: Host, names: tuple[str, ...], force: bool, volumes: bool) -> None:
 
 @click.group(cls=DockerCompatGroup)
 def container() -> None:
-    """Manage one-off tasks by Docker's long names for the commands.
+    """Manage single containers with Docker's long names for the commands.
 
     `covey container run`, `ls`, `logs`, `exec`, `stop`, `start` and `rm` are `covey run`, `ps` and so on.
     """
@@ -189,10 +189,9 @@ def container() -> None:
 @click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
 @click.pass_obj
 def prune(host: Host, force: bool) -> None:
-    """Remove all one-off tasks that have ended."""
+    """Remove all stopped single containers."""
     if not (
-        force
-        or click.confirm("Remove all one-off tasks that have ended, with their files and logs?", err=True)
+        force or click.confirm("Remove all stopped single containers, with their files and logs?", err=True)
     ):
         return
 

@@ -55,8 +55,8 @@ def parse_ports(text: str) -> ForwardedPort:
     "--address",
     "addresses",
     multiple=True,
-    help="Listen on this address of this machine, 0.0.0.0 for all. Whoever reaches it, reaches the task. "
-    "[default: loopback]",
+    help="Listen on this address of this machine, 0.0.0.0 for all. Anyone who can connect to "
+    "it can reach the task. [default: loopback]",
 )
 @click.pass_obj
 def port_forward(host: Host, target: str, ports: Sequence[ForwardedPort], addresses: tuple[str, ...]) -> None:

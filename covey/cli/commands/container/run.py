@@ -81,21 +81,25 @@ volume_option = click.option(
 )
 @click.argument("words", nargs=-1, type=click.UNPROCESSED, metavar="IMAGE [COMMAND] [ARG]...")
 @click.option("-i", "--interactive", is_flag=True, help="Pass stdin on to the command.")
-@click.option("-t", "--tty", is_flag=True, help="Give the command a terminal.")
-@click.option("-d", "--detach", is_flag=True, help="Start the command, print the task's id, and return.")
-@click.option("--rm", is_flag=True, help="Remove it when it ends; without -d, also if this command dies.")
-@click.option("--name", help="Its name, for other commands and in DNS. [default: made from the image name]")
+@click.option("-t", "--tty", is_flag=True, help="Allocate a pseudo-TTY.")
+@click.option("-d", "--detach", is_flag=True, help="Run in the background, and print the container's id.")
+@click.option(
+    "--rm", is_flag=True, help="Remove the container when it exits; without -d, also if this command dies."
+)
+@click.option(
+    "--name", help="Container name, for other commands and in DNS. [default: made from the image name]"
+)
 @click.option(
     "--like",
     metavar="SERVICE",
-    help="Take the container of a service, with its image, environment, secrets, configs, limits, networks and "
-    "constraints, and with its capabilities, devices, --privileged, --pid and --ipc. Not its mounts, ports, labels, "
-    "health check or traffic. Leave out IMAGE then.",
+    help="Copy the settings of a service: its image, environment, secrets, configs, limits, "
+    "networks and constraints, and its capabilities, devices, --privileged, --pid and "
+    "--ipc. Not its mounts, ports, labels, health check or traffic. Leave out IMAGE then.",
 )
 @click.option(
     "--restart",
     type=ParsedType("policy", container.restart_policy),
-    help="When to start it again: no, on-failure[:ATTEMPTS], always or unless-stopped. [default: no]",
+    help="Restart policy: no, on-failure[:ATTEMPTS], always or unless-stopped. [default: no]",
 )
 @volume_option
 @click.option(
@@ -104,7 +108,9 @@ volume_option = click.option(
     multiple=True,
     help="Mount a directory in memory: /run:size=64m.",
 )
-@click.option("--network-alias", multiple=True, metavar="NAME", help="Another name for it on its networks.")
+@click.option(
+    "--network-alias", multiple=True, metavar="NAME", help="Add a DNS alias on the container's networks."
+)
 @click.option(
     "--ip", type=ParsedType("address", addresses.address), help="A fixed IPv4 address on its first --network."
 )
@@ -114,7 +120,9 @@ volume_option = click.option(
     help="A fixed IPv6 address on its first --network.",
 )
 @click.option(
-    "--stop-timeout", type=COUNT, help="Seconds that it may take to stop before it is killed. [default: 10]"
+    "--stop-timeout",
+    type=COUNT,
+    help="Seconds to wait for the container to stop before killing it. [default: 10]",
 )
 @env_file_option
 @some_options(_OF_SERVICES)
@@ -199,9 +207,11 @@ def spec_of(options: dict[str, Any], model: ServiceDetail | None) -> ServiceSpec
     limits = {name: chosen.pop(name) for name in LIMITS if name in chosen}
     spec = with_limits(create_spec(chosen, base), **limits)
     if model and (access := _access_taken(spec, create_spec(chosen))):
-        app.print_warnings([f"the task takes access to its node from {model.service.name}: {access}"])
+        app.print_warnings([f"the container inherits host access from {model.service.name}: {access}"])
     if (aliases := options["network_alias"]) and not spec.task.networks:
-        raise InvalidArgument(f"--network-alias {aliases[0]}: it is on no network; add --network")
+        raise InvalidArgument(
+            f"--network-alias {aliases[0]}: the container is not on a network; add --network"
+        )
     networks = tuple(replace(each, aliases=(*each.aliases, *aliases)) for each in spec.task.networks)
     return with_named_owner(replace(spec, task=replace(spec.task, networks=networks)))
 

@@ -58,7 +58,7 @@ async def _call_task(host: Host, target: str, request: NodeCallRequest) -> Async
     epilog=example("covey exec -it web sh", "covey exec -u postgres db.1 pg_dump shop > shop.sql"),
 )
 @click.option("-i", "--interactive", is_flag=True, help="Pass stdin on to the command.")
-@click.option("-t", "--tty", is_flag=True, help="Give the command a terminal.")
+@click.option("-t", "--tty", is_flag=True, help="Allocate a pseudo-TTY.")
 @exec_options
 @click.argument("target", metavar="TASK|SERVICE[.SLOT]")
 @click.argument("argv", metavar="COMMAND [ARG]...", nargs=-1, required=True, type=click.UNPROCESSED)
@@ -81,7 +81,7 @@ def exec(
     """
     interactive, tty = interactive and not detach, tty and not detach
     if tty and interactive and not terminal.is_terminal(0):
-        raise click.UsageError("-t needs a terminal, and stdin is none; use -i alone")
+        raise click.UsageError("-t needs a terminal, but stdin is not a terminal; use -i alone")
     wanted = Exec(
         argv=argv,
         env=[each for each in env if each],
@@ -116,10 +116,10 @@ def _exit_code(exited: Exited | None) -> int:
 @click.argument("target", metavar="TASK|SERVICE[.SLOT]")
 @click.pass_obj
 def attach(host: Host, no_stdin: bool, target: str) -> int:
-    """Show what a container writes from now on. Ends with the container, and with its exit code.
+    """Attach to the output of a running container. Ends with the container, and with its exit code.
 
-    A one-off task of `covey run -d -i` also gets your input and signals. Other containers have no input, and Ctrl-C ends
-    only this command; to type something, use `covey exec -it`.
+    A container started with `covey run -d -i` also gets your input and signals. Other containers have no input, and
+    Ctrl-C ends only this command; to type something, use `covey exec -it`.
     """
 
     async def work() -> int:

@@ -31,7 +31,7 @@ from covey.wording.usage import FIELD_HEADERS, usage_fields, usage_table
 def stats(
     host: Host, targets: tuple[str, ...], no_stream: bool, form: str | ListTemplate, no_trunc: bool
 ) -> None:
-    """Show what running tasks use: of services, of single tasks, or of the whole cluster.
+    """Show the resource usage of running tasks: of services, of single tasks, or of the whole cluster.
 
     The table is refreshed each second. One busy processor is 100 %. JSON has one line for each task.
     """

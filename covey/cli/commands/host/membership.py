@@ -93,8 +93,8 @@ def init(host: Host, /, force_new_cluster: bool, **options: Any) -> None:
             echo(f"\n{key_text(made.unlock_key)}")
         elif options["autolock"]:
             raise FailedPrecondition(
-                "autolock is off, because the running coveyd is of an older release; restart it, then run "
-                "`covey cluster update --autolock`"
+                "autolock is off, because the running coveyd is an older release; restart it, "
+                "then run `covey cluster update --autolock`"
             )
 
     run(work)

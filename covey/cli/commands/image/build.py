@@ -58,7 +58,7 @@ from .build_platform import build_for_nodes, nodes_platform
     help="Set an ARG; without a value, to that of the variable. Repeatable.",
 )
 @click.option("--target", metavar="STAGE", help="Build only up to this stage.")
-@click.option("--no-cache", is_flag=True, help="Run every step again.")
+@click.option("--no-cache", is_flag=True, help="Do not use the build cache.")
 @click.option("--pull", is_flag=True, help="Pull the base images even if the builder has them.")
 @click.option(
     "--platform",

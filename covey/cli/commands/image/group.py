@@ -47,7 +47,7 @@ _LAZY = {
         "image.transfers",
         "Write images to an archive.",
     ),
-    "tag": LazyCommand("image.transfers", "Give an image one more name."),
+    "tag": LazyCommand("image.transfers", "Add a tag to an image."),
     "push": LazyCommand("image.transfers", "Push an image to a registry."),
 }
 
@@ -258,7 +258,7 @@ def prune(host: Host, every: bool, force: bool, filters: Filters, nodes: Sequenc
     """Remove images that no task needs from all nodes.
 
     Images that services use have a digest, but no tag, on the nodes. `until=24h` keeps those that a task has used in the
-    last 24 hours. Of the cluster's images, only those go whose last name went to another image.
+    last 24 hours. Of the cluster's images, only those are removed whose last tag was moved to another image.
     """
     request = as_usage_error(lambda: prune_request(filters, every=every))
     if not force:

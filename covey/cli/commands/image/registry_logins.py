@@ -35,7 +35,7 @@ from covey.wording import text
 def login(
     host: Host, registry: str | None, user: str | None, password_stdin: bool, form: str | ListTemplate
 ) -> None:
-    """Log the whole cluster in at a registry.
+    """Log the whole cluster in to a registry.
 
     All nodes use the login to pull images, and managers to find them, for services without credentials of their own
     (--with-registry-auth). Logging in again replaces the password, but no task. For Docker Hub, REGISTRY is docker.io.
@@ -59,7 +59,7 @@ def login(
     async def work() -> None:
         async with connect(host) as manager:
             await manager.log_in_to_registry(name, auth)
-        echo(f"The cluster is logged in at {name} as {auth.username}.")
+        echo(f"The cluster is logged in to {name} as {auth.username}.")
 
     run(work)
 
@@ -72,11 +72,11 @@ def _read_credentials(registry: str, user: str | None, password_stdin: bool) -> 
     most = limits.registry_password_bytes_max
     data = sys.stdin.buffer.read(most + 1)
     if len(data) > most:
-        raise InvalidArgument(f"standard input has more than {most} bytes, which is no password")
+        raise InvalidArgument(f"standard input has more than {most} bytes, too long for a password")
     try:
         password = data.decode().removesuffix("\n").removesuffix("\r")
     except UnicodeDecodeError:
-        raise InvalidArgument("standard input is not valid UTF-8, so it is no password") from None
+        raise InvalidArgument("the password on standard input is not valid UTF-8") from None
     if not password:
         raise InvalidArgument("standard input is empty; write the password to it")
     return RegistryAuth(user, password)

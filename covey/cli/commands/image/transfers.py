@@ -156,7 +156,7 @@ def save(host: Host, references: Sequence[str], output: Path | None, quiet: bool
 @click.argument("name")
 @click.pass_obj
 def tag(host: Host, source: str, name: str) -> None:
-    """Give an image one more name. Services keep the image that they run.
+    """Add a tag to an image. Services keep the image that they run.
 
     An image that nodes have pulled is copied into the cluster.
     """

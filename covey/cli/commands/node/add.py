@@ -87,8 +87,7 @@ def add(
     if not is_first and (extra := given.keys() - _OF_ANY_NODE):
         flags = ", ".join(each.opts[0] for each in context.command.params if each.name in extra)
         raise click.UsageError(
-            f"{flags}: only a new cluster takes this, with --init; leave it out, as a host that joins gets the "
-            "cluster's settings"
+            f"{flags}: valid only with --init; leave it out, as a host that joins gets the cluster's settings"
         )
     with one_login_per_host(), sigterm_interrupts():
         if is_first:
@@ -181,7 +180,7 @@ async def _manager_info(host: Host) -> DaemonInfo:
         raise Unavailable(f"{error}; {remedy}") from error
     if not info.cluster_id:
         raise FailedPrecondition(
-            f"{host.remote or 'this host'} is in no cluster that a host could join; {remedy}"
+            f"{host.remote or 'this host'} is not in a cluster that a host could join; {remedy}"
         )
     return info
 
@@ -216,7 +215,7 @@ async def _check_encryption(host: Host, node_id: str, *, is_asked: bool = False)
     if encrypts and not node.description.networking.encryption:
         raise FailedPrecondition(
             f"{node_name(node)} is in the cluster, but cannot encrypt, so it serves no routes and no overlay network. "
-            f"`covey node inspect --pretty {node.id}` says why; correct that, and restart coveyd there"
+            f"`covey node inspect --pretty {node.id}` shows why; correct that, and restart coveyd there"
         )
 
 
@@ -250,7 +249,7 @@ def _refuse_other_cluster(remote: RemoteHost, info: DaemonInfo, cluster_id: str)
         remedy = (
             f"to take it out of that one, run `covey -H {remote.login} leave`"
             if info.version
-            else "its coveyd does not run; start it and run `covey leave` there, or move /var/lib/covey away"
+            else "its coveyd is not running; start it and run `covey leave` there, or move /var/lib/covey away"
         )
         raise FailedPrecondition(f"{remote.login} is a node of another cluster ({found}); {remedy}")
 

@@ -88,7 +88,7 @@ async def _stage_without_manager(host: Host, node_id: str, role: NodeRole, error
 
 def _promotion(node: Node, status: ClusterStatus) -> str:
     if node.spec.role is not NodeRole.MANAGER:
-        return "somebody else has reversed the change"
+        return "the change was reverted by another request"
     member = next((manager for manager in status.managers if manager.node_id == node.id), None)
     if node.role is not NodeRole.MANAGER or member is None:
         return "waiting for the managers to accept it"
@@ -101,7 +101,7 @@ def _promotion(node: Node, status: ClusterStatus) -> str:
 
 def _demotion(node: Node, status: ClusterStatus) -> str:
     if node.spec.role is not NodeRole.WORKER:
-        return "somebody else has reversed the change"
+        return "the change was reverted by another request"
     if node.role is NodeRole.WORKER:
         return ""
     leads = any(manager.leader for manager in status.managers if manager.node_id == node.id)

@@ -368,8 +368,8 @@ def limits_of_denial(denied: Node, cluster: Cluster) -> list[str]:
     if cluster.spec.new_node_routes_denied:
         return []
     return [
-        f"with the workers' join token, {name} can join anew and get the keys of routes; to prevent that: "
-        "covey cluster update --new-node-routes deny"
+        f"with the workers' join token, {name} can join again and get the keys of routes; to "
+        "prevent that: covey cluster update --new-node-routes deny"
     ]
 
 
@@ -435,9 +435,7 @@ def set_address(host: Host, /, **options: Any) -> None:
                 and not before.data_address
                 and chosen.keys() & {"listen_address", "manager_address"}
             ):
-                raise FailedPrecondition(
-                    "the running coveyd is of an older release; restart it, then try again"
-                )
+                raise FailedPrecondition("the running coveyd is an older release; restart it, then try again")
             told = await daemon.set_address(**chosen)
             info = await daemon.info()
         if manager := chosen.pop("manager_address", ""):

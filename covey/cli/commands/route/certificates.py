@@ -46,7 +46,7 @@ def ca(host: Host) -> None:
 def renew(host: Host, name: str) -> None:
     """Get a new key and certificate for a host now.
 
-    Certificates are renewed without this. Use it after you have mended the cause of a failed order, or if a key has
+    Certificates are renewed without this. Use it after you have fixed the cause of a failed order, or if a key has
     leaked. Each use counts against the CA's rate limits.
     """
     name = as_usage_error(lambda: routes.route(name).host)
@@ -88,8 +88,8 @@ def acme() -> None:
 @click.option(
     "--dns",
     metavar="SECRET",
-    help="Secret with DNS zones and their credentials, or none. Their hosts, also wildcards, are proved by DNS. "
-    "[default: as before]",
+    help="Secret with DNS zones and their credentials, or none. Their hosts, also wildcards, "
+    "are validated by DNS. [default: as before]",
 )
 @click.pass_obj
 def enable(
@@ -109,7 +109,7 @@ def enable(
     certificate from a secret keep it until it expires, unless the secret has the label
     covey.route-certificate=until-acme.
 
-    Run it again to change the settings; with another directory, all certificates are ordered anew.
+    Run it again to change the settings; with another directory, all certificates are ordered again.
     """
     if dns == "":  # as from a variable that is not set
         raise click.UsageError("--dns is empty; give the name of a secret, or none")
@@ -135,7 +135,7 @@ def enable(
             f"ACME is on. You have agreed to the CA's terms{settings.terms_url and f' at {settings.terms_url}'}."
         )
         if zones:
-            echo(f"Hosts in {', '.join(zones)} are proved by DNS.")
+            echo(f"Hosts in {', '.join(zones)} are validated by DNS.")
         echo("Certificates are ordered in the background; `covey route ls` shows them.")
 
     run(work)
@@ -146,13 +146,13 @@ def enable(
 def disable(host: Host) -> None:
     """Stop ordering certificates, and forget the account.
 
-    The CA's certificates serve until they end. Then the cluster's root for routes signs.
+    The CA's certificates are used until they expire. Then the cluster's root for routes signs.
     """
 
     async def work() -> None:
         async with connect(host) as manager:
             await RouteCertificates(manager.channel).disable_acme()
-        echo("ACME is off. Certificates from the CA serve until they end.")
+        echo("ACME is off. Certificates from the CA are used until they expire.")
 
     run(work)
 

@@ -29,10 +29,14 @@ from covey.wording.route_requests import request_text
 )
 @click.option("--node", "node_names", multiple=True, metavar="NODE", help="Only this node; may be repeated.")
 @click.option(
-    "-n", "--tail", type=click.IntRange(0, 10_000), default=20, help="Begin with so many earlier requests."
+    "-n",
+    "--tail",
+    type=click.IntRange(0, 10_000),
+    default=20,
+    help="Number of earlier requests to show first.",
 )
-@click.option("-f", "--follow/--no-follow", default=True, help="Go on with new requests, as by default.")
-@click.option("--format", "form", type=click.Choice(["json"]), help="json: an object in each line.")
+@click.option("-f", "--follow/--no-follow", default=True, help="Keep printing new requests (the default).")
+@click.option("--format", "form", type=click.Choice(["json"]), help="json: one object per line.")
 @click.pass_obj
 def logs(
     host: Host,

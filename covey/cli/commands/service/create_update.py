@@ -239,7 +239,7 @@ def _unchanged(before: ServiceDetail, only_image: bool) -> WaitTarget:
     """Return a message that nothing changed, and what happens then."""
     name = before.service.name
     if before.service.hold:
-        echo(f"No changes, so {name} goes on without waiting for other services.", err=True)
+        echo(f"No changes, so {name} continues without waiting for other services.", err=True)
         goal = ConvergeGoal.UPDATE if before.service.hold.serving_revision_id else ConvergeGoal.TASKS
         return WaitTarget(before.service.id, name, goal)
     match before.service.update_status.state:

@@ -44,7 +44,7 @@ def runs(host: Host, job: str, form: str | ListTemplate) -> None:
 def suspend(host: Host, jobs: tuple[str, ...]) -> None:
     """Suspend the schedule of one or more jobs.
 
-    A run that has begun goes on. Deploys leave the schedule suspended.
+    A run that has begun continues. Deploys leave the schedule suspended.
     """
     _set_suspended(host, jobs, suspended=True)
 
@@ -55,7 +55,7 @@ def suspend(host: Host, jobs: tuple[str, ...]) -> None:
 def resume(host: Host, jobs: tuple[str, ...]) -> None:
     """Resume the schedule of one or more jobs.
 
-    The runs that were due meanwhile are not made up for.
+    Runs that were missed in the meantime are skipped.
     """
     _set_suspended(host, jobs, suspended=False)
 

@@ -21,14 +21,15 @@ def service_contexts(
             raise InvalidArgument(f"{SERVICE_CONTEXT}{each} is left out; choose its profile too")
         if each not in services or not services[each].build:
             raise InvalidArgument(
-                f"{SERVICE_CONTEXT}{each} is no service with the key build; name one, or write docker-image://IMAGE"
+                f"{SERVICE_CONTEXT}{each} is not a service with a build section; name one, or "
+                "write docker-image://IMAGE"
             )
     reached = list(found)
     for each in reached:  # which grows
         reached += [other for other in _named(services, each) if other not in reached]
     if key in reached:
         raise InvalidArgument(
-            f"its additional_contexts lead back to {SERVICE_CONTEXT}{key}; leave one of them out"
+            f"its additional_contexts form a cycle with {SERVICE_CONTEXT}{key}; leave one of them out"
         )
     return found
 

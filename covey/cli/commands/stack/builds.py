@@ -119,9 +119,7 @@ def _choose(host: Host, name: str, loaded: LoadedStack, builds: Builds) -> tuple
             f"the cluster has no image {listed([images[key] for key in keys])}; use --build"
         )
     if earlier := sorted({images[key] for key in digests if key not in keys}):
-        print_notes(
-            [f"not built again, because the cluster has it: {listed(earlier)}; --build takes in changes"]
-        )
+        print_notes([f"not rebuilt, because the image exists: {listed(earlier)}; use --build to rebuild"])
     return keys, digests
 
 
@@ -185,7 +183,7 @@ def build_services(
         raise NotFound(f"the stack has no service {listed(unknown)}; it has {listed(sorted(services))}")
     keys = [key for key in keys or sorted(services) if services[key].build]
     if not keys:
-        print_notes(["there is nothing to build: none of the services has the key build"])
+        print_notes(["there is nothing to build: none of the services has a build section"])
         return {}
     builds = _builds(name, loaded, keys, bases, ComposeBuild(args=dict(args), no_cache=no_cache, pull=pull))
     builder = find_builder(os.environ)

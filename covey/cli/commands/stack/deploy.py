@@ -43,7 +43,9 @@ from .rollback import report_mixed_releases
 from .wait import wait_for_stack
 
 _name = click.argument("name", metavar="[STACK]", required=False)
-_prune = click.option("--prune", is_flag=True, help="Remove services that the files no longer have.")
+_prune = click.option(
+    "--prune", is_flag=True, help="Remove services that are no longer in the Compose files."
+)
 _resolve_image = click.option(
     "--resolve-image",
     type=EnumChoice(ResolveImages),
@@ -92,7 +94,7 @@ class ReadStack:
     "--rollback-on-failure",
     "restores",
     is_flag=True,
-    help="Put the stack back as it was if it does not run. Services are then removed (--prune) only after it runs.",
+    help="Roll the stack back if it fails to start. Services are then removed (--prune) only after it runs.",
 )
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 @click.pass_obj
@@ -114,7 +116,7 @@ def deploy(
 ) -> None:
     """Create or update a stack from its files.
 
-    Only what differs is changed, all of it or nothing. STACK is not needed if the files have a `name`.
+    Only what differs is changed, all or nothing. STACK is not needed if the files have a `name`.
     """
     if detach and restores:
         raise click.UsageError(
@@ -340,4 +342,4 @@ def print_messages(deployment: StackDeployment, read: ReadStack, *, prunes: bool
     print_warnings(deployment.warnings)
     flag = "--remove-orphans" if read.specs.maker is StackMaker.COMPOSE else "--prune"
     if not prunes and (names := ", ".join(step.name for step in orphans(deployment, read))):
-        print_notes([f"the files no longer have {names}; {flag} removes what they do not have"])
+        print_notes([f"the files no longer define {names}; use {flag} to remove them"])

@@ -31,7 +31,7 @@ _revoke = click.option(
     "--revoke",
     type=click.Choice(GRANTS),
     multiple=True,
-    help="Take back what --allow has given to the stack.",
+    help="Revoke access that --allow has granted to the stack.",
 )
 
 
@@ -64,7 +64,7 @@ def find_grants(host: Host, name: str, stack: Stack, changes: GrantChanges) -> s
     left = [spec.name for spec in present if spec.name not in members and revoked.intersection(spec.grants)]
     if left and not changes.prunes:
         raise FailedPrecondition(
-            f"--revoke does not reach {listed(left)}, which the files no longer have; add --prune"
+            f"--revoke does not apply to {listed(left)}, which the files no longer define; add --prune"
         )
     return allowed.union(*(spec.grants for spec in present)) - revoked
 

@@ -127,7 +127,7 @@ async def check_relative_binds(host: Host, name: str, loaded: LoadedStack, specs
             silent += (node_name(node) for node, _ in asked.problems)
             if not missing:
                 return
-    unless = f", unless one that could not be asked ({listed(silent)})" if silent else ""
+    unless = f", except possibly an unreachable one ({listed(silent)})" if silent else ""
     remedy = (
         "a deploy copies no files: create it on the nodes, or use a volume, configs, or COPY in the image"
     )

@@ -97,5 +97,5 @@ async def wait_for_networks(cluster: ClusterClient, names: set[str]) -> None:
         if not await poll.again():
             raise FailedPrecondition(
                 f"network {left[0]} is still being removed after {limits.converge_stop_margin_s:.0f} s; "
-                f"`covey network inspect {left[0]}` says what it waits for"
+                f"`covey network inspect {left[0]}` shows what it waits for"
             )

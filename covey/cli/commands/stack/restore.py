@@ -52,7 +52,7 @@ async def _kept_logins(cluster: ClusterClient, steps: Sequence[StackStep]) -> se
         revisions = {each.number: access_of(each.spec) for each in await cluster.revisions(step.id)}
         current = (await cluster.get_service(step.id)).revision
         if (access := access_of(current.spec)) != revisions.get(current.restores, access):
-            echo(f"Service {step.name} keeps the newer limits of who may connect")
+            echo(f"Service {step.name} keeps its newer access restrictions")
         logins.add(access.route_login)
     return logins
 
@@ -88,7 +88,7 @@ async def _roll_back(cluster: ClusterClient, steps: Sequence[StackStep]) -> None
         echo(
             f"Rolled back service {name} to revision {number}"
             if number
-            else f"Service {name} stays as it is: no earlier revision of it was rolled out"
+            else f"Service {name} was not changed: no earlier revision of it was rolled out"
         )
 
 

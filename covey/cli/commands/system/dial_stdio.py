@@ -46,6 +46,6 @@ async def _standard_streams() -> Stream:
         )
     except ValueError:
         raise InvalidArgument(
-            "standard input and output are no pipes; use covey -H ssh://HOST instead"
+            "standard input and output are not pipes; use covey -H ssh://HOST instead"
         ) from None
     return reader, asyncio.StreamWriter(transport, protocol, None, loop)

@@ -30,7 +30,7 @@ from ..network import remove_unused_networks
 @of_nodes
 @click.pass_obj
 def df(host: Host, form: str | ListTemplate, nodes: Sequence[str]) -> None:
-    """Show what images, containers, volumes and logs take on the disks of all nodes.
+    """Show the disk usage of images, containers, volumes and logs on all nodes.
 
     Images and volumes that no task needs are reclaimable: `covey system prune` removes them. `covey trash rm` frees
     the space of TRASH. SET ASIDE is the part of it that restores have replaced.

@@ -60,7 +60,7 @@ _UNSAFE = re.compile(r"[^\w.-]|^\.+", re.ASCII)
 @click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
 @click.pass_obj
 def report(host: Host, file: Path) -> None:
-    """Gather what is needed to find out what is wrong into FILE, an archive (.tar.gz).
+    """Collect troubleshooting information in FILE, an archive (.tar.gz).
 
     It begins with a summary of what looks wrong. The rest is the state of the cluster, an audit, the events of the
     last hour, and the system, settings and recent logs of each node. If no manager answers, it contains only
@@ -198,7 +198,7 @@ def _with_own_host(host: Host, description: ClusterDescription) -> ClusterDescri
     files = {**description.files, own.node_id: describe_host(run_dir, limits.report_node_bytes_max)}
     audit = description.audit
     if own.node_id not in {each.node_id for each in audit.nodes}:
-        node = AuditedNode(own.node_id, own.node_name, unanswered="no manager could ask it")
+        node = AuditedNode(own.node_id, own.node_name, unanswered="no manager could reach it")
         audit = replace(audit, nodes=(*audit.nodes, node))
     return replace(description, audit=audit, files=files)
 

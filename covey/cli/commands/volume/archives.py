@@ -32,15 +32,18 @@ from covey.wording.volume_copies import VolumeCopies, claimants
 from covey.wording.volumes import not_kept_warnings, set_aside_notes, set_aside_text, where
 
 on_node = click.option(
-    "--node", default="", metavar="NODE", help="The node. [default: that of the copy which tasks use]"
+    "--node", default="", metavar="NODE", help="Node of the volume. [default: the node whose copy tasks use]"
 )
 despite_tasks = click.option(
-    "-f", "--force", is_flag=True, help="Also while tasks use the volume. They see its files change at once."
+    "-f",
+    "--force",
+    is_flag=True,
+    help="Proceed even if tasks use the volume. They see its files change at once.",
 )
 without_keeping = click.option(
     "--no-keep",
     is_flag=True,
-    help="Delete the files that the volume has now, in place of setting them aside.",
+    help="Delete the replaced files instead of moving them to the trash.",
 )
 
 TAKEOVER_WAIT_S = 10.0  # for the node to report the restore, and the leader to give it a task that waits
@@ -62,8 +65,8 @@ TAKEOVER_POLL_S = 0.2
 def backup(host: Host, name: str, output: Path | None, node: str) -> None:
     """Write the files of a volume to a tar archive.
 
-    An existing file is replaced, but only once the archive is complete. Tasks can use the volume meanwhile; for an
-    archive of one moment, stop them, or use what their program has for backups.
+    An existing file is replaced, but only once the archive is complete. Tasks can use the volume meanwhile; for a
+    consistent archive, stop them, or use the application's own backup tool.
     """
     if output is None and sys.stdout.isatty():
         raise click.UsageError("standard output is a terminal; use -o FILE, or a pipe")
@@ -72,7 +75,7 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
         async with choose_nodes(host, [node] if node else []) as chosen:
             _, found = await _find(chosen, name)
             if found is None:
-                raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+                raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
             if found.used_by:
                 print_notes([f"{listed(found.used_by)} may change files during the backup"])
             request = NodeCallRequest(node_id=found.node_id, back_up_volume=BackUpVolume(name=name))
@@ -99,10 +102,10 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
 def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool, node: str) -> None:
     """Replace all files of a volume by those of a tar archive: FILE, or standard input.
 
-    The volume is created if it does not exist. Until the archive has come whole, its files stay as they are. One that is
-    cut or damaged is refused. It may be compressed with gzip, bzip2, xz or zstd.
+    The volume is created if it does not exist. Its files are replaced only after the whole archive is received. A
+    truncated or damaged archive is refused. It may be compressed with gzip, bzip2, xz or zstd.
 
-    The files that it had are set aside, unless it has options: `covey volume revert` brings them back.
+    Its previous files are set aside, unless it has options: `covey volume revert` brings them back.
     """
     if file is None and sys.stdin.isatty():
         raise click.UsageError("standard input is a terminal; name a file, or use a pipe")
@@ -125,8 +128,12 @@ def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool
 
 @click.command(epilog=example("covey volume revert data", "covey volume revert --node w1 --oldest data"))
 @click.argument("name", metavar="VOLUME")
-@click.option("--oldest", is_flag=True, help="Of several copies, take the one that was set aside first.")
-@click.option("--newest", is_flag=True, help="Of several copies, take the one that was set aside last.")
+@click.option(
+    "--oldest", is_flag=True, help="If there are several copies, use the one that was set aside first."
+)
+@click.option(
+    "--newest", is_flag=True, help="If there are several copies, use the one that was set aside last."
+)
 @despite_tasks
 @without_keeping
 @on_node
@@ -143,7 +150,7 @@ def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_ke
         async with choose_nodes(host, [node] if node else []) as chosen:
             copies, found = await _find(chosen, name)
             if found is None:
-                raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+                raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
             target = restore_target(chosen, name, found)
             copy = choose_set_aside(copies, found, target, oldest=oldest, newest=newest)
             wanted = RevertVolume(name=name, set_aside_id=int(copy.id), force=force, no_keep=no_keep)
@@ -152,7 +159,7 @@ def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_ke
             ) as call:
                 response = await anext(call.responses, None)
             if response is None:
-                raise Unavailable("the node ended the call without an answer; see `covey volume ls`")
+                raise Unavailable("the node closed the connection without a response; see `covey volume ls`")
             await tell_outcome(chosen, copies, target, response.volumes, force=force)
 
     run(work)
@@ -165,7 +172,8 @@ def choose_set_aside(
     name, aside = found.name, list(found.set_aside)
     if node.description.feature_level < SET_ASIDE.level:
         raise FailedPrecondition(
-            f"node {found.node} runs an earlier release, which sets nothing aside; restore a backup of volume {name}"
+            f"node {found.node} runs an earlier release, which does not keep replaced files; "
+            f"restore a backup of volume {name}"
         )
     if not aside:
         others = [each.node for each in copies.named(name) if each.set_aside]
@@ -201,7 +209,7 @@ async def _find(chosen: ChosenNodes, name: str) -> tuple[VolumeCopies, NodeVolum
     checked(copies.answers)
     known = {each.node_id for each in all_copies}
     print_warnings(
-        f"it is not known whether {node_name(node)} has it, too: {error}"
+        f"cannot check whether {node_name(node)} also has the volume: {error}"
         for node, error in copies.answers.problems
         if node.id not in known
     )
@@ -214,7 +222,7 @@ def restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> 
     """Choose the node for a restore of the volume `found`. Refuses a volume that is being moved."""
     if found is None:
         if len(chosen.nodes) > 1:
-            raise NotFound(f"no node has a volume {name}; say with --node where to create it")
+            raise NotFound(f"no node has a volume {name}; use --node to choose where to create it")
         return chosen.nodes[0]
     if found.moving_to:
         raise FailedPrecondition(
@@ -238,7 +246,9 @@ async def tell_outcome(
         print_warnings([f"the volume is restored, but it is not known whether tasks use it: {error}"])
     if force and now.used_by:  # without it, they came after the restore
         print_notes(
-            [f"{listed(now.used_by)} may still know the old files; `covey service restart` replaces tasks"]
+            [
+                f"{listed(now.used_by)} may still be using the old files; `covey service restart` replaces tasks"
+            ]
         )
 
 
@@ -275,5 +285,5 @@ def _switch_text(waiting: Sequence[str], slots: Collection[str], name: str, node
     switch = f"to switch to the restored copy: covey volume use {name} --node {node}"
     if waiting:
         service = waiting[0].rpartition(".")[0]
-        return f"{listed(waiting)} still waits, and `covey service why {service}` says for what; {switch}"
+        return f"{listed(waiting)} is still waiting; `covey service why {service}` shows why; {switch}"
     return f"the data of {listed(sorted(slots))} is still the copy on another node; {switch}"

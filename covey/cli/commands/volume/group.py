@@ -54,7 +54,7 @@ PAIR = ParsedType("key=value", key_value)
 _LAZY = {
     "backup": LazyCommand("volume.archives", "Write the files of a volume to a tar archive."),
     "move": LazyCommand("volume.moves", "Move volumes to another node, with the tasks that use them."),
-    "use": LazyCommand("volume.moves", "Send tasks to the copy of their volume on another node."),
+    "use": LazyCommand("volume.moves", "Switch tasks to the copy of their volume on another node."),
     "restore": LazyCommand(
         "volume.archives",
         "Replace all files of a volume with those of a tar archive.",
@@ -227,7 +227,7 @@ def inspect(
             ]
             if not of_name:
                 _warn(answers)
-                raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+                raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
             found += of_name
         if isinstance(form, Template):
             from covey import docker_json
@@ -250,7 +250,7 @@ def inspect(
     "-f",
     "--force",
     is_flag=True,
-    help="Do not ask for confirmation, ignore volumes that do not exist, and let ended tasks lose theirs.",
+    help="Do not ask for confirmation, ignore volumes that do not exist, and remove volumes of ended tasks.",
 )
 @of_nodes
 @click.pass_obj
@@ -297,7 +297,7 @@ async def remove_copies(
     Adds to `trashed` what became of their files.
     """
     if not copies and not force:
-        raise NotFound(f"there is no volume {name}; `covey volume ls` lists those that there are")
+        raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
     node_ids, several = {each.node_id for each in copies if not each.unreachable}, asks and len(copies) > 1
     if several and any(each.unconfirmed for each in copies):
         places = listed([show.where(each) for each in copies])
@@ -379,7 +379,7 @@ def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequenc
             echo(text.table(("NODE", "REMOVED VOLUME"), sorted(rows)))
         rows = [(node_name(node), name) for node, answer in done.answers for name in answer.removed.set_aside]
         if rows:
-            echo(text.table(("NODE", "REMOVED WHAT WAS SET ASIDE OF"), sorted(rows)))
+            echo(text.table(("NODE", "REMOVED REPLACED FILES OF"), sorted(rows)))
         for node, answer in done.answers:
             print_notes(show.kept_notes(node_name(node), answer.removed.kept))
             trashed.extend(trashed_volumes(node, answer.removed))

@@ -57,7 +57,7 @@ async def read_disks(channel: Channel, nodes: Iterable[Node]) -> dict[str, Disk]
     """Ask nodes about their volumes. Raises if one does not answer."""
     found, disks = await find_volumes(channel, nodes, sizes=True), dict[str, Disk]()
     for node, error in found.problems:
-        raise FailedPrecondition(f"node {node_name(node)} does not tell its volumes: {error}")
+        raise FailedPrecondition(f"cannot list the volumes of node {node_name(node)}: {error}")
     for node, answer in found.answers:
         locations = await ClusterClient(channel).list_volume_locations(node_id=node.id)
         with_data = set(answer.volumes.used) - {
@@ -123,8 +123,10 @@ class _Plan(NamedTuple):
 
 @click.command(epilog=example("covey volume move data --to w2", "covey volume move data --from w1 --to w2"))
 @click.argument("names", nargs=-1, required=True, metavar="VOLUME...")
-@click.option("--to", "target", required=True, metavar="NODE", help="The node that is to have the volumes.")
-@click.option("--from", "source", default="", metavar="NODE", help="The node that has them, if several do.")
+@click.option("--to", "target", required=True, metavar="NODE", help="Destination node.")
+@click.option(
+    "--from", "source", default="", metavar="NODE", help="Source node, if several nodes have the volumes."
+)
 @_quiet
 @_detach
 @click.pass_obj
@@ -132,7 +134,7 @@ def move(host: Host, names: Sequence[str], target: str, source: str, quiet: bool
     """Move volumes to another node, with the tasks that use them.
 
     The tasks are stopped, the files are copied and verified, and the tasks start on the other node. Other volumes that
-    these tasks need are moved, too. The files pass through this command. If it fails or is killed, the move is called off
+    these tasks need are moved, too. The files pass through this command. If it fails or is killed, the move is cancelled
     and the tasks start where they were. The old copy stays until you remove it.
     """
     plan = run(lambda: _plan(host, names, target, source))
@@ -162,7 +164,9 @@ def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpe
             each.name for each in found if each.used and copy_state(each) not in (*OLD, CopyState.SHARED)
         ):
             print_notes(
-                [f"volume {listed(rest)} binds no task and stays on {node}; `covey volume move` moves it"]
+                [
+                    f"volume {listed(rest)} is not needed by any task and stays on {node}; `covey volume move` moves it"
+                ]
             )
 
     run(prepare)
@@ -178,10 +182,11 @@ def move_volumes_off(host: Host, node: str, change: Callable[[NodeSpec], NodeSpe
         except CoveyError as error:
             if not isinstance(error, SomeFailedError):
                 print_error(error)
-            echo(f"Node {node} has not been drained; the same command goes on with what is left.", err=True)
+            echo(f"Node {node} has not been drained; run the same command again to continue.", err=True)
             raise SomeFailedError from error
     raise FailedPrecondition(
-        f"tasks with volumes keep coming to node {node}; pause it first: covey node update --availability pause {node}"
+        f"tasks with volumes keep being scheduled on node {node}; pause it first: covey node "
+        f"update --availability pause {node}"
     )
 
 
@@ -209,7 +214,7 @@ def _carry_out(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: 
     movers = list[VolumeMover]()
     if unknown := [name for name in move.volumes if source.volumes[name].size_bytes < 0]:
         print_notes(
-            [f"the size of volume {listed(unknown)} is not known; if it does not fit, the move is called off"]
+            [f"the size of volume {listed(unknown)} is not known; if it does not fit, the move is cancelled"]
         )
 
     async def work() -> list[WaitTarget]:
@@ -282,21 +287,21 @@ async def _accept_files(host: Host, name: str, node: Node) -> NodeVolume | None:
 
 @click.command(epilog=example("covey volume use data --node w1"))
 @click.argument("name", metavar="VOLUME")
-@click.option("--node", required=True, metavar="NODE", help="The node whose copy is to count.")
+@click.option("--node", required=True, metavar="NODE", help="Node whose copy becomes the active one.")
 @click.option(
     "--from",
     "source",
     default="",
     metavar="NODE",
-    help="Send the tasks that have their copy on this node. [default: those that had the copy before]",
+    help="Switch the tasks that have their copy on this node. [default: those that had the copy before]",
 )
 @_quiet
 @_detach
 @click.pass_obj
 def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool) -> None:
-    """Send tasks to the copy of their volume on another node. Nothing is copied.
+    """Switch tasks to the copy of their volume on another node. Nothing is copied.
 
-    This is the way back after a task started without its data. What it has written since stays in the copy that it
+    Use this to recover after a task started without its data. What it has written since stays in the copy that it
     leaves. A task with several volumes takes all of them on that node.
 
     If the volume had vanished from the node, this accepts the files that you have copied back. Its waiting tasks then
@@ -313,7 +318,7 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
             ):
                 return []  # no task has to change its node
             service_ids, left = await cluster.use_volume(name, found.id, from_id)
-            echo(f"Volume {name} on {node_name(found)} is the copy that counts.")
+            echo(f"Volume {name} on {node_name(found)} is now the active copy.")
             for each in left:
                 if each.superseded:
                     echo(_old_copy_text(each.name, names.get(each.node_id, each.node_id)))

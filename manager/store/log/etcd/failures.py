@@ -92,13 +92,13 @@ def _why_no_answer(details: str, access: StoreAccess, now_ns: int) -> str:
         )
         return f"cannot be used with {paths}: one of them is not in PEM, or the key is not that of the certificate"
     if "SSL_ERROR_SSL" in details and access.ca is not None:
-        return f"shows no certificate that --store-ca {access.ca.path} has signed and that is valid now ({details})"
+        return f"presents no certificate that --store-ca {access.ca.path} has signed and that is valid now ({details})"
     return f"does not answer ({details}); check that it is running and has a majority"
 
 
 def _why_client_refused(certificate: Credential | None, now_ns: int) -> str:
     if certificate is None:
-        return "wants a client certificate; give one with --store-cert and --store-key"
+        return "requires a client certificate; give one with --store-cert and --store-key"
     refuses = f"refuses the client certificate {certificate.path}"
     try:
         not_before_ns, not_after_ns = validity_of(certificate.read())

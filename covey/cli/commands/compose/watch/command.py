@@ -48,6 +48,6 @@ def watch(ctx: click.Context, no_up: bool, allow: Sequence[str], take_over: bool
 
     with sigterm_interrupts(), suppress(KeyboardInterrupt):
         run(lambda: session.run(report()))
-    click.echo("\nStopped watching. The services go on; `covey compose stop` stops them.", err=True)
+    click.echo("\nStopped watching. The services keep running; `covey compose stop` stops them.", err=True)
     session.note_end()
     return INTERRUPTED

@@ -74,7 +74,7 @@ class Replacements:
             container = replace(container, image_digest=digest, pull=PullPolicy.MISSING, registry_auth=None)
         elif service.stopped or not restarts:
             print_notes(
-                [f"{key} stays as it is: {'it is stopped' if service.stopped else 'its image is the same'}"]
+                [f"{key} was not updated: {'it is stopped' if service.stopped else 'its image is the same'}"]
             )
             return
         wanted = replace(spec, task=replace(spec.task, container=container))

@@ -94,7 +94,8 @@ class WatchSession:
                 self._changed.notify()
                 if is_first:
                     echo(
-                        f"Watching the files of {listed(sorted(self.changes), 20)}; Ctrl-C ends it.", err=True
+                        f"Watching the files of {listed(sorted(self.changes), 20)}; press Ctrl-C to stop.",
+                        err=True,
                     )
                 is_first = False
 
@@ -102,7 +103,7 @@ class WatchSession:
         """Say which services have files that their next tasks will lack."""
         synced = {key for key, changes in self.changes.items() if changes.version}
         for keys, remedy in (
-            (synced & self._built, "`covey compose up --build` builds them in"),
+            (synced & self._built, "`covey compose up --build` adds them to the image"),
             (synced - self._built, "with `initial_sync: true`, the next watch copies them again"),
         ):
             if keys:
@@ -135,7 +136,7 @@ def watch_rules(loaded: LoadedStack, keys: Collection[str]) -> list[tuple[str, W
 
 def _rule(service: ComposeService, said: ComposeWatchRule) -> WatchRule:
     if said.action == "rebuild" and service.build is None:
-        raise InvalidArgument("the action rebuild needs the key build; add it, or use sync+restart")
+        raise InvalidArgument("the action rebuild needs a build section; add it, or use sync+restart")
     if re.search(r"[*?]", said.path) and not os.path.exists(said.path):
         raise InvalidArgument(
             f"{said.path} has a wildcard; write its folder into path, and the pattern into include"
@@ -155,9 +156,9 @@ def _doubts(service: ComposeService, rule: WatchRule) -> Iterator[str]:
     """Yield why a rule may not do what its author expects."""
     path, target = rule.said.path, rule.said.target
     if not os.path.exists(path):
-        yield f"there is no {path} yet; it is watched once it is there"
+        yield f"{path} does not exist yet; it will be watched once it does"
     elif os.path.isdir(path) and not rule.enters(path):
-        yield f".dockerignore leaves out all of {path}, so nothing in it is watched; add a line with ! for it there"
+        yield f".dockerignore excludes all of {path}, so nothing in it is watched; add a line with ! for it there"
     if rule.said.syncs and rule.target_of(path) is None:
         yield f"nothing is copied to {target}, which is in a bind mount; remove the mount or the rule"
     elif rule.said.syncs and service.read_only:

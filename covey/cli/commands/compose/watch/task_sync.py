@@ -100,7 +100,7 @@ class TaskSync:
                         await self._apply(task_id, sync, has_started)
                 except TimeoutError:
                     self._report(
-                        task_id, f"the sync of {self._shown(task_id)} was ended after {_TIMEOUT_S:g} s"
+                        task_id, f"the sync of {self._shown(task_id)} timed out after {_TIMEOUT_S:g} s"
                     )
                 except CoveyError as error:
                     await self._report_unless_ended(task_id, f"{error}; trying again")

@@ -200,7 +200,7 @@ class EtcdLog:
         """Stop writing: this manager does not lead."""
         writer, self._writer = self._writer, None
         if writer is not None:
-            writer.end(NotLeader("this manager no longer leads, as far as it knows"))
+            writer.end(NotLeader("this manager is no longer the leader, as far as it knows"))
 
     def on_change(self) -> None:
         """Wake all who wait for a change."""
@@ -233,7 +233,7 @@ class EtcdLog:
         writer = self._writer
         if writer is None or self.elector.leading is None:
             leader = self.leader_status.leader
-            raise NotLeader(f"this manager does not lead; {f'node {leader}' if leader else 'nobody'} does")
+            raise NotLeader(f"this manager is not the leader; {f'node {leader}' if leader else 'nobody'} is")
         await writer.append(batch)
 
     async def records(self, after: int) -> AsyncIterator[Sequence[CommittedRecord] | Snapshot]:

@@ -43,7 +43,7 @@ class EtcdSnapshots:
             try:
                 return Snapshot(index, await self._read(index, marker))
             except Corrupt as error:
-                log.error("the snapshot at index %s: %s; the one before is used", index, error)
+                log.error("the snapshot at index %s: %s; the previous one is used", index, error)
         return None
 
     async def forget_old(self, term: int) -> int | None:
@@ -76,7 +76,7 @@ class EtcdSnapshots:
         # Doing it twice does no harm. So if an answer is lost, it is simply done again with the next snapshot.
         answer = await self._etcd.txn([self._etcd.created_at(self._keys.leader, term)], [act])
         if not answer.succeeded:
-            raise NotLeader("this manager no longer leads, so it cannot change the snapshots")
+            raise NotLeader("this manager is no longer the leader, so it cannot change the snapshots")
 
     async def _markers(self) -> list[tuple[int, SnapshotMarker]]:
         keys, rpc = self._keys, self._etcd.rpc
@@ -111,7 +111,7 @@ class EtcdSnapshots:
                 raise layout.damaged(key, "it is missing")
             part = self._cipher.decrypt(key, value)
             if bool(part.flags & _LAST) is not (number == marker.chunks - 1):
-                raise layout.damaged(key, "the snapshot has another length")
+                raise layout.damaged(key, "the snapshot has the wrong length")
             if part.flags & _LAST:
                 break
             begun.append(part.data)
@@ -119,7 +119,7 @@ class EtcdSnapshots:
                 chunks.append(b"".join(begun))
                 begun = []
         if marker.chunks == 0 or begun:
-            raise layout.damaged(keys.snapshot(index), "it was cut off")
+            raise layout.damaged(keys.snapshot(index), "it was truncated")
         return chunks
 
 

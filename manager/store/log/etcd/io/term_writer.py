@@ -93,7 +93,7 @@ class TermWriter:
             raise self._ended_by
         if self._waiting_bytes > limits.raft_uncommitted_bytes_max:
             raise ResourceExhausted(
-                f"{self._waiting_bytes} bytes wait to be written to etcd; try again later"
+                f"{self._waiting_bytes} bytes are waiting to be written to etcd; try again later"
             )
         if not batch:
             return
@@ -159,13 +159,16 @@ class TermWriter:
             self._acknowledge(parts, head)
             return None
         if outcome is _Outcome.DEPOSED:
-            gone = NotLeader("this manager no longer leads; another one does, or will in a moment")
+            gone = NotLeader("this manager is no longer the leader; another one is, or will be in a moment")
             self._fail(parts, gone)
             return gone
         self._fail(
-            parts, Unavailable(f"this manager lost the lead, or etcd, while it wrote; {UNKNOWN_OUTCOME}")
+            parts,
+            Unavailable(
+                f"this manager lost leadership, or its connection to etcd, during the write; {UNKNOWN_OUTCOME}"
+            ),
         )
-        return NotLeader("this manager no longer leads, as far as it knows")
+        return NotLeader("this manager is no longer the leader, as far as it knows")
 
     def _encrypted(self, parts: Sequence[_PendingPart]) -> tuple[list[tuple[bytes, bytes]], LogHead]:
         puts: list[tuple[bytes, bytes]] = []
