@@ -116,7 +116,7 @@ _METHOD = (
 )
 _REQUESTS_LOST = (
     "In updates, a rollback, scaling, a drain and a restart, Covey lost {} requests to published ports, virtual "
-    "addresses and `tasks.NAME` ([behind Traefik](docs/how-to/use-docker-clients.md#updates-behind-traefik); an "
+    "addresses and `tasks.NAME` (an "
     "[overloaded machine](docs/reference/performance.md#requests-lost) can lose some). No peer was measured."
 )
 _README_FIGURES = re.compile(r"(?<=^## Figures\n).*?(?=^## )", re.MULTILINE | re.DOTALL)

@@ -33,5 +33,5 @@ def test_a_denial_says_what_it_does_not_cover() -> None:
     assert "--new-node-routes deny" in limits_of_denial(worker, Cluster())[0]
     manager = Node(id="m", spec=NodeSpec(role=NodeRole.MANAGER, routes_denied=True))
     assert "can still read the keys" in limits_of_denial(manager, strict)[0]
-    with pytest.raises(FailedPrecondition, match="upgrade all managers"):
+    with pytest.raises(FailedPrecondition, match="once all managers run"):
         limits_of_denial(Node(id="w"), strict)

@@ -487,6 +487,11 @@ BAD: dict[str, object] = {
     "task.placement.max_replicas_per_node": -1,
     "task.placement.data_wait_ns": -1,
     "task.placement.volume_sharing": "yes",
+    **{
+        f"task.resources.{kind}.{field}": value
+        for kind in ("limits", "reservations")
+        for field, value in (("cpu_shares", 1), ("cpuset_cpus", "x"), ("swap_bytes", -2))
+    },
     **{f"autoscale.{name}": -1 for name in Autoscale.__struct_fields__},
     **{f"schedule.{name}": None for name in Schedule.__struct_fields__},  # of jobs: test_schedule_settings.py
     "canary.count": -1,

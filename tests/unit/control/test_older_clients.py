@@ -12,6 +12,7 @@ from covey.model.specs import (
     JoinedTask,
     NetworkAttachmentSpec,
     OneOff,
+    Placement,
     ResourceRequirements,
     Resources,
     ServiceSpec,
@@ -30,6 +31,7 @@ SPEC = ServiceSpec(
     name="web",
     task=TaskSpec(
         network_of="vpn",
+        placement=Placement(volume_sharing="shared"),
         resources=ResourceRequirements(*[Resources(cpu_shares=2, cpuset_cpus="0", swap_bytes=1)] * 2),
         unhealthy_action=UnhealthyAction.KEEP,
         networks=(NetworkAttachmentSpec("lan", (), "10.0.0.9", "fd00::a00:9", 1),),

@@ -27,7 +27,7 @@ def test_files_are_closed_only_after_the_read(
         steps.append("read")
         yield from ()
 
-    monkeypatch.setattr(LogFiles, "history", history)
+    monkeypatch.setattr(LogFiles, "history_in_turns", history)
     monkeypatch.setattr(LogFiles, "close", lambda _files: steps.append("closed"))
 
     async def read() -> None:

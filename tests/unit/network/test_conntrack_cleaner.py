@@ -22,7 +22,7 @@ class BusyNode:
         self.entries = {b"%d" % number for number in range(ENTRIES)}
         self.turns = list[int]()
         patch.setattr(conntrack, "count", lambda _: len(self.entries))
-        patch.setattr(conntrack, "entries", lambda _: list(self.entries))
+        patch.setattr(conntrack, "entries", lambda _, **_filter: list(self.entries))
         patch.setattr(conntrack, "open_flows", self._decode)
         patch.setattr(conntrack, "forget", lambda _, gone: self.entries.difference_update(f.id for f in gone))
         channels = SimpleNamespace(netfilter=lambda _: None)
