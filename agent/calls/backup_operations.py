@@ -172,7 +172,12 @@ class BackupOperations:
             async with aclosing(archive):
                 amend = add_dump if request.HasField("dump_file") else None
                 warnings = await self._volumes.restore(
-                    name, archive, uses, keep=not request.no_keep, amend=amend
+                    name,
+                    archive,
+                    uses,
+                    keep=not request.no_keep,
+                    amend=amend,
+                    size=0 if request.only_empty else request.bytes,
                 )
         if is_placed:
             return NodeCallResponse(loaded_dump=LoadedDump(warnings=warnings))

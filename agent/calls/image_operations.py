@@ -14,7 +14,6 @@ import msgspec
 from agent.audit.known_tasks import images_of
 from agent.images.cluster_blobs import ClusterBlobs
 from agent.images.collection import all_layers, count_unused, users_by_image
-from agent.images.image_collector import disk_space
 from agent.images.images import ImageLayer, PresentImage, StoreContents
 from agent.images.selection import (
     FoundImage,
@@ -40,6 +39,7 @@ from covey.wire.codec import from_message
 
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
+from .usage_operations import fullest_disk
 from .volume_operations import measure_volumes
 from .volume_users import kept_volumes, volume_users
 
@@ -261,7 +261,7 @@ async def measure(node: NodeParts) -> DiskUsage:
     folders = [node.runtime.log_path(each.id).parent for each in containers]
     logs = await asyncio.to_thread(lambda: [log for folder in folders for log in folder.glob("log*")])
     sizes = await _sizes([*(folder / "upper" for folder in folders), *logs])
-    disk = await asyncio.to_thread(disk_space, node.collector.directory)
+    disk = await asyncio.to_thread(fullest_disk, node.collector.directory)
     blobs = await asyncio.to_thread(node.blobs.list) if node.blobs else ()
     by_folder = Counter[Path]()
     for path, size in sizes.items():

@@ -2,11 +2,14 @@
 
 # shell: asks the runtime for its trash
 
+import asyncio
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Collection, Sequence
 
 from agent.runtime.node_trash import Disposal
+from agent.runtime.runtime import ContainerState
 from covey.errors import CoveyError
+from covey.trash.entries import TrashedFiles
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.trash_pb2 import TrashEntry, TrashList
 from covey.v1.volumes_pb2 import Removed
@@ -29,17 +32,20 @@ class TrashOperations:
 
     async def list(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Describe all entries."""
-        found = await self._node.runtime.trash.list(sizes=call.request.list_trash.sizes)
-        entries = [trash_message(self._node, Disposal(each.note, entry=each)) for each in found]
+        trash, sizes = self._node.runtime.trash, call.request.list_trash.sizes
+        ended, found = await asyncio.gather(_of_ended_tasks(self._node, sizes=sizes), trash.list(sizes=sizes))
+        by_id = {each.id: each for each in (*ended, *found)}  # a task may be removed meanwhile
+        oldest_first = sorted(by_id.values(), key=lambda each: each.note.at_ns)
+        entries = [trash_message(self._node, Disposal(each.note, entry=each)) for each in oldest_first]
         yield NodeCallResponse(trash=TrashList(entries=entries))
 
     async def remove(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Delete entries. One that fails does not keep the others."""
         trash, ids = self._node.runtime.trash, set(call.request.remove_trash.ids)
         removed, problems = Removed(), list[CoveyError]()
-        for entry in await trash.list():
+        for entry in await take_entries(self._node, ids):
             try:
-                if entry.id in ids and await trash.remove(entry):
+                if await trash.remove(entry):
                     removed.names.append(entry.id)
             except CoveyError as error:
                 problems.append(error)
@@ -58,14 +64,36 @@ class TrashOperations:
         yield NodeCallResponse(trash=TrashList(entries=[trash_message(self._node, each) for each in found]))
 
 
+async def _of_ended_tasks(node: NodeParts, *, sizes: bool = False) -> Sequence[TrashedFiles]:
+    """The anonymous volumes of the tasks in the history. They stay in their containers, from which users may copy."""
+    runtime = node.runtime
+    exited = {each.id for each in await runtime.list() if each.state is ContainerState.EXITED}
+    ids = [
+        id
+        for id, each in node.tasks.records.items()
+        if id in exited and each.status.state.terminal and each.task.service_id not in runtime.kept.containers
+    ]
+    return await runtime.trash.list_ended(ids, sizes=sizes)
+
+
+async def take_entries(node: NodeParts, ids: Collection[str]) -> Sequence[TrashedFiles]:
+    """Find entries in order to restore or delete them. Those of ended tasks are first moved to the trash."""
+    for each in await _of_ended_tasks(node):
+        if each.id in ids:
+            await node.runtime.trash.admit(each)
+    return [each for each in await node.runtime.trash.list() if each.id in ids]
+
+
 def trash_message(node: NodeParts, disposal: Disposal) -> TrashEntry:
     """Describe removed files for a caller."""
     note, entry = disposal.note, disposal.entry
     message = TrashEntry(kind=note.kind, name=note.name, cause=note.cause, unwritten=note.unwritten, bytes=-1)
     message.deleted_because = disposal.deleted_because
+    message.id = "" if disposal.deleted_because else note.id
+    message.task_id, message.ended_ns = note.task_id, note.ended_ns
     if entry is not None:
         message.id, message.path, message.bytes = entry.id, str(entry.files), entry.bytes
         message.removed_ns = entry.note.at_ns
         expires_ns = entry.note.kept_since_ns(time.time_ns()) + node.runtime.trash.policy.retention_ns
-        message.expires_ns = 0 if note.pinned else min(expires_ns, _NS_MAX)
+        message.expires_ns = 0 if note.pinned or not entry.number else min(expires_ns, _NS_MAX)
     return message

@@ -9,6 +9,7 @@ from collections.abc import AsyncGenerator, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
+from agent.images.collection import DiskSpace
 from agent.images.image_collector import disk_space
 from agent.metrics.agent_metrics import usage_reader
 from agent.runtime.runtime import HOST_NETNS
@@ -42,11 +43,10 @@ class UsageOperations:
         """Send what running containers use, once or again and again."""
         asked = call.request.read_usage
         wanted = {*asked.task_ids, *([call.task_id] if call.task_id else [])}
-        images = self._node.collector.directory  # each may be a file system of its own
-        disks = (images, images.parent / "containers", images.parent / "volumes") if asked.host else ()
+        images = self._node.collector.directory if asked.host else None
         while True:
             known = [] if asked.no_containers else list(self._running(wanted, details=asked.details))
-            yield NodeCallResponse(usage=await asyncio.to_thread(_read, known, disks))
+            yield NodeCallResponse(usage=await asyncio.to_thread(_read, known, images))
             if not asked.period_ms:
                 return
             await asyncio.sleep(max(asked.period_ms, limits.usage_period_ms_min) / 1000)
@@ -73,8 +73,8 @@ class UsageOperations:
             yield partial(_usage, about, record.pid, own_network=record.netns != HOST_NETNS, details=details)
 
 
-def _read(known: "Sequence[partial[ContainerUsage]]", disks: Sequence[Path]) -> UsageSamples:
-    """Read the figures of containers and, if there are directories to measure, those of the host."""
+def _read(known: "Sequence[partial[ContainerUsage]]", images: Path | None) -> UsageSamples:
+    """Read the figures of containers and, with the directory of the `images`, those of the host."""
     ticks = [int(each) for each in _PROC_STAT.read_text().split(maxsplit=_STATES + 1)[1 : _STATES + 1]]
     return UsageSamples(
         at_ns=time.time_ns(),
@@ -82,13 +82,19 @@ def _read(known: "Sequence[partial[ContainerUsage]]", disks: Sequence[Path]) -> 
         cpus=os.cpu_count() or 1,
         memory_bytes=os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
         node_cpu_ns=sum(ticks) * _TICK_NS,
-        host=_host_usage(ticks, disks) if disks else None,
+        host=_host_usage(ticks, images) if images else None,
     )
 
 
-def _host_usage(ticks: Sequence[int], disks: Sequence[Path]) -> HostUsage:
+def fullest_disk(images: Path) -> DiskSpace:
+    """The fullest of the file systems that have the images, the containers and the volumes. It blocks."""
+    folders = (images, images.parent / "containers", images.parent / "volumes")
+    return max(map(disk_space, folders), key=lambda each: each.used_percent)
+
+
+def _host_usage(ticks: Sequence[int], images: Path) -> HostUsage:
     kib = {words[0]: int(words[1]) for words in map(str.split, _PROC_MEMINFO.read_text().splitlines())}
-    fullest = max(map(disk_space, disks), key=lambda each: each.used_percent)
+    fullest = fullest_disk(images)
     return HostUsage(
         busy_cpu_ns=(sum(ticks) - sum(ticks[_IDLE_STATES])) * _TICK_NS,
         memory_used_bytes=(kib["MemTotal:"] - kib["MemAvailable:"]) * 1024,

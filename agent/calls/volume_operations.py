@@ -5,6 +5,7 @@
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
 from contextlib import aclosing
+from functools import partial
 from uuid import uuid4
 
 from agent.images.selection import has_labels
@@ -22,12 +23,13 @@ from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, V
 
 from .backup_operations import BackupOperations
 from .node_parts import NodeParts
-from .received_call import Operations, ReceivedCall
-from .trash_operations import trash_message
+from .received_call import Operation, Operations, ReceivedCall
+from .trash_operations import take_entries, trash_message
 from .volume_users import Users, kept_volumes, one_offs_among, volume_users
 
 _REMOVAL_WAIT_S = 2.0  # for this node to hear that a one-off task was removed just before its volume
 _REMOVAL_POLL_S = 0.1
+_RESTORES = ("restore_volume", "restore_trash", "load_backup")
 
 
 class VolumeOperations:
@@ -52,7 +54,22 @@ class VolumeOperations:
             "restore_trash": self.restore_trashed,
             "digest_volume": self.digest,
         }
-        return BackupOperations(self._node).operations(own)
+        every = BackupOperations(self._node).operations(own)
+        return {**every, **{name: partial(self._naming_evictions, every[name]) for name in _RESTORES}}
+
+    async def _naming_evictions(
+        self, restore: Operation, call: ReceivedCall
+    ) -> AsyncGenerator[NodeCallResponse, None]:
+        """Run a restore, and tell its caller what the trash has lost for it."""
+        request = call.request.restore_volume
+        with self._node.runtime.trash.naming_evictions() as warnings:
+            async with aclosing(restore(call)) as responses:
+                async for response in responses:
+                    if response.HasField("loaded_dump"):
+                        response.loaded_dump.warnings.extend(warnings)
+                    elif not (request.move_id or request.is_import):  # they take any warning for a failure
+                        response.volumes.warnings.extend(warnings)
+                    yield response
 
     async def list(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Describe all volumes, or the one with the name in the request."""
@@ -73,7 +90,10 @@ class VolumeOperations:
         for each in volumes:
             each.fault = faults.get(each.name, "")
             each.kept_because = kept.get(each.name, "")
-        answer = VolumeList(volumes=volumes, free_bytes=await self._volumes.free_bytes())
+        answer = VolumeList(
+            volumes=volumes, free_bytes=await self._volumes.free_bytes(with_trash=request.sizes)
+        )
+        answer.disk_short = await self._node.runtime.trash.is_short()
         if request.sizes:
             report = await self._volumes.report()
             answer.used.extend([*(each.name for each in report.volumes if each.used), *report.unreadable])
@@ -149,7 +169,8 @@ class VolumeOperations:
         aside = [each for each in aside if await self._volumes.remove_set_aside(each)]
         removed.bytes += sum(max(each.bytes, 0) for each in aside)
         disposals = dict[str, Disposal | None]()
-        for name in unused:
+        # On a short disk, deleting the largest may leave room to keep the others.
+        for name in sorted(unused, key=lambda name: -sizes.get(name, 0)):
             if kept := kept_volumes(self._node, [name]):  # since the prune began
                 removed.kept.update(kept)
                 continue
@@ -159,6 +180,7 @@ class VolumeOperations:
                 # Somebody has just begun to use it, or removed it.
                 continue
             removed.names.append(name)
+        removed.names.sort()
         removed.set_aside.extend(
             name for name in dict.fromkeys(e.volume for e in aside) if name not in disposals
         )
@@ -214,7 +236,7 @@ class VolumeOperations:
         else:
             cause = IMPORT if request.is_import else "restore"
             warnings = await self._volumes.restore(
-                request.name, _archive(call), uses, cause=cause, keep=not request.no_keep
+                request.name, _archive(call), uses, cause=cause, keep=not request.no_keep, size=request.bytes
             )
         yield await self._answer(await self._record(request.name), warnings)
 
@@ -230,10 +252,10 @@ class VolumeOperations:
     async def restore_trashed(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Replace a volume's files by those of an entry of the trash."""
         request = call.request.restore_trash
-        entry = next((each for each in await self._node.runtime.trash.list() if each.id == request.id), None)
+        uses = await self._require_unused(request.name, "restore into another volume")
+        entry = next(iter(await take_entries(self._node, [request.id])), None)
         if entry is None:
             raise NotFound(f"there is no trash entry {request.id} on this node; see `covey trash ls`")
-        uses = await self._require_unused(request.name, "restore into another volume")
         warnings = await self._volumes.restore_trashed(request.name, entry.number, uses)
         yield await self._answer(await self._record(request.name), warnings)
 
@@ -266,7 +288,7 @@ class VolumeOperations:
                 f"volume {request.name} is no longer the target of this move: the agent has restarted, or another move "
                 "has begun"
             )
-        return await self._volumes.receive(request.name, _archive(call), uses, request.labels)
+        return await self._volumes.receive(request.name, _archive(call), uses, request.labels, request.bytes)
 
     async def digest(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send the digest of a volume's files, and the progress before it."""
@@ -287,6 +309,7 @@ class VolumeOperations:
             bytes=size,
             users=users.get(volume.name, ()),
             anonymous=volume.anonymous,
+            trash_off=not self._node.runtime.trash.policy.retention_ns,
             set_aside=[
                 volumes_pb2.SetAside(id=each.id, at_ns=each.at_ns, cause=each.cause, bytes=each.bytes)
                 for each in aside

@@ -1,9 +1,9 @@
 """The interface to the trash of a node, and the order in which its entries are deleted."""
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from enum import StrEnum
-from pathlib import Path
 from typing import Protocol
 
 from msgspec import Struct
@@ -18,6 +18,22 @@ class Disposal(Struct, frozen=True):
     note: TrashNote
     deleted_because: str = ""
     entry: TrashedFiles | None = None
+
+
+class Space(Struct, frozen=True):
+    """An amount of disk space. It is true if there is any of either part."""
+
+    bytes: int = 0
+    inodes: int = 0
+
+    def __bool__(self) -> bool:
+        return self.bytes > 0 or self.inodes > 0
+
+    def __add__(self, other: "Space") -> "Space":
+        return Space(self.bytes + other.bytes, self.inodes + other.inodes)
+
+    def __sub__(self, other: "Space") -> "Space":
+        return Space(self.bytes - other.bytes, self.inodes - other.inodes)
 
 
 class TrashPolicy(Struct, frozen=True):
@@ -42,8 +58,26 @@ class NodeTrash(Protocol):
         """All entries, oldest first."""
         ...
 
+    async def list_ended(
+        self, container_ids: Sequence[str], *, sizes: bool = False
+    ) -> Sequence[TrashedFiles]:
+        """The anonymous volumes of these ended containers. They are not entries yet, so nothing evicts them."""
+        ...
+
+    async def admit(self, ended: TrashedFiles) -> None:
+        """Make an entry, with the same id, of a result of `list_ended`."""
+        ...
+
+    def naming_evictions(self) -> AbstractContextManager[Sequence[str]]:
+        """Yield warnings of what is deleted for space during the block. An error of the block gets them appended."""
+        ...
+
     async def remove(self, entry: TrashedFiles) -> bool:
         """Delete an entry, and wait until its space is free. Returns whether it was still there."""
+        ...
+
+    async def is_short(self) -> bool:
+        """Whether the disk of the volumes is above the threshold, or almost full."""
         ...
 
     async def collect(self) -> bool:
@@ -68,27 +102,50 @@ class Eviction(StrEnum):
 
 
 def next_eviction(
-    entries: Sequence[TrashedFiles], retention_ns: int, now_ns: int, short: Collection[Path]
+    entries: Sequence[TrashedFiles], retention_ns: int, now_ns: int, for_space: Sequence[TrashedFiles]
 ) -> tuple[TrashedFiles, Eviction] | None:
-    """Choose the entry to delete next, if any. `short` are the roots whose disks need space."""
+    """Choose the entry to delete next, if any. `for_space` are those that `choose_for_space` chose."""
     entries = [each for each in entries if not each.note.pinned]
     for each in entries:
         if now_ns - each.note.kept_since_ns(now_ns) >= retention_ns:
             return each, Eviction.EXPIRED
     kinds = Counter[TrashKind](each.note.kind for each in entries if each.note.kind is not TrashKind.VOLUME)
     if crowded := [each for each in entries if kinds[each.note.kind] > limits.trash_entries_per_kind_max]:
-        return _least_valuable(crowded), Eviction.TOO_MANY
-    if on_short_disks := [each for each in entries if each.root in short]:
-        return _least_valuable(on_short_disks), Eviction.SPACE
-    return None
+        return _by_value(crowded)[0], Eviction.TOO_MANY
+    return (for_space[0], Eviction.SPACE) if for_space else None
 
 
-def _least_valuable(entries: Sequence[TrashedFiles]) -> TrashedFiles:
+def choose_for_space(
+    entries: Sequence[TrashedFiles], sizes: Mapping[int, Space | None], lacking: Space
+) -> Sequence[TrashedFiles]:
+    """Choose the entries of one disk that must go to free `lacking`, the least valuable first. `sizes` are by number.
+
+    An entry is spared if more valuable ones must go anyway, and free enough. The choice ends at an entry of unknown
+    size: that may be enough, so the disk must be looked at again when it is gone.
+    """
+    chosen = list[tuple[TrashedFiles, Space]]()
+    for each in _by_value([each for each in entries if not each.note.pinned]):
+        if not lacking:
+            break
+        if (size := sizes[each.number]) is None:
+            return [*(entry for entry, _ in chosen), each]
+        chosen.append((each, size))
+        lacking -= size
+    needed = list[TrashedFiles]()
+    for each, size in reversed(chosen):
+        if lacking + size:
+            needed.append(each)
+        else:
+            lacking += size
+    return needed[::-1]
+
+
+def _by_value(entries: Sequence[TrashedFiles]) -> Sequence[TrashedFiles]:
     """The service with the most entries loses first, so that a crash loop does not displace the data of others."""
-    counts, kinds = Counter((each.note.kind, each.note.service) for each in entries), list(TrashKind)
-
-    def value(entry: TrashedFiles) -> tuple[int, ...]:
-        note = entry.note
-        return not note.unwritten, kinds.index(note.kind), -counts[note.kind, note.service], entry.number
-
-    return min(entries, key=value)
+    newer, kinds = Counter[tuple[TrashKind, str]](), list(TrashKind)
+    values = dict[int, tuple[int, ...]]()
+    for each in sorted(entries, key=lambda each: -each.number):
+        note = each.note
+        values[each.number] = not note.unwritten, kinds.index(note.kind), -newer[note.kind, note.service]
+        newer[note.kind, note.service] += 1
+    return sorted(entries, key=lambda each: (values[each.number], each.number))

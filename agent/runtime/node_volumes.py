@@ -118,8 +118,8 @@ class NodeVolumes(Protocol):
         """How many bytes these volumes take on the node's disk. Those that have options are left out."""
         ...
 
-    async def free_bytes(self) -> int:
-        """The space that is left for volumes without options."""
+    async def free_bytes(self, *, with_trash: bool = False) -> int:
+        """The space that is left for volumes without options; `with_trash`, also what a restore could evict."""
         ...
 
     async def create(self, volume: VolumeRecord) -> VolumeRecord:
@@ -175,6 +175,7 @@ class NodeVolumes(Protocol):
         cause: str = "restore",
         keep: bool = True,
         amend: Callable[[Path], Awaitable[None]] | None = None,
+        size: int = 0,
     ) -> Sequence[str]:
         """Replace the volume's files by those of a tar archive, or leave them as they are if that fails.
 
@@ -182,7 +183,7 @@ class NodeVolumes(Protocol):
         `amend` may change the unpacked files, in the directory that it gets, before they replace the old ones.
 
         With `keep`, the old files go to the trash with the `cause`, unless there are none or the volume has options.
-        Room is made as by `with_room`.
+        Room is made as by `with_room`, unless the expected `size` (0: unknown) cannot fit anyway.
         """
         ...
 
@@ -207,7 +208,7 @@ class NodeVolumes(Protocol):
         ...
 
     async def receive(
-        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]
+        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str], size: int = 0
     ) -> Sequence[str]:
         """Do as `restore` for the target of a move, which gets these labels. It is not noted as restored, nor as `used`.
 

@@ -162,6 +162,7 @@ class VolumeMover:
 
     async def _restore(self, name: str, archive: AsyncIterator[bytes]) -> Sequence[str]:
         wanted = RestoreVolume(name=name, move_id=self._move.id, labels=self._volumes[name].labels)
+        wanted.bytes = max(self._volumes[name].size_bytes, 0)
         request = NodeCallRequest(node_id=self._target.id, restore_volume=wanted)
         with _on(self._target):
             async with call_node(self._channel, request) as call:

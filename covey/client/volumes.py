@@ -36,7 +36,7 @@ class NodeVolume(Struct, frozen=True):
     `last_backup_at_ns` is of its last good scheduled backup or dump, or 0; only `covey volume ls` sets it.
     `set_aside` is what `covey volume revert` can bring back, the oldest first.
     `fault` says why no task can get it: `vanished`, `replaced` or `unmounted`.
-    `awaited_by` are the tasks that wait for it or for a disk.
+    `awaited_by` are the tasks that wait for it or for a disk. `trash_off`: its node sets no files aside.
     """
 
     name: str
@@ -60,6 +60,7 @@ class NodeVolume(Struct, frozen=True):
     set_aside: tuple[SetAsideCopy, ...] = ()
     fault: str = ""
     awaited_by: tuple[str, ...] = ()
+    trash_off: bool = False
 
     @property
     def dangling(self) -> bool:
@@ -101,6 +102,7 @@ def volume_from(message: Volume, node: Node | None = None) -> NodeVolume:
         tuple(each.task_name for each in message.users if each.ended),
         message.kept_because,
         fault=message.fault,
+        trash_off=message.trash_off,
         awaited_by=tuple(each.task_name for each in message.users if each.waits),
         set_aside=tuple(
             SetAsideCopy(str(each.id), each.at_ns, each.cause, each.bytes) for each in message.set_aside

@@ -21,6 +21,7 @@ class TrashNote(Struct, frozen=True):
 
     `service` is the service or container that had them, or else their volume. `labels` and `created_ns` are the volume's.
     `unwritten`: a restore made them, and no task has had write access since. `pinned`: only the user deletes them.
+    `id` is set if users can see it before the entry exists. `task_id` had the files until `ended_ns`.
     `ahead_since_ns` is when `at_ns` was first found to be in the future.
     """
 
@@ -32,6 +33,9 @@ class TrashNote(Struct, frozen=True):
     created_ns: int = 0
     unwritten: bool = False
     pinned: bool = False
+    id: str = ""
+    task_id: str = ""
+    ended_ns: int = 0
     at_ns: int = 0
     ahead_since_ns: int = 0
 
@@ -57,9 +61,9 @@ class TrashedFiles(Struct, frozen=True):
     @property
     def id(self) -> str:
         """The id that users see."""
-        return entry_id(self.number)
+        return self.note.id or entry_id(self.number)
 
 
-def entry_id(number: int) -> str:
+def entry_id(number: int | str) -> str:
     """Return the id of an entry. Numbers are times, so they all begin with the same digits."""
     return sha256(str(number).encode()).hexdigest()[:12]

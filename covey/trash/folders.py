@@ -30,8 +30,9 @@ from msgspec.structs import replace
 from covey.io.files import sync_directory, write_atomic
 from covey.io.host_mounts import HostMounts
 from covey.io.rooted_paths import mount_id
+from covey.io.syscalls import file_identity
 
-from .entries import TrashedFiles, TrashKind, TrashNote
+from .entries import TrashedFiles, TrashKind, TrashNote, entry_id
 
 TRASH = ".trash"
 FILES, VOLUME, CONTAINER = "files", "volume", "container"
@@ -189,6 +190,13 @@ class TrashFolders:
                     self.put(owner / name, FILES, replace(note, kind=TrashKind.ANONYMOUS, name=name))
             if owner.is_dir() and owner.name != "lost+found":
                 self.put(owner, CONTAINER, note)
+
+
+def future_id(folder: Path) -> str:
+    """The id for the entry that a folder is to become. Empty if it is gone."""
+    with suppress(FileNotFoundError):
+        return entry_id(f"{folder}:{file_identity(folder)}")
+    return ""
 
 
 def hide(folder: Path) -> Path:

@@ -201,7 +201,7 @@ class SavedBackup(_message.Message):
     def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
-    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "detailed", "dump_file")
+    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "detailed", "dump_file", "bytes")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
@@ -213,6 +213,7 @@ class LoadBackup(_message.Message):
     RESTORED_PATHS_FIELD_NUMBER: _ClassVar[int]
     DETAILED_FIELD_NUMBER: _ClassVar[int]
     DUMP_FILE_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     snapshot_id: str
     volume: str
@@ -224,7 +225,8 @@ class LoadBackup(_message.Message):
     restored_paths: _containers.RepeatedScalarFieldContainer[str]
     detailed: bool
     dump_file: DumpFile
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ...) -> None: ...
+    bytes: int
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ..., bytes: _Optional[int] = ...) -> None: ...
 
 class DumpFile(_message.Message):
     __slots__ = ("repository", "snapshot_id", "database")

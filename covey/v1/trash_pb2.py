@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14\x63ovey/v1/trash.proto\x12\x08\x63ovey.v1\"\x1a\n\tListTrash\x12\r\n\x05sizes\x18\x01 \x01(\x08\"2\n\tTrashList\x12%\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x14.covey.v1.TrashEntry\"\xb4\x01\n\nTrashEntry\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04kind\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\nremoved_ns\x18\x04 \x01(\x03\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\x12\r\n\x05\x62ytes\x18\x06 \x01(\x03\x12\x12\n\nexpires_ns\x18\x07 \x01(\x03\x12\x11\n\tunwritten\x18\x08 \x01(\x08\x12\x0c\n\x04path\x18\t \x01(\t\x12\x17\n\x0f\x64\x65leted_because\x18\n \x01(\t\"(\n\x0cRestoreTrash\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x1a\n\x0bRemoveTrash\x12\x0b\n\x03ids\x18\x01 \x03(\t\"4\n\x0cPreviewTrash\x12\x13\n\x0bservice_ids\x18\x01 \x03(\t\x12\x0f\n\x07volumes\x18\x02 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14\x63ovey/v1/trash.proto\x12\x08\x63ovey.v1\"\x1a\n\tListTrash\x12\r\n\x05sizes\x18\x01 \x01(\x08\"2\n\tTrashList\x12%\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x14.covey.v1.TrashEntry\"\xd7\x01\n\nTrashEntry\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04kind\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x12\n\nremoved_ns\x18\x04 \x01(\x03\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\x12\r\n\x05\x62ytes\x18\x06 \x01(\x03\x12\x12\n\nexpires_ns\x18\x07 \x01(\x03\x12\x11\n\tunwritten\x18\x08 \x01(\x08\x12\x0c\n\x04path\x18\t \x01(\t\x12\x17\n\x0f\x64\x65leted_because\x18\n \x01(\t\x12\x0f\n\x07task_id\x18\x0b \x01(\t\x12\x10\n\x08\x65nded_ns\x18\x0c \x01(\x03\"(\n\x0cRestoreTrash\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x1a\n\x0bRemoveTrash\x12\x0b\n\x03ids\x18\x01 \x03(\t\"4\n\x0cPreviewTrash\x12\x13\n\x0bservice_ids\x18\x01 \x03(\t\x12\x0f\n\x07volumes\x18\x02 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,11 +36,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TRASHLIST']._serialized_start=62
   _globals['_TRASHLIST']._serialized_end=112
   _globals['_TRASHENTRY']._serialized_start=115
-  _globals['_TRASHENTRY']._serialized_end=295
-  _globals['_RESTORETRASH']._serialized_start=297
-  _globals['_RESTORETRASH']._serialized_end=337
-  _globals['_REMOVETRASH']._serialized_start=339
-  _globals['_REMOVETRASH']._serialized_end=365
-  _globals['_PREVIEWTRASH']._serialized_start=367
-  _globals['_PREVIEWTRASH']._serialized_end=419
+  _globals['_TRASHENTRY']._serialized_end=330
+  _globals['_RESTORETRASH']._serialized_start=332
+  _globals['_RESTORETRASH']._serialized_end=372
+  _globals['_REMOVETRASH']._serialized_start=374
+  _globals['_REMOVETRASH']._serialized_end=400
+  _globals['_PREVIEWTRASH']._serialized_start=402
+  _globals['_PREVIEWTRASH']._serialized_end=454
 # @@protoc_insertion_point(module_scope)

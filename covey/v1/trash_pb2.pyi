@@ -19,7 +19,7 @@ class TrashList(_message.Message):
     def __init__(self, entries: _Optional[_Iterable[_Union[TrashEntry, _Mapping]]] = ...) -> None: ...
 
 class TrashEntry(_message.Message):
-    __slots__ = ("id", "kind", "name", "removed_ns", "cause", "bytes", "expires_ns", "unwritten", "path", "deleted_because")
+    __slots__ = ("id", "kind", "name", "removed_ns", "cause", "bytes", "expires_ns", "unwritten", "path", "deleted_because", "task_id", "ended_ns")
     ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -30,6 +30,8 @@ class TrashEntry(_message.Message):
     UNWRITTEN_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     DELETED_BECAUSE_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    ENDED_NS_FIELD_NUMBER: _ClassVar[int]
     id: str
     kind: str
     name: str
@@ -40,7 +42,9 @@ class TrashEntry(_message.Message):
     unwritten: bool
     path: str
     deleted_because: str
-    def __init__(self, id: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., removed_ns: _Optional[int] = ..., cause: _Optional[str] = ..., bytes: _Optional[int] = ..., expires_ns: _Optional[int] = ..., unwritten: _Optional[bool] = ..., path: _Optional[str] = ..., deleted_because: _Optional[str] = ...) -> None: ...
+    task_id: str
+    ended_ns: int
+    def __init__(self, id: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., removed_ns: _Optional[int] = ..., cause: _Optional[str] = ..., bytes: _Optional[int] = ..., expires_ns: _Optional[int] = ..., unwritten: _Optional[bool] = ..., path: _Optional[str] = ..., deleted_because: _Optional[str] = ..., task_id: _Optional[str] = ..., ended_ns: _Optional[int] = ...) -> None: ...
 
 class RestoreTrash(_message.Message):
     __slots__ = ("id", "name")

@@ -16,19 +16,21 @@ class ListVolumes(_message.Message):
     def __init__(self, sizes: _Optional[bool] = ..., name: _Optional[str] = ...) -> None: ...
 
 class VolumeList(_message.Message):
-    __slots__ = ("volumes", "warnings", "free_bytes", "used")
+    __slots__ = ("volumes", "warnings", "free_bytes", "used", "disk_short")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
     USED_FIELD_NUMBER: _ClassVar[int]
+    DISK_SHORT_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[Volume]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     free_bytes: int
     used: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ..., used: _Optional[_Iterable[str]] = ...) -> None: ...
+    disk_short: bool
+    def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ..., used: _Optional[_Iterable[str]] = ..., disk_short: _Optional[bool] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside", "fault")
+    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside", "fault", "trash_off")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -55,6 +57,7 @@ class Volume(_message.Message):
     KEPT_BECAUSE_FIELD_NUMBER: _ClassVar[int]
     SET_ASIDE_FIELD_NUMBER: _ClassVar[int]
     FAULT_FIELD_NUMBER: _ClassVar[int]
+    TRASH_OFF_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
@@ -67,7 +70,8 @@ class Volume(_message.Message):
     kept_because: str
     set_aside: _containers.RepeatedCompositeFieldContainer[SetAside]
     fault: str
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ..., fault: _Optional[str] = ...) -> None: ...
+    trash_off: bool
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ..., fault: _Optional[str] = ..., trash_off: _Optional[bool] = ...) -> None: ...
 
 class SetAside(_message.Message):
     __slots__ = ("id", "at_ns", "cause", "bytes")
@@ -165,7 +169,7 @@ class BackUpVolume(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class RestoreVolume(_message.Message):
-    __slots__ = ("name", "force", "move_id", "labels", "no_keep", "is_import")
+    __slots__ = ("name", "force", "move_id", "labels", "no_keep", "is_import", "bytes")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -179,13 +183,15 @@ class RestoreVolume(_message.Message):
     LABELS_FIELD_NUMBER: _ClassVar[int]
     NO_KEEP_FIELD_NUMBER: _ClassVar[int]
     IS_IMPORT_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
     name: str
     force: bool
     move_id: str
     labels: _containers.ScalarMap[str, str]
     no_keep: bool
     is_import: bool
-    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ..., move_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., no_keep: _Optional[bool] = ..., is_import: _Optional[bool] = ...) -> None: ...
+    bytes: int
+    def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ..., move_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., no_keep: _Optional[bool] = ..., is_import: _Optional[bool] = ..., bytes: _Optional[int] = ...) -> None: ...
 
 class RevertVolume(_message.Message):
     __slots__ = ("name", "set_aside_id", "force", "no_keep")

@@ -32,12 +32,16 @@ class TrashItem(Struct, frozen=True):
     expires_at_ns: int = 0
     unwritten: bool = False
     path: str = ""
+    task_id: str = ""
+    ended_at_ns: int = 0
 
 
 def row(item: TrashItem, now_ns: int, *, whole: bool = True) -> tuple[str, ...]:
     """Return a line of the list."""
     is_random = item.kind == TrashKind.ANONYMOUS and len(item.name) == 64 and item.name.isalnum()
     name = text.short(item.name, whole or not is_random)
+    task = f" ({text.short(item.task_id, whole)}, ran until {text.ago(item.ended_at_ns, now_ns)})"
+    never = "after its task" if item.task_id and item.task_id in item.path else "never"
     return (
         item.id,
         item.node,
@@ -45,8 +49,10 @@ def row(item: TrashItem, now_ns: int, *, whole: bool = True) -> tuple[str, ...]:
         name if name.isprintable() else ascii(name),
         data_size(item.size_bytes, 4) if item.size_bytes >= 0 else "N/A",
         text.ago(item.removed_at_ns, now_ns),
-        item.cause + (" (unused since it was restored)" if item.unwritten else ""),
-        f"in {age((item.expires_at_ns - now_ns) / 1e9)}" if item.expires_at_ns else "never",
+        item.cause
+        + (task if item.task_id else "")
+        + (" (unused since it was restored)" if item.unwritten else ""),
+        f"in {age((item.expires_at_ns - now_ns) / 1e9)}" if item.expires_at_ns else never,
     )
 
 
@@ -74,5 +80,10 @@ def undo_notes(entries: Sequence[TrashEntry]) -> list[str]:
         undo = f"covey trash restore {shlex.join(each.id or each.name for each in first)}{into}"
     else:
         undo = f"covey trash ls, then covey trash restore ID{into}"
+    if any(each.kind == TrashKind.ANONYMOUS and not each.task_id for each in kept):
+        notes.append(
+            "a new container gets empty anonymous volumes; to refill one, stop the new container, then run "
+            "`covey trash restore ID --into VOLUME` (see `covey trash ls` and `covey volume ls`)"
+        )
     others = " (as do anonymous volumes: see `covey trash ls`)" if len(first) < len(kept) else ""
     return [*notes, f"the files of {named(first)} go to the trash{others}; to get them back: {undo}"]

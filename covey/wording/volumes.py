@@ -99,6 +99,8 @@ def not_kept_warnings(item: NodeVolume, node: Node) -> list[str]:
     """Warn, before the files of a volume are replaced, if they cannot be set aside."""
     if item.options:
         why = "it has options"
+    elif item.trash_off:
+        why = f"the trash of node {node_name(node)} is turned off"
     elif node.description.feature_level < SET_ASIDE.level:
         why = f"node {node_name(node)} runs an earlier release"
     else:

@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 
 from msgspec import Struct
@@ -34,10 +35,18 @@ class EmptyTrash:
     async def list(self, *, sizes: bool = False) -> Sequence[TrashedFiles]:
         return ()
 
+    async def list_ended(
+        self, container_ids: Sequence[str], *, sizes: bool = False
+    ) -> Sequence[TrashedFiles]:
+        return ()
+
+    def naming_evictions(self) -> nullcontext[Sequence[str]]:
+        return nullcontext(())
+
     async def collect(self) -> bool:
         return False
 
-    trim = collect
+    trim = is_short = collect
 
     async def run(self) -> None:
         await asyncio.Event().wait()
@@ -136,6 +145,7 @@ class FakeVolumes:
         cause: str = "restore",
         keep: bool = True,
         amend: Callable[[Path], Awaitable[None]] | None = None,
+        size: int = 0,
     ) -> Sequence[str]:
         """Keep the archive."""
         assert amend is None, "the fake unpacks no files"
@@ -178,7 +188,7 @@ class FakeVolumes:
             yield piece
 
     async def receive(
-        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]
+        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str], size: int = 0
     ) -> Sequence[str]:
         """Keep the archive and the labels."""
         record = check_receives(name, self.stored[name].record if name in self.stored else None)
@@ -192,7 +202,7 @@ class FakeVolumes:
         async for archive in self.back_up(name):
             yield len(archive), hashlib.sha256(archive).hexdigest()
 
-    async def free_bytes(self) -> int:
+    async def free_bytes(self, *, with_trash: bool = False) -> int:
         """A gigabyte."""
         return 10**9
 

@@ -179,10 +179,13 @@ class StoredVolumes:
         plain = (each.name for each in await self.list() if not each.options and each.name in names)
         return await measure({str(self._volumes.named(name)): name for name in plain})
 
-    async def free_bytes(self) -> int:
+    async def free_bytes(self, *, with_trash: bool = False) -> int:
         """See `NodeVolumes.free_bytes`."""
         try:
-            return await asyncio.to_thread(self._records.free_bytes)
+            free = await asyncio.to_thread(self._records.free_bytes)
+            if with_trash:
+                free += (await asyncio.to_thread(self._trash.reclaimable_bytes, self._records.directory))[0]
+            return free
         except OSError as error:
             raise Unavailable(f"the free space is not known: {error}; check the disk of the node") from error
 
@@ -245,7 +248,7 @@ class StoredVolumes:
         def preview() -> Disposal | None:
             volume = self._records.read(name)
             note = self._removal_note(volume, "remove") if volume else None
-            return Disposal(note, self._trash.refusal(self._records.directory)) if note else None
+            return Disposal(note, self._trash.refusal(self._records.directory / name, note)) if note else None
 
         with _disk_errors(name, "read"):
             return await asyncio.to_thread(preview)
@@ -289,6 +292,7 @@ class StoredVolumes:
         cause: str = "restore",
         keep: bool = True,
         amend: Callable[[Path], Awaitable[None]] | None = None,
+        size: int = 0,
     ) -> Sequence[str]:
         """See `NodeVolumes.restore`."""
         with self._as_busy(name, "restored"):
@@ -297,7 +301,7 @@ class StoredVolumes:
             async with self._restore_target(VolumeRecord(name)) as volume:
 
                 async def fill(stage: Path) -> Sequence[str]:
-                    said = await self._unpack(volume, archive, stage)
+                    said = await self._unpack(volume, archive, stage, size)
                     if amend is not None:
                         await amend(stage / "new")
                     return said
@@ -322,12 +326,12 @@ class StoredVolumes:
             raise
 
     async def receive(
-        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str]
+        self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str], size: int = 0
     ) -> Sequence[str]:
         """See `NodeVolumes.receive`."""
         with self._as_busy(name, "copied"):
             volume = check_receives(name, await asyncio.to_thread(self._records.read, name))
-            fill = partial(self._unpack, volume, archive)
+            fill = partial(self._unpack, volume, archive, size=size)
             warnings = await self._replace_files(volume, fill, uses, "move", is_backup=False)
             with _disk_errors(name, "labelled"):
                 await self._change(partial(self._records.relabel, name, labels))
@@ -353,6 +357,8 @@ class StoredVolumes:
                 note = entry.note
                 # Under another name, the labels would make it a part of a project, whose `down -v` would remove it.
                 new = VolumeRecord(name, note.labels if note.name == name else {})
+                if is_same := note.kind is TrashKind.VOLUME and note.name == name:
+                    new = replace(new, created_ns=note.created_ns)  # by which `set_aside` finds its files
                 async with self._restore_target(new) as volume:
                     if volume.options:
                         raise FailedPrecondition(
@@ -361,7 +367,7 @@ class StoredVolumes:
                         )
                     fill = partial(self._stage_entry, volume, entry)
                     warnings = await self._replace_files(volume, fill, uses, cause, unwritten=note.unwritten)
-                if note.kind is TrashKind.VOLUME and note.name == name:
+                if is_same:
                     await self._change(partial(self._records.relabel, name, note.labels))
                 await self._trash.delete(entry, f"copied to volume {name}")  # unless it was renamed
                 return warnings
@@ -373,15 +379,17 @@ class StoredVolumes:
         if await asyncio.to_thread(is_same_mount, entry.root, stage.parent):
             await self._change(partial(self._trash.folders.take_back, entry, stage))
             return ()
+        size = sum((await measure({str(entry.files): entry.id})).values())
         async with aclosing(pack(entry.files)) as archive:
-            return await self._unpack(volume, archive, stage)
+            return await self._unpack(volume, archive, stage, size)
 
     async def _unpack(
-        self, volume: VolumeRecord, archive: AsyncIterator[bytes], stage: Path
+        self, volume: VolumeRecord, archive: AsyncIterator[bytes], stage: Path, size: int
     ) -> Sequence[str]:
         if volume.options:  # its files are not on the disk of the volumes, so making room would not help
             return await unpack(stage, archive)
-        async with aclosing(self._trash.with_room(archive, stage.parent)) as pieces:
+        await self._trash.require_room(stage.parent, size)
+        async with aclosing(self._trash.with_room(archive, stage.parent, size)) as pieces:
             return await unpack(stage, pieces)
 
     async def _replace_files(
@@ -431,12 +439,11 @@ class StoredVolumes:
         files.remove(data.with_name(UNWRITTEN))
         if cause is None or volume is None or volume.options:
             return ""
-        if (refusal := self._trash.refusal(data)) == TURNED_OFF:
+        note = _replaced_note(volume, cause, unwritten=unwritten)
+        if (refusal := self._trash.refusal(data, note)) == TURNED_OFF:
             warning = f"the previous files of volume {name} were deleted: {refusal} on its node"
         else:
-            self._trash.folders.plan_to_keep(
-                self._volumes.stage(name), _replaced_note(volume, cause, unwritten=unwritten)
-            )
+            self._trash.folders.plan_to_keep(self._volumes.stage(name), note)
             warning = (
                 f"{refusal}, so the files of volume {name} that are set aside will be deleted within minutes; to keep "
                 "them, free some space on the node, or restore them into another volume (covey trash restore --into)"

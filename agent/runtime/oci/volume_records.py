@@ -516,7 +516,7 @@ class VolumeRecords:
         return self._volumes.named(name).parent
 
     def _make(self, volume: VolumeRecord, *, with_data: bool) -> VolumeRecord:
-        made = replace(volume, created_ns=time.time_ns())
+        made = replace(volume, created_ns=volume.created_ns or time.time_ns())
         fresh = self.directory / f".new-{uuid4().hex}"
         fresh.mkdir(mode=0o711, parents=True)
         if with_data:

@@ -16,7 +16,13 @@ from covey.cli.show.templates import ListTemplate
 from covey.client.host import Host
 from covey.client.node_calls import call_node
 from covey.client.volumes import ask_nodes
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.errors import (
+    CoveyError,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    Unavailable,
+)
 from covey.feature_level import TRASH
 from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
@@ -30,8 +36,13 @@ from covey.version_gate import node_refusal, require_nodes
 from covey.wording import text
 from covey.wording import trash as show
 from covey.wording.trash import TrashItem
+from covey.wording.volumes import not_kept_warnings
 
 from .volume.archives import TAKEOVER_POLL_S, TAKEOVER_WAIT_S, restore_target, tell_outcome
+
+
+class _OutcomeUnknownError(Exception):
+    """A node may have carried out a request whose call failed."""
 
 
 @click.group()
@@ -57,7 +68,9 @@ async def _read(chosen: ChosenNodes, *, sizes: bool = False) -> tuple[list[Trash
 
 def _item(node: Node, entry: TrashEntry) -> TrashItem:
     what = (entry.kind, entry.name, entry.bytes, entry.removed_ns, entry.cause, entry.expires_ns)
-    return TrashItem(entry.id, node_name(node), node.id, *what, entry.unwritten, entry.path)
+    return TrashItem(
+        entry.id, node_name(node), node.id, *what, entry.unwritten, entry.path, entry.task_id, entry.ended_ns
+    )
 
 
 def find_entry(items: Sequence[TrashItem], wanted: str, silent: Sequence[str] = ()) -> TrashItem:
@@ -73,6 +86,16 @@ def find_entry(items: Sequence[TrashItem], wanted: str, silent: Sequence[str] = 
         problem = f"matches {len(found)} entries" if len(found) > 1 else f"may also be on {listed(silent)}"
         raise FailedPrecondition(f"{wanted!r} {problem}; use --node or an id: {text.first_few(choices)}")
     return found[0]
+
+
+def find_to_restore(items: Sequence[TrashItem], wanted: str, silent: Sequence[str] = ()) -> TrashItem:
+    """As `find_entry`, but the name of a removed volume means that volume, not the files that it had earlier."""
+    removed = {e.node_id: e.removed_at_ns for e in items if (e.kind, e.name) == (TrashKind.VOLUME, wanted)}
+
+    def is_earlier(item: TrashItem) -> bool:
+        return item.kind == TrashKind.REPLACED and item.removed_at_ns < removed.get(item.node_id, 0)
+
+    return find_entry([each for each in items if not is_earlier(each)], wanted, silent)
 
 
 @trash.command(epilog=example("covey trash ls", "covey trash ls --node w1 --filter kind=volume"))
@@ -144,10 +167,16 @@ def restore(host: Host, entries: Sequence[str], into: str | None, nodes: Sequenc
         async with choose_nodes(host, nodes) as chosen:
             items, silent = await _read(chosen)
             for item, name in plan_restores(
-                [find_entry(items, each, silent) for each in entries], into
+                [find_to_restore(items, each, silent) for each in entries], into
             ).items():
                 try:
                     await _restore(_node_of(chosen, item.node_id), item, name)
+                except _OutcomeUnknownError as error:
+                    print_error(
+                        f"{item.node}: the restore of {item.id} was not confirmed: {error}; it may have succeeded, "
+                        "so repeat it only if `covey trash ls` still lists the entry"
+                    )
+                    failed = True
                 except CoveyError as error:
                     print_error(f"{item.node}: cannot restore {item.id}: {error}")
                     failed = True
@@ -178,15 +207,19 @@ def _node_of(chosen: ChosenNodes, node_id: str) -> ChosenNodes:
 
 async def _restore(chosen: ChosenNodes, item: TrashItem, name: str) -> None:
     copies = await chosen.copies(name)
-    node = restore_target(
-        chosen, name, next((e for e in copies.named(name) if e.node_id == item.node_id), None)
-    )
+    found = next((each for each in copies.named(name) if each.node_id == item.node_id), None)
+    node = restore_target(chosen, name, found)
+    if found is not None and not found.options:  # the node refuses one with options
+        print_warnings(not_kept_warnings(found, node))
     request = NodeCallRequest(node_id=node.id, restore_trash=RestoreTrash(id=item.id, name=name))
-    async with call_node(chosen.channel, request) as call:
-        response = await anext(call.responses, None)
-    if response is None:
-        raise Unavailable("the node closed the connection without a response; see `covey trash ls`")
-    await _wait_until_reported(chosen, copies.locations, name)
+    try:
+        async with call_node(chosen.channel, request) as call:
+            response = await anext(call.responses, None)
+        if response is None:
+            raise _OutcomeUnknownError("the node closed the connection")
+        await _wait_until_reported(chosen, copies.locations, name)
+    except Unavailable as error:
+        raise _OutcomeUnknownError(str(error)) from error
     await tell_outcome(chosen, copies, node, response.volumes, force=False)
 
 

@@ -428,7 +428,10 @@ class Restorer:
     async def _load_request(self, chosen: ChosenBackup) -> pb.LoadBackup:
         repository = await self._catalog.repository(chosen.series, chosen.backup.repository)
         return pb.LoadBackup(
-            repository=to_message(repository, pb.Repository), snapshot_id=chosen.backup.id, detailed=True
+            repository=to_message(repository, pb.Repository),
+            snapshot_id=chosen.backup.id,
+            detailed=True,
+            bytes=chosen.backup.size_bytes,
         )
 
     async def _wait_for_task(self, *, healthy: bool) -> Task:

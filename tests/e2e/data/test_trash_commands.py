@@ -64,6 +64,18 @@ def test_a_service_finds_its_restored_volume(dev: DevCluster) -> None:
     assert not list(dev.paths.state("w2").glob("trash/*"))
 
 
+def test_the_anonymous_volume_of_a_replaced_task_comes_back(dev: DevCluster) -> None:
+    dev.create("db", ON_W2, "--mount=target=/own", dev.tools)
+    dev.covey("exec", "db", "sh", "-c", "echo old >/own/rows")
+    assert not dev.rows("trash", "ls")
+    dev.covey("service", "update", "--force", "db")
+    until_trash(dev, "db:/own")
+    assert "ran until" in dev.covey("trash", "ls")
+    dev.covey("trash", "restore", "db:/own", "--into", "rescued")
+    assert (dev.paths.state("w2") / "volumes/rescued/data/rows").read_text() == "old\n"
+    assert not dev.rows("trash", "ls")
+
+
 def test_the_files_of_removed_containers_come_back(dev: DevCluster) -> None:
     api, writes = (
         dev.paths.docker_socket("m1"),
@@ -76,6 +88,7 @@ def test_the_files_of_removed_containers_come_back(dev: DevCluster) -> None:
     dev.covey("rename", "second", "third")
     undo = undo_of(dev, "rm", "third")
     until_trash(dev, "first", "first:/own", "third")
+    assert undo[2] in dev.covey("trash", "ls", "-q").split(), "a name may be used again"
     dev.covey(*undo)
     assert (dev.paths.state("w2") / "volumes/VOLUME/data/rows").read_text() == "x\n"
 

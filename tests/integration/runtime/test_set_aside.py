@@ -254,9 +254,9 @@ def test_the_oldest_files_go_while_the_disk_is_above_the_threshold(small: Path) 
             volumes._trash.on_evicted = lambda _, why: told.append(why)
             await restore(volumes, "a", "b", size=4 * MIB)
             assert not await volumes._trash.collect()
-            (warning,) = await volumes.restore("data", pieces(archive("c", 4 * MIB)), None)
-            assert "61 % full, so the files of volume data that are set aside will be deleted" in warning
-            assert not await volumes.restore("data", pieces(archive("d", 4 * MIB)), None, cause=IMPORT)
+            (warning,) = await volumes.restore("data", pieces(archive("c", 7 * MIB)), None)
+            assert "76 % full, so the files of volume data that are set aside will be deleted" in warning
+            assert not await volumes.restore("data", pieces(archive("d", 2 * MIB)), None, cause=IMPORT)
             assert await volumes._trash.collect()
             assert (held(small), told) == (["c", "d"], ["the disk is more than 50 % full"] * 2)
 

@@ -2,19 +2,20 @@
 
 from pathlib import Path
 
-from agent.runtime.node_trash import next_eviction
+from agent.runtime.node_trash import Space, choose_for_space, next_eviction
 from covey import limits
 from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
 
 ROOT = Path("/trash")
 
 
-def evicted(*notes: TrashNote, short: tuple[Path, ...] = (), retention_ns: int = 100) -> list[int]:
+def evicted(*notes: TrashNote, short: int = 0, retention_ns: int = 100) -> list[int]:
     entries, order = (
         [TrashedFiles(ROOT, number, each, ROOT) for number, each in enumerate(notes)],
         list[int](),
     )
-    while found := next_eviction(entries, retention_ns, 10, short):
+    sizes = dict.fromkeys(range(len(notes)), Space(1))
+    while found := next_eviction(entries, retention_ns, 10, choose_for_space(entries, sizes, Space(short))):
         entries.remove(found[0])
         order.append(found[0].number)
     return order
@@ -23,8 +24,8 @@ def evicted(*notes: TrashNote, short: tuple[Path, ...] = (), retention_ns: int =
 def test_unwritten_files_go_first_and_named_volumes_last() -> None:
     kinds = (TrashKind.VOLUME, TrashKind.REPLACED, TrashKind.ANONYMOUS, TrashKind.CONTAINER)
     notes = (*map(TrashNote, kinds), TrashNote(unwritten=True), TrashNote(pinned=True))
-    assert evicted(*notes, short=(ROOT,)) == [4, 3, 2, 1, 0]
-    assert evicted(*notes, short=(Path("/another/disk"),)) == []
+    assert evicted(*notes, short=9) == [4, 3, 2, 1, 0]
+    assert evicted(*notes) == []
     assert evicted(*notes, retention_ns=0) == [0, 1, 2, 3, 4]
 
 
@@ -33,3 +34,15 @@ def test_a_crash_loop_displaces_only_its_own_entries() -> None:
     others = TrashNote(TrashKind.ANONYMOUS, service="db"), TrashNote(TrashKind.CONTAINER, service="loop")
     assert evicted(*others, *[TrashNote(TrashKind.ANONYMOUS, service="loop")] * (most + 1)) == [2, 3]
     assert evicted(*[TrashNote(TrashKind.VOLUME)] * (most + 1)) == []
+
+
+def test_only_what_is_needed_goes() -> None:
+    def chosen(lacking: Space, *sizes: Space | None) -> list[int]:
+        entries = [TrashedFiles(ROOT, number, TrashNote(), ROOT) for number in range(len(sizes))]
+        return [each.number for each in choose_for_space(entries, dict(enumerate(sizes)), lacking)]
+
+    assert chosen(Space(30), Space(1), Space(5), Space(45)) == [2]
+    assert chosen(Space(46), Space(1), Space(5), Space(45)) == [0, 2]
+    assert chosen(Space(6), Space(1), Space(5), Space(45)) == [0, 1]
+    assert chosen(Space(0, 9), Space(99, 1), Space(1, 9)) == [1]
+    assert chosen(Space(30), Space(1), None, Space(45)) == [0, 1]

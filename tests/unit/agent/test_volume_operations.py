@@ -11,9 +11,12 @@ from msgspec.structs import replace
 from agent.calls.node_parts import NodeParts
 from agent.calls.received_call import ReceivedCall
 from agent.calls.volume_operations import VolumeOperations
+from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.runtime import Container
 from agent.tasks.events import AssignmentsReceived
+from covey.client.volumes import volume_from
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.model.objects import Node
 from covey.model.one_offs import as_one_off
 from covey.model.specs import Mount
 from covey.model.states import MountKind
@@ -28,6 +31,7 @@ from covey.v1.volumes_pb2 import (
     RevertVolume,
     Volume,
 )
+from covey.wording.volumes import not_kept_warnings
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.agents.task_host import TaskHost, full, revision, task
 
@@ -299,3 +303,11 @@ def test_force_takes_the_volume_of_a_stopped_one_off_task_only_after_its_removal
 
     monkeypatch.setattr(asyncio, "sleep", hear_of_the_removal)
     assert node.remove("data-1", force=True) == ["data-1"]
+
+
+def test_a_restore_can_tell_beforehand_that_the_trash_is_off() -> None:
+    node = VolumesOfNode()
+    assert not node.create("data").trash_off
+    node.runtime.trash.policy = TrashPolicy(retention_ns=0)
+    (warning,) = not_kept_warnings(volume_from(node.create("data")), Node())
+    assert "turned off; this cannot be undone" in warning

@@ -1,13 +1,20 @@
 """How `covey trash` finds entries, and what removing commands promise."""
 
+import asyncio
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
-from covey.cli.commands.trash import find_entry, plan_restores
+from covey.cli.commands import trash
+from covey.cli.commands.trash import find_entry, find_to_restore, plan_restores
+from covey.cli.commands.volume import group
 from covey.cli.undo import trashed_volumes
-from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.client.volumes import NodeAnswers
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.objects import Node
+from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.trash_pb2 import TrashEntry
-from covey.v1.volumes_pb2 import Removed
+from covey.v1.volumes_pb2 import Removed, Volume, VolumeList
 from covey.wording.trash import TrashItem, undo_notes
 
 OLD, NEW = (TrashItem(id, "w1", "n1", "volume", "data") for id in ("db01", "db02"))
@@ -40,3 +47,34 @@ def test_an_undo_is_promised_only_for_what_is_kept() -> None:
     assert undo_notes([]) == []
     (of_old_node,) = undo_notes(trashed_volumes(Node(), Removed(names=["a"])))
     assert "earlier release" in of_old_node
+
+
+def test_a_name_means_the_removed_volume_and_not_its_earlier_files() -> None:
+    earlier, volume, later = (
+        TrashItem(f"id{at}", "w1", "n1", kind, "data", removed_at_ns=at)
+        for at, kind in enumerate(("replaced-files", "volume", "replaced-files"))
+    )
+    assert find_to_restore([volume, earlier], "data") == volume
+    assert find_to_restore([volume, earlier], "id0") == earlier
+    with pytest.raises(FailedPrecondition):
+        find_to_restore([later, volume], "data")
+
+
+def test_the_undo_has_the_steps_for_anonymous_volumes() -> None:
+    steps, _ = undo_notes([TrashEntry(id="a", kind="volume"), TrashEntry(id="b", kind="anonymous-volume")])
+    assert "--into VOLUME" in steps
+
+
+def test_a_lost_connection_is_not_called_a_failed_restore(monkeypatch: pytest.MonkeyPatch) -> None:
+    chosen = Mock(nodes=[Node(id="n1")], copies=AsyncMock(return_value=Mock(named=lambda _: [])))
+    monkeypatch.setattr(trash, "call_node", Mock(side_effect=Unavailable("connection lost")))
+    with pytest.raises(trash._OutcomeUnknownError):
+        asyncio.run(trash._restore(chosen, OLD, "data"))
+
+
+@pytest.mark.parametrize("short", [True, False])
+def test_a_short_disk_loses_its_largest_volume_first(monkeypatch: pytest.MonkeyPatch, short: bool) -> None:
+    volumes = VolumeList(volumes=[Volume(name="db", bytes=1), Volume(name="logs", bytes=9)], disk_short=short)
+    listing = NodeAnswers([(Node(), NodeCallResponse(volumes=volumes))], [])
+    monkeypatch.setattr(group, "find_volumes", AsyncMock(return_value=listing))
+    assert asyncio.run(group.removal_order(Mock(), ["db", "logs"], listing))[0] == ("logs" if short else "db")

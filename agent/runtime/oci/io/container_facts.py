@@ -114,6 +114,11 @@ def read_notes(bundle: Bundle) -> ContainerNotes:
         return ContainerNotes()
 
 
+def last_active_ns(bundle: Bundle) -> int:
+    """When a container ended. After a power loss, that is only known from its start and its last output."""
+    return max(map(_written_ns, (bundle.exit_code, bundle.log, bundle.record)))
+
+
 def _written_ns(path: Path) -> int:
     try:
         return path.stat().st_mtime_ns

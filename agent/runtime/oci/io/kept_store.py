@@ -31,7 +31,7 @@ from covey.io.trees import remove_tree
 from covey.model.one_offs import anonymous_volume_name
 from covey.model.volumes import ANONYMOUS_LABEL
 from covey.trash.entries import TrashKind, TrashNote
-from covey.trash.folders import CONTAINER, FILES, TRASH, names_in
+from covey.trash.folders import CONTAINER, FILES, TRASH, future_id, names_in
 
 from .container_facts import StoredSpecification, facts_of, read_facts, read_notes, read_specification
 from .container_files import files_of_kept, files_of_running
@@ -316,7 +316,9 @@ class KeptStore:
         """See `KeptFiles.preview_removal`."""
         record, found = self._get(owner_id), list[Disposal | None]()
         if (note := await asyncio.to_thread(self._trash_note, record)) is not None:
-            found.append(Disposal(note, await asyncio.to_thread(self._trash.refusal, self._directory)))
+            found.append(
+                Disposal(note, await asyncio.to_thread(self._trash.refusal, self._directory / owner_id, note))
+            )
         if volumes and not record.container.owner.is_temporary:
             found += [await self._volumes.preview_removal(name) for name in record.container.anonymous]
         return [each for each in found if each is not None]
@@ -332,7 +334,8 @@ class KeptStore:
                 TrashKind.CONTAINER, name, "cluster-restore" if kept.epoch else "unknown", pinned=True
             )
         has_files = has_written_files(self._upper(record), targets)
-        return TrashNote(TrashKind.CONTAINER, name, "remove", name) if has_files else None
+        id = future_id(self._directory / kept.owner.id)
+        return TrashNote(TrashKind.CONTAINER, name, "remove", name, id=id) if has_files else None
 
     async def discard(self, owner_id: str, gone: Callable[[str], None]) -> None:
         """See `KeptFiles.discard`. If it fails, the next agent finds the files and tries again."""

@@ -1,12 +1,9 @@
 """Removes every trace of a container from the host: processes, cgroups, mounts and files."""
 
 import asyncio
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-
-import msgspec
 
 from agent.runtime.node_trash import Disposal
 from agent.runtime.oci import cgroups
@@ -16,11 +13,10 @@ from agent.runtime.oci.memory_files import MemoryFiles
 from agent.runtime.oci.mounts import unmount
 from covey.errors import Unavailable
 from covey.io.cleanup import clean_up, remove_or_move
-from covey.trash.entries import TrashKind, TrashNote
-from covey.trash.folders import VOLUME, names_in
+from covey.trash.folders import VOLUME
 
-from .container_facts import read_notes, read_specification
 from .programs import OciPrograms
+from .task_volumes import anonymous_volumes
 from .trash import Trash
 from .volume_mounts import VolumeMounts
 
@@ -43,9 +39,9 @@ class TraceRemover:
     def preview(self, bundles: Sequence[Bundle]) -> Sequence[Disposal]:
         """Say what would become of the anonymous volumes of these containers. It blocks."""
         return [
-            Disposal(note, self.trash.refusal(bundle.directory.parent))
+            Disposal(note, self.trash.refusal(volume, note))
             for bundle in bundles
-            for _, note in _anonymous_volumes(bundle)
+            for volume, note in anonymous_volumes(bundle)
         ]
 
     async def remove(self, bundle: Bundle) -> None:
@@ -86,21 +82,9 @@ class TraceRemover:
         self.volume_mounts.release(bundle.id)
         clean_up(self.runtime_root / bundle.id)
         try:
-            for volume, note in _anonymous_volumes(bundle):
+            for volume, note in anonymous_volumes(bundle):
                 self.trash.discard(volume, VOLUME, note)
             remove_or_move(bundle.directory, self.leftovers)
         except OSError as error:
             return [str(error)]
         return []
-
-
-def _anonymous_volumes(bundle: Bundle) -> Iterator[tuple[Path, TrashNote]]:
-    """Yield the directories of a container's own volumes that have files, each with its note for the trash."""
-    folder = bundle.directory / "volumes"
-    for volume in (folder / each for each in names_in(folder) if each.isdigit()):
-        if names_in(volume / "data"):
-            service, targets = read_notes(bundle).service or bundle.id, dict[str, str]()
-            with suppress(FileNotFoundError, msgspec.DecodeError):  # after a power loss
-                targets = {each.source: each.destination for each in read_specification(bundle).mounts}
-            name = f"{service}:{targets.get(str(volume / 'data'), volume.name)}"
-            yield volume, TrashNote(TrashKind.ANONYMOUS, name, "task-removed", service)

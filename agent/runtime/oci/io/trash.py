@@ -4,28 +4,33 @@ import asyncio
 import logging
 import shutil
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from agent.runtime.node_trash import Disposal, Eviction, TrashPolicy, next_eviction
+from agent.runtime.node_trash import Disposal, Eviction, Space, TrashPolicy, choose_for_space, next_eviction
+from agent.runtime.oci.bundle import Bundle
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.cleanup import clean_up
 from covey.io.logs import RepeatFilter
 from covey.io.waiting import aligned_s, cancel_and_wait
+from covey.model.quantity import data_size
 from covey.trash.entries import TrashedFiles, TrashNote
-from covey.trash.folders import TrashFolders, hide, is_disk_full
+from covey.trash.folders import FILES, TrashFolders, hide, is_disk_full
 
-from .volume_program import measure, work_on_files
+from .disk_room import disk_of, shortage, shortage_text, space_of
+from .task_volumes import anonymous_volumes
+from .volume_program import VolumeFault, measure, work_on_files
 
 TURNED_OFF = "the trash is turned off"
 _CHECK_S = 5.0
 _DELETIONS_AT_ONCE = 4
-_MARGIN_BYTES = 256 * 1024 * 1024  # with less free space than this, a disk is almost full
-_MARGIN_SHARE = 16  # on a small disk, with less than 1/16
+_NAMED_MAX = 5  # evictions in an error; the last ones are the most valuable
+_MEASURE_S = 10.0
+_QUICK_MEASURE_S = 2.0  # while a command waits
 _log = logging.getLogger(__name__)
 
 
@@ -42,6 +47,11 @@ class Trash:
         self._evicting = asyncio.Lock()
         self._held = set[int]()  # the numbers of the entries that are being restored
         self._roots = set[Path]()  # those that had entries to evict at the last check
+        self._state = state
+        self._sizes = dict[int, Space]()  # by number; entries do not change
+        self._doomed = set[Path]()  # the hidden directories whose space is about to be free
+        self._is_owed = False  # a short disk has taken an entry, for which others must go
+        self._listeners = dict[object, Callable[[str], None]]()
         self._failures = RepeatFilter()
 
     async def open(self) -> None:
@@ -59,17 +69,41 @@ class Trash:
 
     # --- removing data ---
 
-    def refusal(self, directory: Path) -> str:
-        """Say why files in this directory would be deleted at once; empty if the trash takes them. It blocks."""
+    async def is_short(self) -> bool:
+        """See `NodeTrash.is_short`."""
+        return bool(await asyncio.to_thread(self._shortage, self._state / "volumes"))
+
+    def refusal(self, source: Path, note: TrashNote) -> str:
+        """Say why a folder would be deleted at once; empty if the trash takes it. It blocks.
+
+        A short disk refuses only what it would evict anyway, once the running deletions are done.
+        """
+        if note.pinned:
+            return ""
         if not self.policy.retention_ns:
             return TURNED_OFF
-        return f"the disk is {_used_percent(directory)} % full" if self._is_short(directory) else ""
+        if not self._shortage(source):
+            return ""
+        # In this order, what a deletion frees meanwhile is counted twice rather than not at all.
+        entries, deadline = self._evictable(source), time.monotonic() + _QUICK_MEASURE_S
+        freeing = self._being_freed(source, deadline)
+        lacking = self._shortage(source)
+        if freeing is None or not lacking - freeing:
+            return ""
+        new = TrashedFiles(source, max((each.number for each in entries), default=0) + 1, note, source)
+        sizes = self._measure(entries, deadline)
+        sizes[new.number] = space_of(source, deadline) if entries else None
+        is_chosen = new in choose_for_space([*entries, new], sizes, lacking - freeing)
+        return shortage_text(source, lacking) if is_chosen else ""
 
     def offer(self, source: Path, name: str, note: TrashNote) -> Disposal:
         """Do `TrashFolders.put`, unless the trash is off or the disk is short: then the folder stays. It blocks."""
-        if not (refusal := "" if note.pinned else self.refusal(source)):
+        if not (refusal := self.refusal(source, note)):
             try:
-                return Disposal(note, entry=self.folders.put(source, name, note))
+                entry = self.folders.put(source, name, note)
+                if self._shortage(source.parent):
+                    self._is_owed = True
+                return Disposal(note, entry=entry)
             except OSError as error:
                 if note.pinned or not is_disk_full(error):
                     raise
@@ -87,8 +121,12 @@ class Trash:
         disposal = self.offer(source, name, note) if note else None
         if disposal is None or disposal.deleted_because:
             hidden = hide(source)
+            self._doomed.add(hidden)
             if wait or self._loop is None:
-                clean_up(hidden)
+                try:
+                    clean_up(hidden)
+                finally:
+                    self._doomed.discard(hidden)
             else:
                 self._loop.call_soon_threadsafe(self.delete_hidden, hidden)
         return disposal
@@ -104,9 +142,11 @@ class Trash:
                 return problem
             finally:
                 del self._deleting[directory]
+                self._doomed.discard(directory)
             return ""
 
         if directory not in self._deleting:
+            self._doomed.add(directory)
             self._deleting[directory] = asyncio.create_task(work())
         return self._deleting[directory]
 
@@ -122,6 +162,36 @@ class Trash:
             return entries
         measured = await measure({str(each.place): each.number for each in entries})
         return [replace(each, bytes=measured.get(each.number, -1)) for each in entries]
+
+    async def list_ended(
+        self, container_ids: Sequence[str], *, sizes: bool = False
+    ) -> Sequence[TrashedFiles]:
+        """See `NodeTrash.list_ended`."""
+
+        def find() -> Sequence[TrashedFiles]:
+            return [
+                TrashedFiles(volume, 0, replace(note, at_ns=note.ended_ns), volume / "data")
+                for id in container_ids
+                for volume, note in anonymous_volumes(Bundle(self._state / "containers" / id), "task-ended")
+            ]
+
+        try:
+            found = await asyncio.to_thread(find)
+        except OSError as error:
+            raise Unavailable(f"cannot list the trash: {error}; check the disk of the node") from error
+        measured = await measure({str(each.files): each.id for each in found if sizes})
+        return [replace(each, bytes=measured.get(each.id, -1)) for each in found]
+
+    async def admit(self, ended: TrashedFiles) -> None:
+        """See `NodeTrash.admit`. It is pinned, or an attempt to restore it could get it evicted."""
+        try:
+            with suppress(FileNotFoundError):  # the removal of its container has just moved it
+                await asyncio.to_thread(
+                    self.folders.put, ended.files, FILES, replace(ended.note, pinned=True)
+                )
+                ended.files.mkdir()  # the container's other files can still be copied
+        except OSError as error:
+            raise Unavailable(f"cannot move {ended.files}: {error}; check the disk of the node") from error
 
     @asynccontextmanager
     async def holding(self, number: int) -> AsyncIterator[TrashedFiles]:
@@ -169,31 +239,83 @@ class Trash:
         seen = -1
         while True:
             roots = tuple(self._roots)
-            is_full = bool(roots) and await asyncio.to_thread(any, map(_lacks_room, roots))
-            if is_full or seen != self.folders.additions:
+            is_full = bool(roots) and await asyncio.to_thread(any, map(shortage, roots))
+            if self._is_owed:
+                self._is_owed = False
+                await self.collect()
+            elif is_full or seen != self.folders.additions:
                 seen = self.folders.additions
                 await self.trim()
             await asyncio.sleep(aligned_s(_CHECK_S))
 
     async def trim(self) -> bool:
         """See `NodeTrash.trim`."""
-        return await self._evict(_lacks_room, Eviction.SPACE)
+        return await self._evict(shortage, Eviction.SPACE)
 
     async def collect(self) -> bool:
         """See `NodeTrash.collect`."""
         await self._tidy()
         trimmed, reason = await self.trim(), f"the disk is more than {self.policy.high_percent} % full"
-        return await self._evict(self._is_short, reason) or trimmed
+        return await self._evict(self._shortage, reason) or trimmed
 
-    async def with_room(self, pieces: AsyncIterator[bytes], directory: Path) -> AsyncGenerator[bytes, None]:
-        """Pass on what a restore writes below `directory`. Room is made first, as the stream cannot be read again."""
+    @contextmanager
+    def naming_evictions(self) -> Iterator[Sequence[str]]:
+        """See `NodeTrash.naming_evictions`."""
+        key, warnings = object(), list[str]()
+        self._listeners[key] = warnings.append
+        try:
+            yield warnings
+        except CoveyError as error:
+            if warnings:
+                more = [f"and {len(warnings) - _NAMED_MAX} more"] if len(warnings) > _NAMED_MAX else []
+                error.args = ("; ".join([str(error), *warnings[-_NAMED_MAX:], *more]),)
+            raise
+        finally:
+            del self._listeners[key]
+
+    def reclaimable_bytes(self, directory: Path) -> tuple[int, bool]:
+        """What a restore can get from the trash on a directory's disk, and whether all was measured. It blocks."""
+        deadline = time.monotonic() + _QUICK_MEASURE_S
+        sizes = [*self._measure(self._evictable(directory), deadline).values()]
+        sizes.append(self._being_freed(directory, deadline))
+        return sum(each.bytes for each in sizes if each), None not in sizes
+
+    async def require_room(self, directory: Path, size: int) -> None:
+        """Raise `VolumeFault` if a restore of `size` bytes would empty the trash and still not fit."""
+
+        def room() -> int:
+            if not shortage(directory, size=size) or not self._evictable(directory):
+                return size  # the size is an estimate, and an attempt costs nothing
+            reclaimable, is_known = self.reclaimable_bytes(directory)
+            return reclaimable + shutil.disk_usage(directory).free if is_known else size
+
+        if await asyncio.to_thread(room) < size and self.collect_images is not None:
+            await self.collect_images()
+        if (most := await asyncio.to_thread(room)) < size:
+            raise VolumeFault(
+                f"the files need {data_size(size)}, and the disk has room for {data_size(most)} even without the "
+                "trash; free some space, or choose another node"
+            )
+
+    async def with_room(
+        self, pieces: AsyncIterator[bytes], directory: Path, size: int = 0
+    ) -> AsyncGenerator[bytes, None]:
+        """Pass on what a restore writes below `directory`. Room is made first, as the stream cannot be read again.
+
+        Nothing is evicted until the disk is almost full, and then enough for the rest of the expected `size`.
+        """
+
+        def lacking(root: Path) -> Space:
+            return shortage(root, size=size) if disk_of(root) == disk_of(directory) else Space()
+
         may_help = True
         async for piece in pieces:
-            lacks_room = partial(_lacks_room, size=len(piece))
-            if may_help and lacks_room(directory):
-                await self._evict(lacks_room, "a restore needs the space")
-                await self._wait_for_deletions(partial(lacks_room, directory))
-                may_help = not lacks_room(directory)  # otherwise nothing is left to delete
+            size, lacks_room = max(size, len(piece)), partial(shortage, directory, size=len(piece))
+            if may_help and lacks_room():
+                await self._evict(lacking, "a restore needs the space")
+                await self._wait_for_deletions(lacks_room)
+                may_help = not lacks_room()  # otherwise nothing is left to delete
+            size -= len(piece)
             yield piece
 
     async def _tidy(self) -> None:
@@ -204,20 +326,20 @@ class Trash:
         except OSError as error:
             self._warn(f"cannot clean up the trash: {error}")
 
-    async def _evict(self, is_short: Callable[[Path], bool], for_space: str) -> bool:
+    async def _evict(self, lacking: Callable[[Path], Space], for_space: str) -> bool:
         """Delete the entries that `next_eviction` chooses. Returns whether there were any."""
         evicted, collect_images, stuck = False, self.collect_images, set[int]()
         while True:
             async with self._evicting:
                 was_deleting = bool(self._deleting)
-                if (found := await self._next(is_short, stuck)) is None:
+                if (found := await self._next(lacking, stuck)) is None:
                     return evicted
                 entry, why = found
                 if why is not Eviction.SPACE or not (was_deleting or collect_images):
                     reason = for_space if why is Eviction.SPACE else why
                     try:
                         if await self.delete(entry, reason) and why is not Eviction.EXPIRED:
-                            self.on_evicted(entry, reason)
+                            self._report(entry, why, reason)
                         evicted = True
                     except Unavailable as error:  # the other entries can still go
                         self._warn(str(error))
@@ -231,41 +353,66 @@ class Trash:
                     await collect_images()
                     collect_images = None
 
+    def _report(self, entry: TrashedFiles, why: Eviction, reason: str) -> None:
+        self.on_evicted(entry, reason)
+        for tell in self._listeners.values() if why is Eviction.SPACE else ():
+            tell(f"trash entry {entry.id} ({entry.note.kind} {entry.note.name}) was deleted to make room")
+
     async def _next(
-        self, is_short: Callable[[Path], bool], stuck: set[int]
+        self, lacking: Callable[[Path], Space], stuck: set[int]
     ) -> tuple[TrashedFiles, Eviction] | None:
         try:
             entries = await self.list()
-            self._roots = roots = {each.root for each in entries if not each.note.pinned}
-            short = await asyncio.to_thread(lambda: set(filter(is_short, roots)))
+            self._roots = {each.root for each in entries if not each.note.pinned}
+            self._sizes = {
+                each.number: self._sizes[each.number] for each in entries if each.number in self._sizes
+            }
+            free = [each for each in entries if each.number not in self._held and each.number not in stuck]
+            for_space = await asyncio.to_thread(self._choose_for_space, lacking, stuck)
         except (Unavailable, OSError) as error:
             self._warn(f"cannot clean up the trash: {error}")
             return None
-        free = [each for each in entries if each.number not in self._held and each.number not in stuck]
-        return next_eviction(free, self.policy.retention_ns, time.time_ns(), short)
+        return next_eviction(free, self.policy.retention_ns, time.time_ns(), for_space)
 
-    async def _wait_for_deletions(self, is_needed: Callable[[], bool]) -> None:
+    def _choose_for_space(self, lacking: Callable[[Path], Space], stuck: set[int]) -> Sequence[TrashedFiles]:
+        for root in filter(lacking, sorted(self._roots)):
+            entries = [each for each in self._evictable(root) if each.number not in stuck]
+            sizes = self._measure(entries, time.monotonic() + _MEASURE_S)
+            freeing = self._being_freed(root, time.monotonic() + _QUICK_MEASURE_S) or Space()
+            # `_evict` waits for the deletions in the background, but cannot for those that run in threads.
+            if chosen := choose_for_space(
+                entries, sizes, lacking(root) - (Space() if self._deleting else freeing)
+            ):
+                return chosen
+        return ()
+
+    def _evictable(self, directory: Path) -> Sequence[TrashedFiles]:
+        """The entries that may be deleted for space on the disk of a directory."""
+        entries = [
+            each for each in self.folders.list() if not each.note.pinned and each.number not in self._held
+        ]
+        roots = {root for root in {each.root for each in entries} if disk_of(root) == disk_of(directory)}
+        return [each for each in entries if each.root in roots]
+
+    def _measure(self, entries: Sequence[TrashedFiles], deadline: float) -> dict[int, Space | None]:
+        for each in entries:
+            if each.number not in self._sizes and (size := space_of(each.place, deadline)):
+                self._sizes[each.number] = size
+        return {each.number: self._sizes.get(each.number) for each in entries}
+
+    def _being_freed(self, directory: Path, deadline: float) -> Space | None:
+        sizes = [
+            space_of(each, deadline) for each in self._doomed.copy() if disk_of(each) == disk_of(directory)
+        ]
+        return None if None in sizes else sum(filter(None, sizes), Space())
+
+    async def _wait_for_deletions(self, is_needed: Callable[[], object]) -> None:
         while self._deleting and is_needed():
             await asyncio.wait(self._deleting.values(), return_when=asyncio.FIRST_COMPLETED)
 
-    def _is_short(self, directory: Path) -> bool:
-        return _used_percent(directory) > self.policy.high_percent or _lacks_room(directory)
+    def _shortage(self, directory: Path) -> Space:
+        return shortage(directory, self.policy.high_percent)
 
     def _warn(self, problem: str) -> None:
         if self._failures.is_new(problem):
             _log.warning("%s", problem)
-
-
-def _used_percent(directory: Path) -> int:
-    """How full a disk is, computed as for the disk of the images."""
-    disk = shutil.disk_usage(directory)
-    return 100 - disk.free * 100 // disk.total if disk.total else 0
-
-
-def _lacks_room(directory: Path, size: int = 0) -> bool:
-    """Whether a disk is almost full after `size` more bytes. The margin is for data in flight and other writers."""
-    try:
-        disk = shutil.disk_usage(directory)
-    except OSError:  # the disk is gone or has failed, so deleting would not help
-        return False
-    return bool(disk.total) and disk.free - size < min(_MARGIN_BYTES, disk.total // _MARGIN_SHARE)

@@ -1,6 +1,7 @@
 """`covey volume backup`, `restore` and `revert`. The last two also say what that means for the slots of the volume."""
 
 import asyncio
+import os
 import sys
 import time
 from collections.abc import Collection, Iterator, Sequence
@@ -117,7 +118,7 @@ def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool
                 target = restore_target(chosen, name, found)
                 if found is not None and not no_keep:
                     print_warnings(not_kept_warnings(found, target))
-                wanted = RestoreVolume(name=name, force=force, no_keep=no_keep)
+                wanted = RestoreVolume(name=name, force=force, no_keep=no_keep, bytes=os.fstat(fd).st_size)
                 request = NodeCallRequest(node_id=target.id, restore_volume=wanted)
                 async with call_node(chosen.channel, request) as call:
                     restored = (await call.upload(read_pieces(fd, limits.node_call_data_bytes))).volumes
@@ -153,6 +154,7 @@ def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_ke
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
             target = restore_target(chosen, name, found)
             copy = choose_set_aside(copies, found, target, oldest=oldest, newest=newest)
+            print_warnings([] if no_keep else not_kept_warnings(found, target))
             wanted = RevertVolume(name=name, set_aside_id=int(copy.id), force=force, no_keep=no_keep)
             async with call_node(
                 chosen.channel, NodeCallRequest(node_id=target.id, revert_volume=wanted)
@@ -178,7 +180,9 @@ def choose_set_aside(
     if not aside:
         others = [each.node for each in copies.named(name) if each.set_aside]
         remedy = (
-            f"there are some on {listed(others)}: choose with --node" if others else "restore a backup of it"
+            f"there are some on {listed(others)}: choose with --node"
+            if others
+            else "see `covey trash ls`, or restore a backup of it"
         )
         raise NotFound(f"no files of volume {name} are set aside on node {found.node}; {remedy}")
     if len(aside) > 1 and not (oldest or newest):

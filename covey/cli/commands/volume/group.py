@@ -32,7 +32,7 @@ from covey.cli.undo import trashed_volumes, undo_note
 from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
-from covey.client.volumes import NodeAnswers, NodeVolume
+from covey.client.volumes import NodeAnswers, NodeVolume, find_volumes
 from covey.errors import FailedPrecondition, NotFound
 from covey.gotemplate import Template
 from covey.model.backups import series_by_copy
@@ -266,7 +266,7 @@ def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> N
         async with choose_nodes(host, nodes) as chosen:
             copies = await chosen.copies()
             checked(copies.answers)
-            for name in dict.fromkeys(names):
+            for name in await removal_order(chosen, dict.fromkeys(names), copies.answers):
                 try:
                     failed |= not await remove_copies(
                         chosen, name, copies.named(name), trashed, force=force, asks=not nodes
@@ -280,6 +280,15 @@ def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> N
 
     with undo_note() as trashed:
         run(work)
+
+
+async def removal_order(chosen: ChosenNodes, names: Collection[str], listing: NodeAnswers) -> list[str]:
+    """Put the largest volumes of short disks first: once they are deleted, the trash may have room for the others."""
+    short = [node for node, answer in listing.answers if answer.volumes.disk_short]
+    if len(names) < 2 or not short:
+        return list(names)
+    measured = (await find_volumes(chosen.channel, short, sizes=True)).volumes
+    return sorted(names, key=lambda name: -max((e.size_bytes for e in measured if e.name == name), default=0))
 
 
 async def remove_copies(
