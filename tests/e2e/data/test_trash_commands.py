@@ -7,11 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import cluster
+from devcluster import cluster, nodes
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.managers import several_managers
 from tests.support.commands import warm_covey
 from tests.support.docker_api.docker_command import shown
+from tests.support.faults import small_disk
 from tests.support.releases.released import V0_5, Release
 
 from .test_data_has_one_history import restore
@@ -140,3 +141,28 @@ def test_an_upgrade_takes_over_the_files_that_were_set_aside(tmp_path: Path) -> 
         undo_of(dev, "rm", "after")
         until_trash(dev, "after")
         assert dev.rows("trash", "ls")[0]["cause"] == "remove"
+
+
+@pytest.mark.campaign
+def test_commands_on_a_short_disk_and_without_a_trash(tmp_path: Path) -> None:
+    def stderr(*arguments: str) -> str:
+        return warm_covey.run(arguments, os.environ | cluster.exports(dev.paths, "m1"), 120).stderr
+
+    with several_managers("s", managers=1, workers=0) as dev:
+        nodes.power_loss(dev.paths, "m1")
+        with small_disk.mounted(dev.paths.state("m1") / "volumes", "20m") as disk:
+            dev.power_on()
+            dev.until_agents_answer()
+            for name, size in {"db": 1, "logs": 19 << 20}.items():
+                dev.covey("volume", "create", name)
+                (disk / name / "data/rows").write_bytes(b"x" * size)
+            assert " of 21MB" in dev.covey("system", "df")
+            dev.covey("volume", "backup", "logs", "-o", archive := str(tmp_path / "logs.tar"))
+            assert "files of logs are permanently deleted" in stderr("volume", "rm", "db", "logs")
+            (tmp_path / "large.tar").write_bytes(Path(archive).read_bytes() * 2)
+            assert "even without the trash" in stderr("volume", "restore", "new", str(tmp_path / "large.tar"))
+            assert "(volume db) was deleted" in stderr("volume", "restore", "new", archive)
+            settings = (dev.paths.home("m1") / "coveyd.toml").read_text()
+            dev.restart_with("m1", settings + 'trash-retention = "0"\n')
+            dev.until_agents_answer()
+            assert "turned off; this cannot be undone" in stderr("volume", "restore", "new", archive)
