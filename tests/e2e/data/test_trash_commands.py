@@ -150,7 +150,9 @@ def test_commands_on_a_short_disk_and_without_a_trash(tmp_path: Path) -> None:
 
     with several_managers("s", managers=1, workers=0) as dev:
         nodes.power_loss(dev.paths, "m1")
-        with small_disk.mounted(dev.paths.state("m1") / "volumes", "20m") as disk:
+        with small_disk.mounted(tmp_path / "disk", "20m") as disk:
+            (volumes := dev.paths.state("m1") / "volumes").rmdir()
+            volumes.symlink_to(disk)  # a start unmounts what is below the state directory
             dev.power_on()
             dev.until_agents_answer()
             for name, size in {"db": 1, "logs": 19 << 20}.items():
