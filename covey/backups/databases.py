@@ -123,7 +123,7 @@ DATABASES: Mapping[str, DatabaseKind] = {
         reader=PostgresReader,
         begins=rb"--\n-- PostgreSQL database cluster dump\n",
         ends=rb"\n-- PostgreSQL database dump complete\n--\s+(\\unrestrict \w+\s+)?-- End of the databases\n",
-        harmless=r'(psql:\S+ )?ERROR:  (role|tablespace) ".*" already exists',
+        harmless=r'(psql:\S+ )?ERROR:  ((role|tablespace) ".*" already exists|current transaction is aborted,.*)',
         failures={
             ScriptExit.NO_PROGRAM: "the image lacks psql, pg_isready, pg_dump or pg_dumpall; add them to it, "
             + _OR_BY_COMMAND,
@@ -160,7 +160,9 @@ DATABASES: Mapping[str, DatabaseKind] = {
         ends=rb"\xff.{8}([0-9a-f]{40})?",
         failures={
             ScriptExit.NO_PROGRAM: f"the image lacks redis-cli or redis-server; add them to it, {_OR_BY_COMMAND}",
-            ScriptExit.NO_LOGIN: "Redis refuses the login; set REDIS_PASSWORD or REDIS_PASSWORD_FILE to its password",
+            ScriptExit.NO_LOGIN: "Redis refuses the login; set REDIS_PASSWORD or REDIS_PASSWORD_FILE to its password, "
+            "and REDIS_USERNAME if the default user is off. A restored ACL file has the passwords from the time of the "
+            "backup; use one of those, or restore while the service has no aclfile setting",
             ScriptExit.NOT_LOADABLE: "Redis can load a dump only as a primary that allows CONFIG and "
             "REPLICAOF; change its configuration, and restore again",
         },

@@ -7,6 +7,8 @@ import re
 from bisect import bisect_left
 from collections.abc import Iterator
 
+from . import postgres_statements as sql
+
 _ERROR_LINE = re.compile(r"^psql:<stdin>:(\d+): | at line (\d+)")
 
 
@@ -16,23 +18,23 @@ class DumpPart:
     def __init__(self, database: str = "") -> None:
         self.database = database
         self._lines = 0
-        self._places = [(0, database and f"database {database}")]
+        self._places = [(0, database and f"database {database}", "")]
 
     def counted(self, data: bytes) -> tuple["DumpPart", bytes]:
         """Count the lines of data that the script gets next."""
         self._lines += data.count(b"\n")
         return self, data
 
-    def begin(self, place: str) -> None:
-        """Say what the following lines belong to."""
-        self._places.append((self._lines, place))
+    def begin(self, place: str, loss: str = "") -> None:
+        """Say what the following lines belong to, and what an error in them costs."""
+        self._places.append((self._lines, place, loss))
 
     def located(self, error: str) -> str:
         """Replace the line number in a client's error message by the database or object that has this line."""
         found = _ERROR_LINE.search(error)
         line = int(found[1] or found[2]) if found else 1
-        _, place = self._places[bisect_left(self._places, (line, "")) - 1]
-        return ": ".join(filter(None, (place, " ".join(_ERROR_LINE.sub("", error, 1).split()))))
+        _, place, loss = self._places[bisect_left(self._places, (line, "", "")) - 1]
+        return ": ".join(filter(None, (place, " ".join(_ERROR_LINE.sub("", error, 1).split())))) + loss
 
 
 class DumpReader:
@@ -48,34 +50,64 @@ class DumpReader:
 
 
 _MARIADB_HEADING = re.compile(
-    rb"\n(?:-- (Current Database:|Table structure for table) `(.*)`|USE mysql;)(?=\n)"
+    rb"\n(?:-- (Current Database:|Table structure for table) `(.*)`|USE mysql;"
+    rb"|LOCK TABLES `.*` WRITE;|UNLOCK TABLES;|CREATE TABLE `.*` \((?:\n  .*)+)(?=\n)"
+)
+_SEQUENCE = re.compile(
+    rb"'(?:[^'\\\n]|\\.)*'|(?:next|last|set)val\((`((?:[^`]|``)+)`\.`(?:[^`]|``)+`)|`[^`]*`"
 )
 _HEADING_BYTES_MAX = 512
 
 
 class MariadbReader(DumpReader):
-    """Leaves each database before the next begins. If `USE` fails, the tables would replace those of the previous one."""
+    """Leaves each database before the next begins. If `USE` fails, the tables would replace those of the previous one.
+
+    It also lets tables load whose defaults use sequences: those cannot be opened under `LOCK TABLES`, and may be in a
+    later database.
+    """
 
     def __init__(self) -> None:
         super().__init__()
-        self._held, self._database = b"", ""
+        self._held, self._database, self._table = b"", "", ""
+        self._begun = set[bytes]()  # databases
         self._last_byte = b" "
 
     def feed(self, piece: bytes) -> Iterator[tuple[DumpPart, bytes]]:
         """See `DumpReader.feed`."""
         data, at = self._last_byte + self._held + piece, 1
         end = data.rfind(b"\n", -_HEADING_BYTES_MAX) + 1 or len(data)  # a heading is never split
+        if (table := data.rfind(b"\nCREATE TABLE `")) >= 0 and data.find(b";\n", table) < 0:
+            end = table + 1  # nor is the definition of a table
         self._last_byte, self._held = data[end - 1 : end], data[end:]
-        for heading in _MARIADB_HEADING.finditer(data):
+        for heading in _MARIADB_HEADING.finditer(data, 0, end):
             yield self._part.counted(data[at : heading.start() + 1])
-            at, name = heading.start() + 1, _text(heading[2] or b"mysql")
-            if heading[1] == b"Table structure for table":
-                self._part.begin(f"{self._database}, table {name}")
-            else:
-                self._database = f"database {name}"
-                self._part.begin(self._database)
-                yield self._part.counted(b"USE information_schema;\n")
+            at = heading.start() + 1
+            yield self._part.counted(self._prefix(heading))
         yield self._part.counted(data[at:end])
+
+    def _prefix(self, heading: re.Match[bytes]) -> bytes:
+        """Note where the dump is, and return what to insert before this line."""
+        line, name = heading[0][1:], heading[2] or b"mysql"
+        if line.startswith(b"CREATE"):
+            # Placeholders, which are dropped with their database when its turn comes.
+            return b"".join(
+                b"CREATE DATABASE IF NOT EXISTS `%s`; CREATE SEQUENCE IF NOT EXISTS %s;\n"
+                % (database, sequence)
+                for sequence, database in _SEQUENCE.findall(line)
+                if sequence and database not in self._begun
+            )
+        if line.startswith(b"LOCK"):
+            self._part.begin(self._table, "; some or all rows of this table are missing")
+            return b"-- "
+        if line.startswith((b"USE", b"-- Current")):
+            self._begun.add(name)
+            self._database = f"database {_text(name)}"
+            self._part.begin(self._database)
+            return b"USE information_schema;\n"
+        if line.startswith(b"-- Table"):
+            self._table = f"{self._database}, table {_text(name)}"
+        self._part.begin(self._table)
+        return b""
 
 
 _QUOTE = re.compile(rb"""['"]|\$\w*\$|--""")
@@ -88,19 +120,8 @@ _OLD_SERVER = re.compile(rb"-- Dumped from database version (9|10|11)\.")
 _SETTING = b"-- Set by ALTER SYSTEM: "
 _PASSWORD = re.compile(r"(?i)((?:password|secret|token|key)\w* ?= ?|://[^:/@]*:(?=.*@)).*")
 _EMPTY_PATH = b"SELECT pg_catalog.set_config('search_path', '', false);\n"
-# Functions run during a load, for materialized views, generated columns, checks and indexes. They get the schemas that
-# the database's clients have. pg_catalog stays first, as the dump qualifies all other names.
-_USUAL_PATH = b"""SELECT pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catalog',
-    (SELECT nullif(reset_val, '') FROM pg_catalog.pg_settings WHERE name = 'search_path'),
-    (SELECT pg_catalog.string_agg(pg_catalog.substr(setting, 13), ', ' ORDER BY setdatabase DESC)
-        FROM pg_catalog.pg_db_role_setting LEFT JOIN pg_catalog.pg_database d ON d.oid = setdatabase,
-            pg_catalog.unnest(setconfig) setting
-        WHERE setting LIKE 'search_path=_%' AND (setdatabase = 0 OR datname = pg_catalog.current_database())),
-    (SELECT pg_catalog.string_agg(pg_catalog.quote_ident(rolname), ', ') FROM pg_catalog.pg_roles WHERE rolcanlogin)
-), false);
-"""
-# Reads any rows as a single column, and stores none. COPY never writes a backspace without escaping it.
-_DISCARD_ROWS = rb"COPY pg_catalog.pg_description (description) FROM stdin (DELIMITER E'\b') WHERE false"
+_OWNER = re.compile(rb"; Owner: (.+?)(?:; Tablespace: .*)?\n")
+_COPY = re.compile(rb'(COPY ((?:"[^"]*"|[^" ])+) .*) stdin;\n', re.DOTALL)
 
 
 class PostgresReader(DumpReader):
@@ -114,7 +135,7 @@ class PostgresReader(DumpReader):
         super().__init__()
         self._pending = bytearray()
         self._scanned = 0  # of `_pending`: whole lines that end within `_quote`
-        self._quote = self._encoding = self._restrict_key = b""
+        self._quote = self._encoding = self._restrict_key = self._owner = self._after_rows = b""
         self._rows_tail = b""  # the last bytes that were passed on, while within the rows of a table
         self._can_continue = True
 
@@ -139,7 +160,7 @@ class PostgresReader(DumpReader):
         tail, self._rows_tail = self._rows_tail, b""
         data = tail + self._pending
         if (at := data.find(_END_OF_ROWS)) >= 0:
-            return self._take(at + len(_END_OF_ROWS) - len(tail))
+            return self._take(at + len(_END_OF_ROWS) - len(tail)) + self._after_rows
         self._rows_tail = data[1 - len(_END_OF_ROWS) :]
         return self._take(len(self._pending))
 
@@ -172,16 +193,32 @@ class PostgresReader(DumpReader):
         elif line.startswith((b"DROP DATABASE ", b"CREATE DATABASE ")) and self._can_continue:
             # Otherwise the rows would be added to those of a database that could not be dropped.
             return self._unrestricted(b"\\set ON_ERROR_STOP on\n" + line + b"\\set ON_ERROR_STOP off\n")
-        elif line.startswith(b"COPY ") and (copy := line.removesuffix(b" stdin;\n")) != line:
+        elif found := _COPY.fullmatch(line):
             self._rows_tail = b"\n"
-            if self._can_continue:
-                choice = b"\\if :ERROR\n%s\n\\else\n%s stdin\n\\endif\n" % (_DISCARD_ROWS, copy)
-                return copy + b" '/dev/null';\n" + self._unrestricted(choice) + b";\n"
-        return _USUAL_PATH if line == _EMPTY_PATH else line
+            return self._guarded_copy(found[1], found[2]) if self._can_continue else line
+        elif line.startswith(b"REFRESH MATERIALIZED VIEW ") and self._can_continue:
+            return sql.refresh_or_postpone(line)
+        elif line == _EMPTY_PATH:
+            self._owner = b"$user"
+            return sql.search_path_of(self._owner)
+        return line
+
+    def _guarded_copy(self, copy: bytes, table: bytes) -> bytes:
+        begin, self._after_rows = sql.without_checks(table)
+        choice = b"\\if :ERROR\n%s\n\\else\n%s stdin\n\\endif\n" % (sql.DISCARD_ROWS, copy)
+        return begin + copy + b" '/dev/null';\n" + self._unrestricted(choice) + b";\n"
 
     def _read_comment(self, line: bytes) -> bytes:
+        database = f"database {self._part.database}"
         if (found := _OBJECT.match(line)) and found[2] != b"DATABASE":
-            self._part.begin(f"database {self._part.database}, {_text(found[2].lower())} {_text(found[1])}")
+            loss = "; no rows of this table were loaded" if found[0].endswith(b" TABLE DATA;") else ""
+            self._part.begin(f"{database}, {_text(found[2].lower())} {_text(found[1])}", loss)
+            if (owner := _OWNER.search(line)) and owner[1] != self._owner:
+                self._owner = owner[1]
+                return line + sql.search_path_of(self._owner)
+        elif line == b"-- PostgreSQL database dump complete\n" and self._can_continue:
+            self._part.begin(database)
+            return sql.REFRESH_POSTPONED
         elif line.startswith(_SETTING):
             setting = _PASSWORD.sub(r"\1***", _text(line.removeprefix(_SETTING)).strip())
             self.notes.append(f"ALTER SYSTEM setting not applied; set it again if you need it: {setting}")

@@ -836,6 +836,8 @@ class VolumeLocation(Part, frozen=True):
     lost: Annotated[bool, Option(since=6)] = False
     """Its files have vanished from the node, and nobody has given them up yet. Its tasks wait."""
     unfinished_restore: Annotated[UnfinishedRestore | None, Option(since=6)] = None
+    former_lineage: Annotated[str, Option(since=6)] = ""
+    """While `awaits_dump`: the lineage of the replaced files, which returns with them."""
 
 
 def location_id(node_id: str, name: str) -> str:

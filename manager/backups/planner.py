@@ -320,6 +320,8 @@ def _obstacle(view: View, item: BackupItem) -> str:
         for each in awaited_backups(view)
     ):
         return f"{slot_name(item.source)} waits for its restore; see `covey service why {service}`"
+    if partial := next((each for each in item.slot.copies if each.unfinished_restore), None):
+        return f"the restore of volume {partial.name} has not finished; see `covey service why {service}`"
     no_task = f"{slot_name(item.source)} has no running task to dump; `covey service why {service}` shows why"
     if not item.node_id:
         return no_task

@@ -466,6 +466,7 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
             location,
             used=True,
             lineage=volume.lineage if is_whole else "",
+            former_lineage="" if is_whole else location.lineage or location.former_lineage,
             generation=max(location.restored_ns, location.generation) + 1,
             awaits_dump=plan.dump is not None and plan.place in _service(draft, plan).unloaded,
         )
@@ -494,7 +495,7 @@ def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:
         written = (draft.get(VolumeLocation, location_id(plan.node.id, each.name)) for each in plan.volumes)
         claimed = target_at(draft, service.name, service, plan.place).slot.copies
         for copy in (*filter(None, written), *claimed):
-            draft.put(replace(copy, awaits_dump=False))
+            draft.put(replace(copy, awaits_dump=False, former_lineage=""))
     now = (*others, plan.place) if awaits else others
     unchecked = tuple(e for e in now if (plan.defers_checks if e == plan.place else e in service.unchecked))
     draft.put(replace(service, unloaded=now, unchecked=unchecked, dumps_loaded=service.dumps_loaded + awaits))

@@ -39,12 +39,7 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
         if not node_exists or (copy is not None and (id in copies or task.desired_state.wants_up)):
             told.add(id)
             texts.append((task, left_text(missing, node_exists=node_exists)))
-    earlier = sorted(
-        f"service {service.name} started without the data of volume {copy.name}: "
-        + earlier_data_text(copy.name, name_of_node(view, copy.node_id))
-        for id, copy in copies.items()
-        if id not in told
-    )
+    earlier = sorted(_left_copy_text(view, service, copy) for id, copy in copies.items() if id not in told)
     waiting = [task.status.err for task in tasks if awaited_data(task)]
     doubts = [
         f"the next task of service {service.name} will wait: {text}"
@@ -55,6 +50,17 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
     if unfinished := unfinished_for_service(view, service):
         unloaded = [unfinished_text(view, service.name, unfinished)]
     return _first_few([*unloaded, *doubts, *_sentences(service, texts), *earlier])
+
+
+def _left_copy_text(view: View, service: Service, copy: VolumeLocation) -> str:
+    node = name_of_node(view, copy.node_id)
+    restored = view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
+    if restored is not None and any(each.service == service.name for each in restored.claims):
+        return (
+            f"service {service.name} uses a restored backup of volume {copy.name}; changes made after that backup are "
+            f"only in the old copy on node {node}"
+        )
+    return f"service {service.name} started without the data of volume {copy.name}: {earlier_data_text(copy.name, node)}"
 
 
 def _doubts(view: View, claimed: Sequence[VolumeLocation]) -> list[str]:

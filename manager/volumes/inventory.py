@@ -144,6 +144,8 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
         emptied_ns=volume.emptied_ns or known.emptied_ns,
         lineage="" if _was_emptied(known, volume) and not restored else known.lineage,
     )
+    if restored and known.awaits_dump and not (known.lineage or known.superseded):
+        location = replace(location, lineage=known.former_lineage)  # a failed load was undone
     if restored and (mark := known.unfinished_restore) is not None:
         location = replace(
             location, unfinished_restore=replace(mark, undo=mark.pending_undo, pending_undo="")

@@ -120,6 +120,20 @@ dump_users() {
     echo 'FLUSH PRIVILEGES;'
 }
 
+# Prints the files that a restore empties with the database, and that MariaDB has not made.
+other_files() {
+    data=$(sql -e 'SELECT @@datadir')
+    for each in "${data%/}"/*; do
+        case ${each##*/} in
+            aria_log* | ib_* | ibdata* | ibtmp* | undo[0-9]* | *[._]info | *.[0-9][0-9][0-9][0-9][0-9][0-9]*) ;;
+            *.err | *.flag | *.index | *.log | *.pid | *.state | galera.cache | g*state.dat | system_mysql_backup*) ;;
+            performance_schema | lost+found) ;;
+            *) [ -S "$each" ] || [ -e "$each/db.opt" ] || has_line "$COVEY_MOUNTS" "$each" ||
+                case $(ls -A "$each" 2>/dev/null) in '' | *.frm*) ;; *) printf '%s\n' "$each" ;; esac ;;
+        esac
+    done
+}
+
 dump() {
     dumper=$(program mariadb-dump mysqldump)
     connect
@@ -134,10 +148,16 @@ dump() {
         *--dump-history*) history=--dump-history ;;
         *) warn_of_tables 'the history of these tables is not saved before MariaDB 10.11' "table_type = 'SYSTEM VERSIONED'" ;;
     esac
-    set -- "$databases" run_dumper "$@" $history --add-drop-database --routines --events --triggers
+    # mariadb-dump stops at a view whose columns it cannot list.
+    invalid="table_type = 'VIEW' AND table_schema NOT IN ('mysql', 'sys')
+        AND (table_schema, table_name) NOT IN (SELECT table_schema, table_name FROM information_schema.columns)"
+    warn_of_tables 'invalid views are not saved (fix or drop them)' "$invalid"
+    ignored=$(sql -e "SELECT CONCAT('--ignore-table=', table_schema, '.', table_name) FROM information_schema.tables WHERE $invalid")
+    warn_of "other files beside the database's are not saved (move them to another volume)" "$(other_files)"
+    set -- "$(printf '%s\n' "$ignored" -- "$databases")" run_dumper "$@" $history --add-drop-database --routines --events --triggers
     warn_of_tables 'the rows of tables with external data are not saved' "engine IN ('CONNECT', 'FEDERATED', 'S3', 'SPIDER')"
     if [ "$user" = root ]; then
-        with_lines "$@" --hex-blob --
+        with_lines "$@" --hex-blob
         dump_users
         warn_of_system_databases
     else
@@ -145,7 +165,7 @@ dump() {
         warn_of_rows "without root's password in MARIADB_ROOT_PASSWORD, no accounts are saved, and only what $user can read" \
             "SELECT COALESCE(GROUP_CONCAT(schema_name ORDER BY 1 SEPARATOR ', '), 'nothing')
              FROM information_schema.schemata WHERE schema_name <> 'information_schema'"
-        with_lines "$@" --no-tablespaces -- # in hex, a row may pass max_allowed_packet, which only root can raise
+        with_lines "$@" --no-tablespaces # in hex, a row may pass max_allowed_packet, which only root can raise
     fi
     echo '-- End of the databases'
 }
@@ -156,7 +176,7 @@ load() {
     sql -e "SELECT CONCAT('KILL ', id, ';') FROM information_schema.processlist
             WHERE id <> CONNECTION_ID() AND db IS NOT NULL AND user NOT IN ('system user', 'event_scheduler')" |
         sql --force >/dev/null 2>&1 || :
-    first="SET SESSION lock_wait_timeout = $ready_s, max_statement_time = 0"
+    first="SET SESSION lock_wait_timeout = $ready_s, max_statement_time = 0, check_constraint_checks = 0"
     if [ "$user" = root ]; then
         # A connection keeps the limit that it began with, so it can set the server's back at once.
         before=$(sql -e 'SELECT @@GLOBAL.max_allowed_packet; SET GLOBAL max_allowed_packet = 1073741824')

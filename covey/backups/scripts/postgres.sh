@@ -73,18 +73,34 @@ other_files() {
     done
 }
 
+# The time of a file cannot tell an early edit from the first start, so its content is also compared with initdb's.
+warn_of_configuration() {
+    warn_of_rows 'edited configuration files are not saved (mount them as configs, unless an init script edits them)' "
+        SELECT setting FROM pg_settings file WHERE CASE WHEN name IN ('config_file', 'hba_file', 'ident_file')
+            AND strpos(setting, current_setting('data_directory') || '/') = 1
+        THEN (pg_stat_file(setting, true)).modification
+            > least(pg_postmaster_start_time(), (pg_stat_file('PG_VERSION')).modification + '10 min')
+        OR CASE name WHEN 'config_file' THEN (
+            SELECT count(*) > count(DISTINCT name) OR bool_or(name || '=' || setting !~* ('^(lc_.*|(log_)?timezone=.*'
+                || '|(listen_addresses|datestyle|default_text_search_config|dynamic_shared_memory_type)=.*'
+                || '|autovacuum_worker_slots=16|max_connections=100|shared_buffers=128MB|password_encryption=md5'
+                || '|log_file_mode=0640|m(in|ax)_wal_size=.*)\$') OR CASE WHEN name ~ '^m(in|ax)_wal_size'
+                THEN pg_size_bytes(setting) / pg_size_bytes(current_setting('wal_segment_size')) NOT IN (5, 64) END)
+            FROM pg_file_settings WHERE sourcefile = file.setting
+        ) WHEN 'hba_file' THEN (
+            SELECT count(*) NOT IN (6, 7) OR bool_or(type NOT IN ('local', 'host') OR user_name <> '{all}'
+                OR database NOT IN ('{all}', '{replication}') OR address NOT IN ('127.0.0.1', '::1', 'all'))
+            FROM pg_hba_file_rules
+        ) ELSE pg_read_file(setting, 0, 1000000, true) ~ '(?n)^ *[^#[:space:]]' END END ORDER BY 1"
+}
+
 warn_of_server() {
     warn_of_rows 'databases that refuse connections are not saved (see ALTER DATABASE ... ALLOW_CONNECTIONS)' \
         "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0' ORDER BY 1"
     warn_of_rows 'replication slots are not saved' 'SELECT slot_name FROM pg_replication_slots WHERE NOT temporary ORDER BY 1'
     warn_of_rows 'subscriptions are restored disabled, and without their position' 'SELECT subname FROM pg_subscription ORDER BY 1'
     warn_of_rows 'prepared transactions are not saved until they are committed' 'SELECT gid FROM pg_prepared_xacts ORDER BY 1'
-    # What the first start has written, it will write again.
-    warn_of_rows 'edited configuration files are not saved (mount them as configs)' "SELECT setting FROM pg_settings
-        WHERE CASE WHEN name IN ('config_file', 'hba_file', 'ident_file')
-            AND strpos(setting, current_setting('data_directory') || '/') = 1
-        THEN (pg_stat_file(setting, true)).modification
-            > least(pg_postmaster_start_time(), (pg_stat_file('PG_VERSION')).modification + '10 min') END ORDER BY 1"
+    warn_of_configuration
     warn_of "other files beside the database's are not saved (move them to another volume)" "$(other_files)"
 }
 

@@ -3,9 +3,13 @@
 #
 # COVEY_REQUIREPASS, COVEY_PORT and COVEY_USER are the server's arguments, which /proc no longer shows once it runs.
 
+client() {
+    "$cli" -h 127.0.0.1 -p "${COVEY_PORT:-6379}" ${user:+--user "$user"} "$@"
+}
+
 # The exit code of redis-cli says nothing about the answer.
 ask() {
-    "$cli" -h 127.0.0.1 -p "${COVEY_PORT:-6379}" --raw "$@" 2>&1 | tr -d '\r'
+    client --raw "$@" 2>&1 | tr -d '\r'
 }
 
 must() {
@@ -23,20 +27,23 @@ use_password() {
 }
 
 is_ready() {
-    for password in '' "$from_cli" "$from_image" "${COVEY_REQUIREPASS:-}"; do
-        use_password "$password"
-        said=$(ask ping)
-        case $said in
-            PONG) return 0 ;;
-            *NOAUTH* | *WRONGPASS*) ;;
-            *) return 1 ;;
-        esac
+    for user in '' ${named_user:+"$named_user"}; do
+        for password in '' "$from_cli" "$from_image" "${COVEY_REQUIREPASS:-}"; do
+            use_password "$password"
+            said=$(ask ping)
+            case $said in
+                PONG) return 0 ;;
+                *NOAUTH* | *WRONGPASS* | *NOPERM*) ;;
+                *) return 1 ;;
+            esac
+        done
     done
     fail $NO_LOGIN "$said"
 }
 
 connect() {
     cli=$(program redis-cli valkey-cli)
+    named_user=$(variable REDIS_USERNAME VALKEY_USERNAME)
     from_cli=$(variable REDISCLI_AUTH VALKEYCLI_AUTH)
     from_image=$(variable REDIS_PASSWORD VALKEY_PASSWORD)
     within "$ready_s" is_ready || fail $NOT_READY "$said"
@@ -60,7 +67,7 @@ dump() {
     elif [ -z "${COVEY_USER:-}" ]; then
         warn_of 'users that are in no file are not saved (set aclfile, and run ACL SAVE)' "$(unsaved_users)"
     fi
-    "$cli" -h 127.0.0.1 -p "${COVEY_PORT:-6379}" --rdb - </dev/null
+    client --rdb - </dev/null
 }
 
 ask_second() {

@@ -204,7 +204,7 @@ class Restorer:
                 f"the first {len(loaded.failures)} " if loaded.failure_count > len(loaded.failures) else ""
             )
             raise FailedPrecondition(
-                f"{counted(loaded.failure_count, 'statement')} of the dump failed (see {shown}above); the rest was loaded"
+                f"{counted(loaded.failure_count, 'statement')} of the dump failed; see {shown}above for what is missing"
             )
         if plan.database and database_of(plan.database)[0].needs_restart and self._has_dumped_volumes():
             yield pb.BackupProgress(note=f"restarting {slot}, so that it reads the restored database")

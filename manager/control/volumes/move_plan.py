@@ -185,6 +185,12 @@ def _check_sources(view: View, bundle: _Bundle) -> None:
                 f"volume {name} is on a file server or in memory, so it does not need to be moved"
             )
         check_not_moving(view, name)
+        if mark := source.unfinished_restore:
+            service = next((each.service for each in source.claims), "SERVICE")
+            raise FailedPrecondition(
+                f"cannot move volume {name}: its restore has not finished; finish it with `{mark.finish}`, or see "
+                f"`covey service why {service}` for how to undo it"
+            )
         copies = view.find(VolumeLocation, BY_VOLUME, name)
         if doubted := copies_in_doubt(copies_to_follow(copies), copies):
             raise FailedPrecondition(choice_text(doubted, view.all(Node)))
@@ -255,6 +261,8 @@ def _name_conflict(view: View, bundle: _Bundle, target: Node) -> str:
         if there is None:
             continue
         name, node = there.name, node_name(target)
+        if there.unfinished_restore:
+            return f"the restore of volume {name} on node {node} has not finished; choose another node"
         tasks = list(mounting_tasks(view, there))
         claiming = [f"{each.service}.{each.slot}" for each in there.claims]
         if users := claiming or [each.name for each in tasks if each.may_run]:

@@ -70,6 +70,7 @@ def test_postgres_loads_all_but_what_fails(bed: ContainerBed) -> None:
             "database it's=odd",
             "database postgres, table kept",
         ]
+        assert loaded.failures[-1].endswith("no rows of this table were loaded")
         assert await db.ask("\\c blog\nSELECT * FROM prices") == "21|42\n"
         assert await db.ask(POSTGRES.rows) == rows.replace("it's=odd|f\n", "").replace("\n42\n", "\n")
 
@@ -167,6 +168,7 @@ def test_mariadb_saves_each_kind_of_table_or_warns_and_loads_all_but_what_fails(
         assert await db.ask(MARIADB.rows) == rows
         (failure,) = await db.load(dump.replace(b"(4999,", b"(4999,1,"))
         assert failure.startswith("database shop, table orders: ERROR 1136")
+        assert failure.endswith("rows of this table are missing")
         assert await db.ask("SELECT * FROM store.orders") == "1\n"
         with pytest.raises(FailedPrecondition, match="has not loaded the whole dump"):
             await db.load(dump.replace(b"USE `store`;", b"KILL CONNECTION_ID();"))
@@ -182,10 +184,91 @@ def test_redis_names_unsaved_users_and_an_anonymous_volume(bed: ContainerBed) ->
     args = ("redis-server", "--aclfile", "/acl/users", "--repl-diskless-sync-delay", "0")
 
     async def steps() -> None:
-        await db.start_empty(*args, mounts=(Mount(MountKind.VOLUME, "", "/data"),))
+        await db.start_empty(
+            *args,
+            env={"REDIS_USERNAME": "saved", "REDIS_PASSWORD": "pw"},
+            mounts=(Mount(MountKind.VOLUME, "", "/data"),),
+        )
         await db.until_healthy()
         await db.ask("acl setuser saved on\nacl save\nacl setuser save on")
         await db.dump()
         assert (named(db), db.saved.ephemeral_paths) == (["save"], ["/data"])
+
+        await db.ask("acl setuser saved >pw ~* &* +@all\nacl setuser default off\nacl save")
+        login = "REDISCLI_AUTH=pw redis-cli --user saved"
+        await db.shell(f"{login} set a 1")
+        dump = await db.dump()
+        await db.shell(f"{login} set a 2")
+        assert await db.load(dump) == []
+        assert await db.shell(f"{login} get a") == "1\n"
+
+    db.play(steps)
+
+
+def test_postgres_restores_rows_whatever_their_functions_need(bed: ContainerBed) -> None:
+    db = DatabaseBed(bed, POSTGRES)
+    state = """SELECT count(*) FROM "a 'b"; TABLE api.item; TABLE a_report;
+        SELECT sum(relchecks) FROM pg_class; SELECT conname, contype, convalidated FROM pg_constraint ORDER BY 1;"""
+
+    async def steps() -> None:
+        await db.start_empty()
+        await db.until_healthy()
+        await db.ask("""CREATE TABLE zones AS SELECT generate_series(1, 100) z;
+            CREATE FUNCTION known(int) RETURNS bool LANGUAGE sql AS 'SELECT $1 IN (TABLE zones)';
+            CREATE DOMAIN place int CHECK (known(VALUE));
+            CREATE TABLE parent (z int CHECK (known(z)), p place) PARTITION BY LIST (z);
+            CREATE TABLE "a 'b" PARTITION OF parent DEFAULT;
+            INSERT INTO parent SELECT z, z FROM zones; DELETE FROM zones WHERE z = 5;
+            CREATE MATERIALIZED VIEW totals AS SELECT count(*) FROM zones;
+            CREATE FUNCTION total() RETURNS bigint LANGUAGE sql AS 'TABLE public.totals';
+            CREATE MATERIALIZED VIEW report AS SELECT total();
+            CREATE FUNCTION reported() RETURNS bigint LANGUAGE sql AS 'TABLE public.report';
+            CREATE MATERIALIZED VIEW a_report AS SELECT reported();
+            CREATE FUNCTION rate() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1';
+            CREATE SCHEMA api; CREATE ROLE w SUPERUSER; ALTER ROLE w SET search_path = api, public;
+            SET ROLE w; SET search_path = api, public;
+            CREATE FUNCTION rate() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2';
+            CREATE FUNCTION price(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 * rate()';
+            CREATE TABLE item (n int, p int GENERATED ALWAYS AS (price(n)) STORED); INSERT INTO item VALUES (10);""")
+        before = await db.ask(state)
+        assert before.startswith("100\n10|20\n99\n")
+        assert (await db.load(await db.dump()), named(db)) == ([], [])
+        assert await db.ask(state) == before
+        for row in ("5, 1", "1, 5"):
+            assert (
+                "violates check" in (await db.run(POSTGRES.asking(f"INSERT INTO parent VALUES ({row})")))[1]
+            )
+
+        await db.ask("REFRESH MATERIALIZED VIEW totals WITH NO DATA")
+        await db.shell(
+            "cd $PGDATA; echo max_connections=222 >>postgresql.conf; echo local a w trust >>pg_hba.conf"
+        )
+        await db.kill_and_start()
+        (failure,) = await db.load(await db.dump())
+        assert 'public.report; materialized view "totals" has not been populated' in failure
+        assert named(db) == [f"{POSTGRES.data}/{each}" for each in ("pg_hba.conf", "postgresql.conf")]
+
+    db.play(steps)
+
+
+def test_mariadb_restores_rows_despite_sequences_checks_and_invalid_views(bed: ContainerBed) -> None:
+    db = DatabaseBed(bed, MARIADB)
+
+    async def steps() -> None:
+        await db.start_empty()
+        await db.until_healthy()
+        await db.ask("""CREATE SEQUENCE near NOCACHE; CREATE DATABASE z; CREATE SEQUENCE z.far START 70 NOCACHE;
+            CREATE TABLE a (i int DEFAULT nextval(near), j int DEFAULT nextval(z.far)); INSERT INTO a VALUES (), ();
+            CREATE TABLE checked (i int CHECK (i <> 5), old int); SET check_constraint_checks = 0;
+            INSERT INTO checked SELECT seq, 0 FROM seq_1_to_1000;
+            CREATE DEFINER = gone VIEW orphan AS SELECT i FROM checked;
+            CREATE VIEW stale AS SELECT old FROM checked; ALTER TABLE checked DROP old;""")
+        (db.data / "server-key.pem").touch()
+        dump = await db.dump()
+        assert named(db) == [f"{MARIADB.data}/server-key.pem", "shop.stale"]
+        await db.ask("DROP TABLE a, checked; DROP DATABASE z")
+        assert await db.load(dump) == []
+        rows = await db.ask("INSERT INTO a VALUES (); SELECT * FROM a; SELECT count(*) FROM checked")
+        assert rows == "1\t70\n2\t71\n3\t72\n1000\n"
 
     db.play(steps)

@@ -44,9 +44,9 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
     printf '%s\\n' "$PGPASSWORD" >/dev/shm/password
     initdb --username="$user" --pwfile=/dev/shm/password --no-sync --wal-segsize=1 ${{POSTGRES_INITDB_ARGS:-}}
     rm /dev/shm/password
-    printf '%s\\n' "listen_addresses = '*'" 'fsync = off' >>"$PGDATA/postgresql.conf"
+    printf '%s\\n' "listen_addresses = '*'" >>"$PGDATA/postgresql.conf"
     echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"
-    pg_ctl --wait --options="-c listen_addresses=''" start
+    pg_ctl --wait --options="-c listen_addresses='' -F" start
     sql() {{ PGHOST= psql -v ON_ERROR_STOP=1 -U "$user" "$@"; }}
     [ "$database" = postgres ] || echo 'CREATE DATABASE :"name"' | sql -d postgres -v name="$database"
     sleep "${{FIRST_START_S:-0}}"
@@ -54,7 +54,7 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
     pg_ctl --wait --mode=fast stop
     unset PGPASSWORD
 fi
-exec "$@"
+exec "$@" -F
 """
 
 

@@ -14,6 +14,11 @@ POSTGRES = (
 MARIADB = (
     b"--\n-- Current Database: `a`\n-- Table structure for table `t`\n" + b"row" * 400 + b"\nUSE mysql;\n"
 )
+SEQUENCES = (
+    b"--\n-- Current Database: `a`\nCREATE TABLE `t` (\n  `i` int DEFAULT nextval(`z`.`s`) COMMENT 'nextval(`y`.`s`)',\n"
+    + b"  `j` int DEFAULT nextval(`a`.`s`),\n" * 20
+    + b");\nLOCK TABLES `t` WRITE;\nUNLOCK TABLES;\n"
+)
 
 
 def parts(reader: DumpReader, dump: bytes, size: int) -> dict[DumpPart, bytes]:
@@ -25,7 +30,9 @@ def parts(reader: DumpReader, dump: bytes, size: int) -> dict[DumpPart, bytes]:
 
 
 @pytest.mark.parametrize(
-    ("kind", "dump"), [(PostgresReader, POSTGRES), (MariadbReader, MARIADB)], ids=["pg", "maria"]
+    ("kind", "dump"),
+    [(PostgresReader, POSTGRES), (MariadbReader, MARIADB), (MariadbReader, SEQUENCES)],
+    ids=["pg", "maria", "sequences"],
 )
 def test_the_size_of_pieces_does_not_matter(kind: type[DumpReader], dump: bytes) -> None:
     assert len({tuple(parts(kind(), dump, size).values()) for size in range(1, len(dump) + 1)}) == 1
@@ -35,7 +42,7 @@ def test_rows_and_functions_are_not_taken_for_statements() -> None:
     found = parts(PostgresReader(), POSTGRES, 64)
     assert [each.database for each in found] == ["", "it's", "it's"]
     _, text, _ = found.values()
-    assert (FUNCTION in text, text.endswith(b"\n;\n" + ROWS), text.count(b"/dev/null")) == (True, True, 2)
+    assert (FUNCTION in text, b"\n;\n" + ROWS in text, text.count(b"/dev/null")) == (True, True, 2)
 
 
 def test_the_dump_of_an_old_server_stops_at_an_error() -> None:
@@ -48,3 +55,8 @@ def test_an_error_names_its_table() -> None:
     ((part, text),) = parts(MariadbReader(), MARIADB, 64).items()
     assert text.replace(b"USE information_schema;\n", b"") == MARIADB
     assert part.located("ERROR 1 (2) at line 5: no") == "database a, table t: ERROR 1 (2): no"
+
+
+def test_only_sequences_of_later_databases_get_a_placeholder() -> None:
+    (text,) = parts(MariadbReader(), SEQUENCES, 64).values()
+    assert (text.count(b"CREATE SEQUENCE"), b"EXISTS `z`.`s`;\nCREATE TABLE" in text) == (1, True)

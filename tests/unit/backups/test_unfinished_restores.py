@@ -18,9 +18,12 @@ from covey.model.reasons import TaskReason
 from covey.model.specs import Mount, NetworkAttachmentSpec, ServiceSpec
 from covey.model.states import HealthState, MountKind, NodeState
 from manager.backups.restore_warnings import open_way, overwrite_warnings
+from manager.control.services.changes import start_service, stop_service
 from manager.control.volumes.empty_start import start_empty
+from manager.volumes.data_notes import left_notes
 from manager.volumes.unfinished_restores import check_no_unfinished_restore, clear_unfinished, mark_unfinished
 from tests.support.planners.data_cluster import DataCluster, with_mounts
+from tests.unit.backups.test_backup_planning import MINUTE_S, BackupCluster
 
 
 def mark(cluster: DataCluster, node: str) -> None:
@@ -74,6 +77,45 @@ def test_a_revert_is_advised_only_while_the_volume_has_the_restored_files() -> N
         with pytest.raises(FailedPrecondition, match="`finish`") as refusal:
             check_no_unfinished_restore(cluster.tables, cluster.service(id))
         assert ("`revert && " in str(refusal.value)) == is_advised
+
+
+def test_a_half_restored_volume_is_neither_saved_nor_moved() -> None:
+    cluster = BackupCluster()
+    cluster.back_up(cluster.deploy_on_c())
+    mark(cluster, "c")
+    (attempt,) = cluster.begun(MINUTE_S)
+    assert "has not finished" in attempt.obstacle
+    with pytest.raises(FailedPrecondition, match="has not finished"):
+        cluster.begin("a")
+
+
+@pytest.mark.parametrize("is_undone", [True, False])
+def test_after_a_failed_load_only_the_earlier_files_continue_the_series(is_undone: bool) -> None:
+    cluster = BackupCluster()
+    id = cluster.back_up(cluster.deploy_on_c(), command="dump")
+    before, (series,) = cluster.saved(), cluster.series()
+    cluster.write(lambda draft: stop_service(draft, id))
+    cluster.run(8)
+    for _ in range(2):
+        cluster.restore(series, force=True)
+    if is_undone:
+        cluster.volume("c", "data", used=True, restored_ns=cluster.now_ns())
+    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.write(lambda draft: start_service(draft, id))
+    cluster.run(8)
+    assert (cluster.saved()[-1] == before[-1]) == is_undone
+
+
+def test_a_restored_service_is_not_said_to_lack_its_data() -> None:
+    cluster = BackupCluster()
+    id = cluster.back_up(cluster.deploy_on_c())
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.wait(60)
+    cluster.restore(cluster.series()[0], "a")
+    cluster.crash(id)
+    cluster.run(8)
+    (note,) = left_notes(cluster.tables, cluster.service(id), cluster.live(id))
+    assert "uses a restored backup" in note
 
 
 def test_networks_that_cannot_be_closed_are_named() -> None:

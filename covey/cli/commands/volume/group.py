@@ -40,6 +40,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import BackupSeries, location_id
 from covey.model.quantity import data_size
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
+from covey.parse.labelled_options import BACKUP_OPTIONS, misspelled_labels
 from covey.parse.pairs import key_value
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.trash_pb2 import TrashEntry
@@ -119,6 +120,13 @@ def create(
     """Create a volume on every node, so that tasks find it wherever they run. Without a name, it gets a random one."""
     if fault := options_fault(dict(options)):
         raise click.UsageError(f"--opt: {fault[0]!r} {fault[1]}")
+    meant = dict(misspelled_labels(dict(labels)))
+    print_warnings(
+        f"label {label} has no effect on volumes; use --{option.name} on the service that mounts the volume"
+        for label, _ in labels
+        for option in BACKUP_OPTIONS
+        if option.label == meant.get(label, label)
+    )
     anonymous = {} if name else {ANONYMOUS_LABEL: ""}
     name = name or uuid4().hex * 2
     wanted = CreateVolume(
