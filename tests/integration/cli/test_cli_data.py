@@ -93,3 +93,8 @@ def test_a_deploy_warns_of_an_external_volume_that_no_node_has(
     assert [line for line in warnings.splitlines() if "external" in line] == [
         "Warning: volume pgdta is external, but no node has it, so tasks get an empty one; did you mean pgdata?"
     ]
+
+
+def test_a_backup_label_on_a_volume_gets_a_warning(cluster: FakeCluster) -> None:
+    said = covey(cluster, "volume", "create", "--node=w1", "--label=covey.backup=@daily", "v", code=1)[1]
+    assert "label covey.backup has no effect on volumes" in said
