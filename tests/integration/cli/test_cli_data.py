@@ -96,5 +96,6 @@ def test_a_deploy_warns_of_an_external_volume_that_no_node_has(
 
 
 def test_a_backup_label_on_a_volume_gets_a_warning(cluster: FakeCluster) -> None:
-    said = covey(cluster, "volume", "create", "--node=w1", "--label=covey.backup=@daily", "v", code=1)[1]
+    # These simulated agents cannot create volumes; the warning comes first.
+    said = covey(cluster, "volume", "create", "--node=w1", "--label=covey.backup=@daily", "v", code=3)[1]
     assert "label covey.backup has no effect on volumes" in said
