@@ -10,12 +10,15 @@ from covey.model.volumes import writable_volumes
 
 from .databases import DATABASES, database_paths
 
-OWN_VOLUMES = "run one replica, or put {{.Task.Slot}} in the volume's name"
+OWN_VOLUMES = (
+    "run one replica, or put {{.Task.Slot}} in the volume's name and copy the data to the new volumes"
+)
 """The remedy for several replicas of a database with one volume name."""
 
 _IMAGES = re.compile(
     r"(postgres(ql)?|postgis|pgvector|timescaledb|mariadb|mysql|redis|valkey|mongo(db)?)([:@].*)?"
 )
+_OTHER_IMAGES = re.compile(r"(etcd|rabbitmq)([:@].*)?")
 _DATA_FOLDERS = re.compile(r"/var/lib/(postgresql|mysql)(/.*)?")
 
 
@@ -27,6 +30,12 @@ def is_database_server(spec: ServiceSpec) -> bool:
         or _IMAGES.fullmatch(container.image.rpartition("/")[2]) is not None
         or any(_DATA_FOLDERS.fullmatch(each.target) for each in container.mounts if not each.read_only)
     )
+
+
+def needs_own_files(spec: ServiceSpec) -> bool:
+    """Tell, before it has written any file, whether a service runs a server that cannot share its data directory."""
+    image = spec.task.container.image.rpartition("/")[2]
+    return is_database_server(spec) or _OTHER_IMAGES.fullmatch(image) is not None
 
 
 def declared_mounts(spec: ServiceSpec) -> list[Mount]:

@@ -12,6 +12,7 @@ DATABASE_FILES = {
     "MySQL": r"ibdata1|mysql\.ibd",
     "MongoDB": r"WiredTiger\.turtle|_mdb_catalog\.wt",
     "etcd": r"member/(snap|wal)",
+    "RabbitMQ": r"nodes_running_at_shutdown|rabbit_serial|msg_stores",
     "Redis": r"appendonly\.aof|[^/]+\.aof\.manifest",
 }
 """For each server, a pattern for the last components of a path."""

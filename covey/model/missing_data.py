@@ -60,7 +60,9 @@ def waits_out_condition(node: Node | None) -> bool:
     )
 
 
-def data_wait_ns(cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = None) -> int:
+def data_wait_ns(
+    cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = None, *, has_own_data: bool = True
+) -> int:
     """Return how long a task of a service waits for the node that has its data."""
     if waits_out_condition(node):
         return FOREVER_NS
@@ -72,7 +74,8 @@ def data_wait_ns(cluster: ClusterSpec, spec: ServiceSpec, node: Node | None = No
     replicas = extent(spec.mode)[0] if spec.mode.kind.job else spec.mode.replicas
     if spec.autoscale is not None:  # load must not cut the wait short
         replicas = spec.autoscale.min_replicas
-    return cluster.data_wait.single_ns if replicas <= 1 or has_members(spec) else cluster.data_wait.others_ns
+    is_single = replicas <= 1 or (has_own_data and has_members(spec))
+    return cluster.data_wait.single_ns if is_single else cluster.data_wait.others_ns
 
 
 def waiting_text(

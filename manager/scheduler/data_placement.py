@@ -178,7 +178,9 @@ class DataPlacer:
         return True
 
     def _place_elsewhere(self, task: Task, data: SlotData, why: str) -> None:
-        if not any(self._try(task, data, ids, why) for ids in self._fallback_nodes(task, data)):
+        taken = self._volumes.taken_nodes(task)
+        choices = (*(ids - taken for ids in self._fallback_nodes(task, data)), taken)
+        if not any(self._try(task, data, ids, why) for ids in choices):
             self._explain_no_node(task)
 
     def _waits_for_move(self, task: Task, moving: VolumeLocation | None) -> bool:
@@ -263,11 +265,14 @@ class DataPlacer:
         return bool(chosen)
 
     def _is_new_writer(self, task: Task, node_id: str) -> bool:
-        """Tell whether a task writes to a gathered volume, and its slot has not used the copy on this node yet."""
-        if not (gathered := self._volumes.sharing.gathered) or self._volumes.spec.mode.kind.job:
+        """Tell whether a gathered task writes to a common volume whose copy on this node its slot has not used yet."""
+        if not self._volumes.sharing.gathered or self._volumes.spec.mode.kind.job:
             return False
         claimed = {each.name for each in self._volumes.claimed(task) if each.node_id == node_id}
-        return any(self._volumes.names(task).get(name) and name not in claimed for name in gathered)
+        return any(
+            self._volumes.names(task).get(name) and name not in claimed
+            for name in self._volumes.sharing.common
+        )
 
     def _waits_for_first_replica(self, task: Task, node_id: str) -> bool:
         if not self._is_new_writer(task, node_id):
@@ -301,7 +306,8 @@ class DataPlacer:
         """Place tasks without data: on nodes whose unclaimed copy has files, then where it is empty, then anywhere."""
         by_spare = defaultdict[tuple[frozenset[str], frozenset[str]], list[Task]](list)
         for task in tasks:
-            by_spare[self._volumes.spare_nodes(task)].append(task)
+            (filled, existing), taken = self._volumes.spare_nodes(task), self._volumes.taken_nodes(task)
+            by_spare[filled - taken, existing - taken].append(task)
         rest: list[Task] = []
         for (filled, existing), alike in by_spare.items():
             for node_ids in filter(None, (filled, existing - filled)):

@@ -4,6 +4,7 @@ from covey.backups.known_databases import declared_mounts
 from covey.derived.serving import is_healthy
 from covey.derived.stable_revision import current_revision
 from covey.model.objects import Revision, Task, VolumeLocation
+from covey.model.reasons import TaskReason
 from covey.model.states import ServiceModeKind
 from covey.model.volumes import is_common, is_in_memory, is_shared, mounted_type
 from manager.store.view import BY_SERVICE, BY_VOLUME
@@ -16,12 +17,16 @@ def starting_replica(group: TaskGroup, node_id: str) -> Task | None:
     """Return the first replica on a node, unless one serves there already.
 
     It may be filling the volume, and only afterwards can its node tell whether it is a database. Tasks of older revisions
-    are not waited for, because an update may be the fix for them.
+    are not waited for, because an update may be the fix for them. Without `--volume-sharing`, the wait also ends once a
+    replica has failed its health check, which may need the other replicas.
     """
     view = group.view
-    tasks = [
-        each for each in placed(view.find(Task, BY_SERVICE, group.service.id)) if each.node_id == node_id
-    ]
+    here = [each for each in view.find(Task, BY_SERVICE, group.service.id) if each.node_id == node_id]
+    statuses = (each.status for each in here if each.revision_id == group.revision.id)
+    has_failed = any(each.reason == TaskReason.UNHEALTHY or each.kept_unhealthy for each in statuses)
+    if has_failed and not current_revision(view, group.service).spec.task.placement.volume_sharing:
+        return None
+    tasks = placed(here)
     inspects = detects_databases(view, node_id)
     if any(is_healthy(each) and (each.status.database is not None or not inspects) for each in tasks):
         return None

@@ -23,7 +23,14 @@ from covey.model.objects import (
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import DataState, NodeState, TaskState
 from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow, unheard_text
-from covey.model.volumes import claimed_folders, depends_on_node, is_folder, local_mounts, volume_name
+from covey.model.volumes import (
+    claimed_folders,
+    depends_on_node,
+    has_members,
+    is_folder,
+    local_mounts,
+    volume_name,
+)
 from manager.store.lookup import find_cluster
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
@@ -40,7 +47,7 @@ class SlotData(NamedTuple):
     needs any one of them.
 
     `excluded` copies have the task's last data, but do not bind it: new constraints of the service exclude their node,
-    or they are superseded.
+    they are superseded, or they belong to another service and the task must run elsewhere (`_apart`).
     """
 
     copies: Sequence[Sequence[VolumeLocation]]
@@ -166,7 +173,44 @@ class ServiceVolumes:
                 copies.append(allowed)
             else:
                 excluded += found
+        data = SlotData(copies, excluded)
+        return self._apart(task, data) if self.sharing.has_several_servers else data
+
+    def _apart(self, task: Task, data: SlotData) -> SlotData:
+        """Keep other services' volumes from drawing a server away from its own data, or onto that of another replica."""
+        own = SlotData([each for each in data.copies if not self._is_foreign(each)], ()).nodes
+        taken = self.taken_nodes(task)
+        copies, excluded = list[Sequence[VolumeLocation]](), list(data.excluded)
+        for found in data.copies:
+            usable = [each for each in found if (each.node_id in own if own else each.node_id not in taken)]
+            if not self._is_foreign(found) or (own and usable):
+                copies.append(found)
+            elif usable:
+                copies.append(usable)
+            else:
+                excluded += found
         return SlotData(copies, excluded)
+
+    def _is_foreign(self, copies: Sequence[VolumeLocation]) -> bool:
+        """Tell whether these copies of a volume hold only what others have written, such as certificates."""
+        writes = self.sharing.common.get(copies[0].name)
+        if writes is None or copies[0].name in self.sharing.gathered:
+            return False
+        if any(claim.service == self.service.name for each in copies for claim in each.claims):
+            return False
+        return not writes or has_members(self.spec)
+
+    def taken_nodes(self, task: Task) -> frozenset[str]:
+        """Find the nodes on which a replica of a database would open the files of another replica."""
+        if not self.sharing.has_several_servers or has_members(self.spec) or task.slot not in self._slots:
+            return frozenset()
+        written = (name for name, writes in self.sharing.common.items() if writes)
+        copies = (each for name in written for each in self.sharing.copies(name))
+        return frozenset(
+            each.node_id
+            for each in copies
+            if self._is_claimed_by_slot(each) and not self.claim_of(each, task)
+        )
 
     def _gathered_copies(self, name: str) -> Sequence[VolumeLocation]:
         """Find the copy of a gathered volume that a new replica joins. There are several if they are equally good."""
@@ -302,12 +346,14 @@ class ServiceVolumes:
     def wait_ns(self, node_id: str, data: SlotData) -> int:
         """Return how long a task waits for the node with its data. The service's current spec counts, also for old tasks.
 
-        A task whose volume is in doubt waits for ever, unless the service sets a data wait of its own.
+        A task whose volume is in doubt waits for ever, unless the service sets a data wait of its own. A member that
+        has no data yet waits for the volumes of others like any replica.
         """
         spec = self.sharing.spec_for_waits
         if spec.task.placement.data_wait_ns is None and self.copies_in_doubt(data):
             return FOREVER_NS
-        return data_wait_ns(self._cluster.spec, spec, self._view.get(Node, node_id))
+        is_new = bool(data.copies) and all(map(self._is_foreign, data.copies))
+        return data_wait_ns(self._cluster.spec, spec, self._view.get(Node, node_id), has_own_data=not is_new)
 
 
 def _binding_mounts(view: View, service: Service, revision: Revision) -> tuple[Mount, ...]:

@@ -1,22 +1,24 @@
 """Decides which volumes all replicas of a service use together, on one node. Such a volume is *gathered*.
 
 A local volume is gathered if the service has `--volume-sharing shared`, or if another replicated service mounts it too
-and one of them writes to it. The replicas of a database are never gathered: they would corrupt its files.
+and one of them writes to it. The replicas of a database are never gathered: they would corrupt its files. Without
+the option, neither are replicas that are meant to run apart, nor those whose files such replicas need (`obstacle`).
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
 
-from covey.backups.known_databases import is_database_server, reported_database
+from covey.backups.known_databases import needs_own_files, reported_database
 from covey.derived.stable_revision import current_revision
 from covey.feature_level import VOLUME_SHARING, cluster_level
+from covey.model.constraint import parse_all
 from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import ServiceModeKind
-from covey.model.volume_sharing import SEPARATE, SHARED, spreading_rule
-from covey.model.volumes import is_common, local_mounts, volume_name
+from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
+from covey.model.volumes import has_members, is_common, local_mounts, volume_name
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
 
 
@@ -61,10 +63,64 @@ class VolumeSharing:
             return ""
         if rule := spreading_rule(self.spec):
             return f"it uses {rule}"
+        if reason := self._reason_to_spread or self._spreading_partner():
+            return reason
         # Older releases do not recognize databases.
         is_old = cluster_level(self._view.all(Cluster)) < VOLUME_SHARING.level
         is_old = is_old or not all(detects_databases(self._view, id) for id in _nodes_of(self.tasks))
         return "not all nodes are upgraded" if is_old else ""
+
+    @cached_property
+    def _reason_to_spread(self) -> str:
+        """Why the replicas are probably meant to run apart, although one node could run them all."""
+        if self.mode == SHARED or most_replicas(self.spec) < 2:
+            return ""
+        if has_members(self.spec):
+            return "each replica has its own volume"
+        if len(self.common) < 2 and not self.spec.task.placement.preferences:
+            return ""  # spares the search for partners
+        if not any(self.common[name] for name in self.wanted):
+            return ""  # readers follow the files in any case
+        if self.spec.task.placement.preferences:
+            return "it uses --placement-pref"
+        # This may be the data directory of a server that is not recognized.
+        private = (name for name, writes in self.common.items() if writes and name not in self.wanted)
+        return next((f"on one node they would also share volume {name}" for name in private), "")
+
+    def _spreading_partner(self) -> str:
+        """Say which other service needs the files on several nodes, directly or through further volumes."""
+        names, pinned = list(self.wanted), list[frozenset[str]]()
+        for name in names:  # the loop appends to `names`
+            for service, spec in self._other_users(name):
+                other = VolumeSharing(self._view, service, spec)
+                if other._spreads():
+                    return f"service {service.name} needs volume {name} on several nodes"
+                if spec.task.placement.constraints and other.allowed_nodes:
+                    pinned.append(other.allowed_nodes)
+                if not other.mode and most_replicas(spec) > 1 and len(other.common) > 1:
+                    names += [each for each in other.wanted if each not in names]
+        are_apart = pinned and not pinned[0].intersection(*pinned)
+        return "constraints keep the other services on different nodes" if are_apart else ""
+
+    def _spreads(self) -> bool:
+        if self.spec.mode.kind.everywhere:
+            return len(self.allowed_nodes) > 1
+        return most_replicas(self.spec) > 1 and bool(
+            spreading_rule(self.spec) or self._reason_to_spread or self.is_database
+        )
+
+    @cached_property
+    def allowed_nodes(self) -> frozenset[str]:
+        """The nodes that satisfy the constraints."""
+        constraints = parse_all(self.spec.task.placement.constraints)
+        return frozenset(n.id for n in self._view.all(Node) if all(each.holds(n) for each in constraints))
+
+    @cached_property
+    def has_several_servers(self) -> bool:
+        """Whether there are several replicas that each need their own data: members, or those of a database."""
+        if self.spec.mode.kind.job or most_replicas(self.spec) < 2:
+            return False
+        return has_members(self.spec) or self.is_database
 
     @cached_property
     def is_database(self) -> bool:
@@ -72,7 +128,7 @@ class VolumeSharing:
 
         Files do not count once all replicas share one copy. Otherwise an uploaded file could split the volume.
         """
-        if is_database_server(self.spec):
+        if needs_own_files(self.spec):
             return True
         if not reported_database(self.tasks):
             return False
@@ -102,16 +158,21 @@ class VolumeSharing:
 
     def partners(self, name: str) -> list[Service]:
         """List the other replicated services that mount a volume; none if all of them, and this one, only read it."""
-        found, is_written = list[Service](), self.common.get(name, False)
+        found = [(other, spec) for other, spec in self._other_users(name) if _takes_part(spec)]
+        mounts = (each for _, spec in found for each in local_mounts(spec) if each.source == name)
+        is_written = self.common.get(name, False) or not all(each.read_only for each in mounts)
+        return sorted((other for other, _ in found), key=lambda each: each.name) if is_written else []
+
+    def _other_users(self, name: str) -> Iterator[tuple[Service, ServiceSpec]]:
+        """Yield the other replicated and global services that mount a volume."""
         for revision in self._view.find(Revision, BY_VOLUME, name):
-            other = self._view.get(Service, revision.service_id)
+            other, spec = self._view.get(Service, revision.service_id), revision.spec
             if other is None or other.revision_id != revision.id or other.pending_delete:
                 continue
-            mounts = [each for each in local_mounts(revision.spec) if each.source == name]
-            if mounts and other.name != self.service.name and _takes_part(revision.spec):
-                found.append(other)
-                is_written = is_written or not all(each.read_only for each in mounts)
-        return sorted(found, key=lambda each: each.name) if is_written else []
+            if other.name == self.service.name or spec.mode.kind.job or spec.one_off is not None:
+                continue
+            if any(each.source == name for each in local_mounts(spec)):
+                yield other, spec
 
     def preferred_nodes(self) -> list[frozenset[str]]:
         """Return the nodes where the service has tasks, then those where its partners have; nothing unless gathered."""

@@ -4,15 +4,23 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from covey.backups.known_databases import OWN_VOLUMES, database_in, declared_mounts
-from covey.model.constraint import parse_all
 from covey.model.names import listed
-from covey.model.objects import Node, Service
+from covey.model.objects import Node, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.model.states import UpdateOrder
 from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
-from covey.model.volumes import is_common, is_in_memory, local_mounts, mounted_type, writable_volumes
+from covey.model.volumes import (
+    depends_on_node,
+    has_members,
+    is_common,
+    is_in_memory,
+    local_mounts,
+    mounted_type,
+    volume_name,
+    writable_volumes,
+)
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_NAME, View
 from manager.volumes.sharing import VolumeSharing, detects_databases, placed
@@ -38,12 +46,33 @@ def volume_warnings(
     replaces = before is not None and (force or needs_new_tasks(before, spec))
     overlaps = replaces and (spec.rollback if is_rollback else spec.update).order is UpdateOrder.START_FIRST
     texts = list(_order_warnings(view, sharing, before, overlaps=overlaps))
+    if before is not None:
+        texts += _renaming_warnings(sharing, before)
     if before is not None and most_replicas(spec) <= most_replicas(before):
         known = set(_placement_warnings(view, VolumeSharing(view, service, before)))
     else:
         known = set[str]()
     texts += [each for each in _placement_warnings(view, sharing) if each not in known]
     return [f"service {spec.name}: {text}" for text in texts]
+
+
+def _renaming_warnings(sharing: VolumeSharing, before: ServiceSpec) -> Iterator[str]:
+    """Warn where a new, empty volume takes the place of one with data. The first replica stands for all."""
+    first = Task(service_id=sharing.service.id, slot=1)
+
+    def names(spec: ServiceSpec) -> dict[str, str]:
+        mounts = (each for each in local_mounts(spec) if not (each.read_only or depends_on_node(each)))
+        return {each.target: volume_name(each, spec, first, Node()) for each in mounts}
+
+    had = names(before)
+    for target, new in names(sharing.spec).items():
+        old = had.get(target, new)
+        if copies_to_follow(sharing.copies(old)) and not copies_to_follow(sharing.copies(new)):
+            yield (
+                f"{target} now uses the new volume {new}, and its data stays in volume {old}; to keep using the data, "
+                f"roll back, or stop the service and copy it (covey volume backup {old} > FILE, then covey volume "
+                f"restore {new} FILE)"
+            )
 
 
 def _order_warnings(
@@ -77,8 +106,7 @@ def _written_in_updates(spec: ServiceSpec) -> str:
 
 def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
     spec, replicas = sharing.spec, most_replicas(sharing.spec)
-    constraints = parse_all(spec.task.placement.constraints)
-    nodes = {node.id for node in view.all(Node) if all(each.holds(node) for each in constraints)}
+    nodes = sharing.allowed_nodes
     if spec.mode.kind.everywhere and len(nodes) > 1 and not sharing.mode:
         for name in (each.source for each in local_mounts(spec) if "{{" not in each.source):
             if (others := sharing.partners(name)) and not any(each.shared for each in sharing.copies(name)):
@@ -86,7 +114,7 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
                     f"a global service gets a separate copy of volume {name} on each node, so not all of its tasks see "
                     f"the files of {others[0].name}; use a volume on a file server, or {_USE_SEPARATE}"
                 )
-    if replicas > 1 and not spec.mode.kind.job and sharing.is_database:
+    if replicas > 1 and not spec.mode.kind.job and sharing.is_database and not has_members(spec):
         for mount in filter(is_common, writable_volumes(spec)):
             is_local = mount.source in sharing.common or "{{" in mount.source
             if not (is_local or is_in_memory(mounted_type(mount.volume_options))):
@@ -100,7 +128,7 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
             )
         if replicas < 2 or (spec.mode.kind.job and holders):
             continue
-        if writes and sharing.is_database:
+        if writes and sharing.is_database and not has_members(spec):
             yield from _database_warnings(sharing, name, len(nodes))
         elif name in sharing.gathered and sharing.mode == SHARED and (rule := spreading_rule(spec)):
             yield f"--volume-sharing shared keeps all replicas on one node, but {rule} prevents that; remove one of them"
@@ -112,9 +140,15 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
                 "replicas run on its node, and depend on that one node; set --volume-sharing shared (x-volume-sharing "
                 "in a stack file) to confirm this, or use a volume on a file server to spread them"
             )
+        elif not writes and has_members(spec) and name in sharing.wanted:
+            yield (
+                f"new replicas follow volume {name}, which they only read, so all may run on one node; to spread them, "
+                "use a secret, a config or a volume on a file server"
+            )
         elif writes and not sharing.gathered:
             cause = f" ({sharing.obstacle})" if sharing.obstacle else ""
-            gather = "" if cause else "set --volume-sharing shared to keep them on one node, "
+            cannot_share = sharing.is_database or spreading_rule(spec)
+            gather = "" if cannot_share else "set --volume-sharing shared to keep them on one node, "
             yield (
                 f"replicas on different nodes get separate copies of volume {name}, which are not synchronized{cause}; "
                 f"{gather}use a volume on a file server, or {_USE_SEPARATE}"
@@ -161,10 +195,14 @@ def sharing_notes(view: View, service: Service) -> list[str]:
         }
         own = {task.node_id for task in tasks}
         if len(own) > 1 or (own and nodes and not own & nodes):
-            merge = f"merge their files and choose one (covey volume use {name} --node NODE --from NODE)"
+            remedy = f"merge their files and choose one (covey volume use {name} --node NODE --from NODE)"
+            if sharing.is_database and sharing.common[name] and not has_members(sharing.spec):
+                remedy = OWN_VOLUMES
+            elif sharing.obstacle or not (own | nodes) <= sharing.allowed_nodes:
+                remedy = "use a volume on a file server"
             texts.append(
                 f"volume {name} has separate copies on nodes {_names(view, own | nodes)}, which are not synchronized; "
-                f"{OWN_VOLUMES if sharing.is_database else merge}, or {_USE_SEPARATE}"
+                f"{remedy}, or {_USE_SEPARATE}"
             )
     return [f"service {service.name}: {text}" for text in texts]
 

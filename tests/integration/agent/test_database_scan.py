@@ -18,6 +18,8 @@ from agent.tasks.io.database_scan import find_database
         ("db/WiredTiger.turtle", "MongoDB"),
         ("default.etcd/member/snap/db", "etcd"),
         ("appendonlydir/appendonly.aof.manifest", "Redis"),
+        ("mnesia/rabbit@mq/nodes_running_at_shutdown", "RabbitMQ"),
+        ("mnesia/rabbit@mq/msg_stores/vhosts/a", "RabbitMQ"),
         ("appendonly.aof", "Redis"),
         ("dump.rdb app.db app.db-wal member/photo.png OLD_PG_VERSION", ""),
         ("a/b/c/d/PG_VERSION ../outside/PG_VERSION", ""),

@@ -6,9 +6,10 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason, with_error
-from covey.model.specs import Mount, ServiceMode, ServiceSpec
+from covey.model.specs import Mount, ServiceMode, ServiceSpec, SpreadPreference
 from covey.model.states import NodeState, ServiceModeKind, TaskState, UpdateState
 from covey.parse.labelled_options import VOLUME_SHARING, follow_labels
+from covey.validation.backups import backup_doubts
 from manager.control.services.volume_notes import sharing_notes, volume_warnings
 from manager.control.volumes.empty_start import start_empty
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
@@ -188,7 +189,7 @@ FIRST = "order=start-first"
         (spec("app"), spec("app", "replicas=2", sharing="separate"), True, ""),
         (spec("app"), spec("app", "replicas=2", NFS), True, ""),
         (spec("app"), spec("app", "replicas=2", NFS, database="redis"), False, "on all nodes share"),
-        (spec("app"), spec("app", "replicas=2", mount("data-{{.Task.Slot}}")), False, ""),
+        (spec("app"), spec("app", "replicas=2", mount("data-{{.Task.Slot}}")), False, "new volume data-1"),
         (spec("app"), spec("app", "replicas=2"), True, "depend on that one node"),
         (spec("app"), spec("app", "replicas=2", sharing="shared"), True, ""),
         (spec("app"), one_per_node(spec("app", "replicas=2")), True, "--replicas-max-per-node"),
@@ -220,3 +221,94 @@ def test_a_global_service_is_warned_that_it_gets_copies() -> None:
     proxy = replace(spec("proxy", "", READ), mode=ServiceMode(ServiceModeKind.GLOBAL))
     (warning,) = volume_warnings(cluster.tables, proxy, None)
     assert "separate copy of volume data on each node" in warning
+
+
+OWN, PRIVATE = mount("own-{{.Task.Slot}}"), mount("private")
+APP, READERS = spec("app", "replicas=3"), spec("proxy", "replicas=3", READ)
+BY_ZONE = replace(APP.task.placement, preferences=(SpreadPreference("node.labels.zone"),))
+
+
+@pytest.mark.parametrize(
+    ("app", "others"),
+    [
+        (with_mounts(APP, OWN, DATA), []),
+        (with_mounts(APP, PRIVATE, DATA), []),
+        (spec("app", "replicas=3 image=rabbitmq:4"), []),
+        (replace(APP, task=replace(APP.task, placement=BY_ZONE)), []),
+        (APP, [one_per_node(READERS)]),
+        (APP, [with_mounts(READERS, OWN, READ)]),
+        (APP, [replace(READERS, mode=ServiceMode(ServiceModeKind.GLOBAL))]),
+        (APP, [spec(f"on-{node}", f"constraint=node.hostname=={node}", READ) for node in "ab"]),
+        (APP, [with_mounts(READERS, READ, PRIVATE), one_per_node(spec("far", "replicas=3", PRIVATE))]),
+    ],
+)
+def test_replicas_that_belong_apart_start_together_on_different_nodes(
+    app: ServiceSpec, others: list[ServiceSpec]
+) -> None:
+    cluster = DataCluster()
+    cluster.holds = lambda task, state: state is TaskState.RUNNING  # each needs its peers to become healthy
+    ids = [cluster.create(each) for each in (app, spec("uploader", "", READ), *others)]
+    assert "separate copies of volume data" in "".join(volume_warnings(cluster.tables, app, None))
+    cluster.run(3)
+    assert sorted(task.node_id for task in cluster.live(ids[0])) == ["a", "b", "c"]
+    assert not any(map(cluster.waiting, ids))
+
+
+def test_a_reader_with_a_cache_does_not_split_the_uploads() -> None:
+    cluster = DataCluster()
+    ids = [cluster.create(each) for each in (APP, with_mounts(READERS, READ, PRIVATE))]
+    cluster.run(5)
+    assert [cluster.where(id) for id in ids] == [["a"] * 3] * 2
+
+
+@pytest.mark.parametrize("archive", [READ, DATA])
+@pytest.mark.parametrize("replicas", [1, 3])
+@pytest.mark.parametrize("image", ["postgres", "custom"])
+def test_an_archive_does_not_draw_standbys_onto_one_data_directory(
+    archive: Mount, replicas: int, image: str
+) -> None:
+    cluster = DataCluster()
+    cluster.deploy("primary")
+    cluster.databases["svc-standby"] = "PostgreSQL"
+    id = cluster.create(with_mounts(spec("standby", f"replicas={replicas} image={image}"), PRIVATE, archive))
+    cluster.run(3)
+    cluster.scale(id, 3)
+    cluster.run(3)
+    assert cluster.where(id) == ["a", "b", "c"]
+    cluster.update(id, lambda same: same, force=True)
+    cluster.wait(40)
+    assert cluster.where(id) == ["a", "b", "c"]
+
+
+def test_members_wait_forever_only_for_their_own_data() -> None:
+    cluster = DataCluster()
+    cluster.deploy("certificates")
+    members = with_mounts(APP, OWN, READ)
+    assert "all may run on one node" in "".join(volume_warnings(cluster.tables, members, None))
+    id = cluster.create(one_per_node(members))
+    cluster.wait(200)
+    assert cluster.where(id) == ["a", "b", "c"]
+    assert "merge" not in "".join(sharing_notes(cluster.tables, cluster.service(id)))
+    cluster.update(id, lambda _: members, force=True)
+    cluster.wait(40)
+    assert cluster.where(id) == ["a", "b", "c"]
+    cluster.set_node("b", NodeState.DOWN)
+    cluster.wait(200)
+    assert cluster.where(id) == ["a", "c"]
+
+
+def test_declaring_a_database_is_not_called_useless_without_backups() -> None:
+    (doubt,) = backup_doubts(spec("db", database="postgres"))
+    assert "makes no backups" in doubt
+
+
+@pytest.mark.parametrize(("sharing", "started"), [("auto", 3), ("shared", 1)])
+def test_peers_start_when_the_first_replica_cannot_become_healthy_alone(sharing: str, started: int) -> None:
+    cluster = DataCluster()
+    cluster.holds = lambda task, state: state is TaskState.RUNNING
+    _, app = site(cluster, spec("app", "replicas=3", sharing=sharing))
+    (first,) = (each for each in cluster.live(app) if each.node_id)
+    status = replace(first.status, state=TaskState.FAILED, reason=TaskReason.UNHEALTHY)
+    cluster.write(lambda draft: draft.put(replace(first, status=status)))
+    cluster.wait(20)
+    assert [each.node_id for each in cluster.live(app)].count("a") == started
