@@ -63,7 +63,7 @@ class VolumeSharing:
             return ""
         if rule := spreading_rule(self.spec):
             return f"it uses {rule}"
-        if reason := self._reason_to_spread or self._spreading_partner():
+        if reason := self._reason_to_spread or self.spreading_partner():
             return reason
         # Older releases do not recognize databases.
         is_old = cluster_level(self._view.all(Cluster)) < VOLUME_SHARING.level
@@ -87,7 +87,7 @@ class VolumeSharing:
         private = (name for name, writes in self.common.items() if writes and name not in self.wanted)
         return next((f"on one node they would also share volume {name}" for name in private), "")
 
-    def _spreading_partner(self) -> str:
+    def spreading_partner(self) -> str:
         """Say which other service needs the files on several nodes, directly or through further volumes."""
         names, pinned = list(self.wanted), list[frozenset[str]]()
         for name in names:  # the loop appends to `names`

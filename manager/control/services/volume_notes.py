@@ -146,13 +146,20 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
                 "use a secret, a config or a volume on a file server"
             )
         elif writes and not sharing.gathered:
-            cause = f" ({sharing.obstacle})" if sharing.obstacle else ""
-            cannot_share = sharing.is_database or spreading_rule(spec)
-            gather = "" if cannot_share else "set --volume-sharing shared to keep them on one node, "
-            yield (
-                f"replicas on different nodes get separate copies of volume {name}, which are not synchronized{cause}; "
-                f"{gather}use a volume on a file server, or {_USE_SEPARATE}"
-            )
+            yield _separate_copies_text(sharing, name)
+
+
+def _separate_copies_text(sharing: VolumeSharing, name: str) -> str:
+    spec = sharing.spec
+    cause = f" ({sharing.obstacle})" if sharing.obstacle else ""
+    cannot_share = (
+        sharing.is_database or has_members(spec) or spreading_rule(spec) or sharing.spreading_partner()
+    )
+    gather = "" if cannot_share else "set --volume-sharing shared to keep them on one node, "
+    return (
+        f"replicas on different nodes get separate copies of volume {name}, which are not synchronized{cause}; "
+        f"{gather}use a volume on a file server, or {_USE_SEPARATE}"
+    )
 
 
 def _database_warnings(sharing: VolumeSharing, name: str, nodes: int) -> Iterator[str]:

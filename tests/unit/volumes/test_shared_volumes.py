@@ -312,3 +312,13 @@ def test_peers_start_when_the_first_replica_cannot_become_healthy_alone(sharing:
     cluster.write(lambda draft: draft.put(replace(first, status=status)))
     cluster.wait(20)
     assert [each.node_id for each in cluster.live(app)].count("a") == started
+
+
+@pytest.mark.parametrize(
+    ("app", "other"), [(with_mounts(APP, OWN, DATA), READERS), (APP, one_per_node(READERS))]
+)
+def test_sharing_is_not_advised_where_it_would_break_the_stack(app: ServiceSpec, other: ServiceSpec) -> None:
+    cluster = DataCluster()
+    cluster.create(other)
+    (warning,) = volume_warnings(cluster.tables, app, None)
+    assert "--volume-sharing shared" not in warning
