@@ -68,7 +68,7 @@ def _wait_for_disks(config: NodeConfig) -> None:
     told = ""
     while missing := missing_disk(config.state, OF_AGENT):
         if missing != told:
-            log.warning("the agent waits for a disk: %s", told := missing)
+            log.warning("the agent is waiting for a disk: %s", told := missing)
         time.sleep(MOUNT_POLL_S)
 
 

@@ -468,11 +468,11 @@ class Agent:
             if self._parts.proxy is not None:
                 await self._parts.proxy.wait_table(network_id)
         except Unavailable as error:
-            log.warning("the network's table is in force, but routes may lead to old tasks: %s", error)
+            log.warning("the network's table is applied, but routes may lead to stale tasks: %s", error)
         try:
             await self._parts.names.wait_table(network_id)
         except Unavailable as error:
-            log.warning("the network's table is in force, but DNS answers may be old: %s", error)
+            log.warning("the network's table is applied, but DNS answers may be stale: %s", error)
         self._inbox.put_nowait(session_events.TableInForce(network_id, version))
 
     async def _apply_membership(self, membership: NodeMembership) -> None:

@@ -36,7 +36,7 @@ class LocalServer:
         """Audit this node."""
         if self.answer_audit is None:
             raise Unavailable(
-                "the agent has just started and is still taking over this node's containers; try again in a moment"
+                "the agent has just started and is still recovering this node's containers; try again in a moment"
             )
         answer = await self.answer_audit(from_message(request, AuditQuestion))
         return to_message(answer, dispatcher_pb2.AuditAnswer)

@@ -284,7 +284,7 @@ def slow(
 ) -> None:
     """Make the links of nodes slow and lossy. That lasts until `covey dev heal` or a power loss.
 
-    The values hold for each direction, and replace earlier ones. A packet between two slow nodes passes both links.
+    The values apply to each direction, and replace earlier ones. A packet between two slow nodes passes both links.
 
     Example: covey dev slow w1 --delay 75ms --loss 2%
     """

@@ -472,7 +472,7 @@ class Daemon:
     def disk_problem(self) -> str:
         """Say which mount the agent waits for; empty if none."""
         missing = missing_disk(self.state, OF_AGENT) if self.known else ""
-        return missing and f"the agent waits for a disk: {missing}"
+        return missing and f"the agent is waiting for a disk: {missing}"
 
     def address_problem(self) -> str:
         """Say which addresses of this node the host does not have, with the remedy; empty if it has all."""

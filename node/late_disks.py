@@ -34,7 +34,7 @@ def wait_for_settings(
             settings = load()
             HostMounts().require(settings.run_dir)
         except NotMounted as error:
-            if told != (told := f"coveyd waits for a disk: {error}"):
+            if told != (told := f"coveyd is waiting for a disk: {error}"):
                 sys.stderr.write(f"{told}\n")
                 tell_systemd(f"READY=1\nSTATUS={told}")
             time.sleep(MOUNT_POLL_S)
@@ -49,7 +49,7 @@ async def wait_for_state(
 
     async def is_missing() -> bool:
         missing = await asyncio.to_thread(missing_disk, daemon.state, OF_COVEYD)
-        if missing and daemon.problem != (problem := f"coveyd waits for a disk: {missing}"):
+        if missing and daemon.problem != (problem := f"coveyd is waiting for a disk: {missing}"):
             daemon.problem = problem
             log.warning("%s", problem)
         return bool(missing)

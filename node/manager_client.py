@@ -278,7 +278,7 @@ async def renew(
 
     With `role`, the certificate must be for that role, because a manager that is behind still issues the old one.
     """
-    failure: Exception = Unavailable("no manager is known to renew the certificate")
+    failure: Exception = Unavailable("there is no known manager to renew the certificate")
     request = ca_pb2.RenewCertificateRequest(signing_request_pem=create_request(identity.key_pem).decode())
     for address in managers:
         try:
@@ -299,7 +299,7 @@ async def renew(
 
 async def store_access(identity: NodeIdentity, managers: tuple[str, ...]) -> ca_pb2.GetStoreAccessResponse:
     """Ask how managers access the cluster's state in etcd, and for the unlock key. Each is empty if there is none."""
-    failure: Exception = Unavailable("no manager is known to ask for the cluster state")
+    failure: Exception = Unavailable("there is no known manager to ask for the cluster state")
     for address in managers:
         try:
             async with connect_control(address, identity) as channel:

@@ -112,5 +112,5 @@ async def _follow(daemon: Daemon) -> None:
 
 def _rename(daemon: Daemon, name: str) -> None:
     if name != daemon.settings.node_name:
-        log.warning("this host has another name: the node is now called %s", name)
+        log.warning("the host name has changed: the node is now called %s", name)
         daemon.reload(replace(daemon.settings, node_name=name))

@@ -70,8 +70,8 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         " ssd=3 for a number; repeatable.", into="generic_resources",
     )] = ()
     allow: Annotated[tuple[str, ...], Setting(
-        "Access to this host that tasks may have: privileged, host-pid, host-ipc, devices (all), or some devices, such"
-        " as /dev/ttyUSB* or nvidia.com/gpu=*; repeatable [none].", into="allowed",
+        "Access to this host that tasks may be granted: privileged, host-pid, host-ipc, devices (all), or "
+        "some devices, such as /dev/ttyUSB* or nvidia.com/gpu=*; repeatable [none].", into="allowed",
     )] = ()
     cdi_spec_dir: Annotated[tuple[str, ...], Setting(
         "Directory with CDI files, which describe devices; repeatable, later ones win [/etc/cdi, /var/run/cdi].",
@@ -95,7 +95,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         "Give tasks that bind /var/run/docker.sock Covey's socket, even if Docker runs on this host.",
     )] = False
     no_routes: Annotated[bool, Setting(
-        "Serve no routes on this node: it runs no proxy, and gets no keys of certificates.",
+        "Do not serve routes on this node: it runs no proxy, and gets no certificate keys.",
     )] = False
     docker_address: Annotated[str, Setting(
         "Address on which a manager serves Docker's clients with client certificates, such as 0.0.0.0:2376 [none].",
@@ -115,7 +115,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         into="insecure_registries",
     )] = ()
     registry_mirror: Annotated[tuple[str, ...], Setting(
-        "Mirror to ask before a registry, such as docker.io=mirror.example.com:5000; repeatable.",
+        "Mirror to try before a registry, such as docker.io=mirror.example.com:5000; repeatable.",
         into="registry_mirrors",
     )] = ()
     registry_ca: Annotated[tuple[str, ...], Setting(
@@ -147,7 +147,7 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     )] = "info"
     log_format: Annotated[str, Setting("Format of the log: text or json [{default}].")] = "text"
     log_driver: Annotated[str, Setting(
-        "Log driver for containers whose service names none: journald, syslog, fluentd or gelf [json-file].",
+        "Log driver for containers whose service does not set one: journald, syslog, fluentd or gelf [json-file].",
         into="container_log",
     )] = ""
     log_opt: Annotated[tuple[str, ...], Setting(

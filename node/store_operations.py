@@ -137,6 +137,6 @@ def _warning(address: str, why_not: str | None) -> str:
     if why_not:
         return f"the manager at {address} cannot use them, and keeps trying: {why_not}"
     return (
-        f"the manager at {address} has not confirmed the change. It follows once it runs this release and reaches etcd; "
-        "if it cannot reach etcd, run this command there, too"
+        f"the manager at {address} has not confirmed the change. It applies the change once it runs this "
+        "release and reaches etcd; if it cannot reach etcd, run this command there, too"
     )

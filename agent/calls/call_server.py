@@ -54,7 +54,7 @@ class CallServer:
                 await self._ready.wait()
         except TimeoutError:
             raise Unavailable(
-                "the agent has just started and is still taking over its containers; try again"
+                "the agent has just started and is still recovering its containers; try again"
             ) from None
         if name not in self.operations:
             raise InvalidArgument(f"a call cannot begin with {name}")

@@ -197,7 +197,9 @@ class ImageOperations:
                 return [name]
         elif gone := (await self._node.collector.remove(lambda each: each.id == image.id))[0]:
             return _removed_names(gone)
-        raise FailedPrecondition(f"image {name or image.id[:12]} has just come into use; try again later")
+        raise FailedPrecondition(
+            f"image {name or image.id[:12]} has just started being used; try again later"
+        )
 
     def _tasks_by_image(self, images: Sequence[PresentImage]) -> Mapping[str, Sequence[str]]:
         records, revisions = self._node.tasks.records, self._node.tasks.assignments.revisions

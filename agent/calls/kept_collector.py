@@ -46,7 +46,9 @@ class KeptCollector:
                     await runtime.kept.adopt([each.task.id for each in runs if each.task.id in there], owner)
                 except (CoveyError, OSError) as error:
                     log.error(
-                        "the files of %s stay with its last container for now: %s", revision.spec.name, error
+                        "the files of %s are kept in its last container for now: %s",
+                        revision.spec.name,
+                        error,
                     )
                 if (kept := runtime.kept.containers.get(owner.id)) and not kept.epoch:
                     self._names[owner.id] = revision.spec.name

@@ -70,5 +70,7 @@ def _zones(expected: Mapping[str, str], served: Mapping[str, str]) -> list[Findi
                 Finding("DNS", f"network {id}", "the DNS server serves its names, but it is not on this node")
             )
         elif served[id] != expected[id]:
-            found.append(Finding("DNS", f"network {id}", "names have other addresses than in its table"))
+            found.append(
+                Finding("DNS", f"network {id}", "names resolve to different addresses than in its table")
+            )
     return found

@@ -140,7 +140,7 @@ class DnsFeed:
         async with self._audit_lock:
             self._outbox.request_serving(anew=repair)
             self._has_work.set()
-            failure = f"did not say within {DNS_AUDIT_S:g} s what it serves"
+            failure = f"did not report within {DNS_AUDIT_S:g} s what it serves"
             published, serving = await self._wait_for(lambda: self._outbox.serving, DNS_AUDIT_S, failure)
         digests = await asyncio.to_thread(
             lambda: {id: expected_digest(table) for id, table in published.tables.items()}
@@ -214,12 +214,12 @@ class DnsFeed:
             if server := predecessor.find_child(self._socket, self._server, self._coveyd):
                 self._has_replaced = True
                 log.warning(
-                    "the DNS server (%d) refuses the agent's data; ending it, so that coveyd starts a new one",
+                    "the DNS server (%d) refuses the agent's data; stopping it, so that coveyd starts a new one",
                     server.pid,
                 )
                 await server.end()
         except OSError as error:
-            log.warning("cannot end the DNS server (%d): %s", self._server, error)
+            log.warning("cannot stop the DNS server (%d): %s", self._server, error)
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

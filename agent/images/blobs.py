@@ -115,8 +115,8 @@ class BlobStore:
                 )
             if (found := f"sha256:{hashed.hexdigest()}") != digest:
                 raise InvalidArgument(
-                    f"the bytes of blob {digest} have the digest {found}, so they are damaged; save or build the "
-                    "image again"
+                    f"the contents of blob {digest} have the digest {found}, so they are "
+                    "damaged; save or build the image again"
                 )
             await run_to_end(partial(_complete, file, temporary, path))
 

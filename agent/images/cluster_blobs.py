@@ -177,7 +177,7 @@ class ClusterBlobs:
         removable, self._has_checked = spare if self._has_checked else (), True
         for digest in removable:
             if await asyncio.to_thread(self._store.remove, digest, since_ns):
-                log.info("removed blob %s, which this node need not hold", digest)
+                log.info("removed blob %s, which this node no longer needs", digest)
 
     async def _compare(self, channel: Channel) -> Iterable[str]:
         """Compare the store with what this node must hold, and report differences. Returns the blobs to remove."""

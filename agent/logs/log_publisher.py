@@ -20,8 +20,8 @@ from .log_reader import log_records, open_logs, read_files
 log = logging.getLogger(__name__)
 
 _GAP = (
-    "lines of task {} may be missing: the file of its log was deleted before they were sent; to keep more, raise "
-    "--log-opt max-size or max-file"
+    "lines of task {} may be missing: its log file was deleted before they were sent; to keep "
+    "more, raise --log-opt max-size or max-file"
 )
 
 

@@ -126,16 +126,20 @@ _USAGE = {  # by the names that `UsageReader` gives
     "memory_bytes": (
         gauge,
         "covey_task_memory_bytes",
-        "Memory of a task, without files it has not used lately.",
+        "Memory usage of a task, excluding inactive page cache.",
     ),
-    "read_bytes": (counter, "covey_task_disk_read_bytes_total", "Read from disks by a task."),
-    "written_bytes": (counter, "covey_task_disk_written_bytes_total", "Written to disks by a task."),
+    "read_bytes": (counter, "covey_task_disk_read_bytes_total", "Bytes read from disks by a task."),
+    "written_bytes": (counter, "covey_task_disk_written_bytes_total", "Bytes written to disks by a task."),
     "received_bytes": (
         counter,
         "covey_task_network_received_bytes_total",
-        "Received by a task, over all networks.",
+        "Bytes received by a task, over all networks.",
     ),
-    "sent_bytes": (counter, "covey_task_network_sent_bytes_total", "Sent by a task, over all networks."),
+    "sent_bytes": (
+        counter,
+        "covey_task_network_sent_bytes_total",
+        "Bytes sent by a task, over all networks.",
+    ),
     "connections": (
         gauge,
         "covey_task_connections",

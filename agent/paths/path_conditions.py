@@ -28,7 +28,7 @@ def path_condition(key: PathKey, target: Target, passes: int, vxlan_port: int) -
     else:
         kind, cause = (
             conditions.PATH_BLOCKED,
-            f"no VXLAN packet to {target.vtep} on {vxlan_port}/udp is answered",
+            f"no VXLAN probe to {target.vtep} on {vxlan_port}/udp is answered",
         )
         remedy = f"open {vxlan_port}/udp between both hosts, in both directions"
     return NodeCondition(kind, cause, remedy, key.peer_id)

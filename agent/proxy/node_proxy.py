@@ -135,7 +135,7 @@ class NodeProxy:
             if loaded.keys() <= login_entries(sent.keys(), sent, {}).keys():
                 return
             if not await poll.again():
-                raise Unavailable(self._fault.cause if self._fault else "HAProxy still has earlier passwords")
+                raise Unavailable(self._fault.cause if self._fault else "HAProxy still has the old passwords")
 
     def conditions(self) -> tuple[NodeCondition, ...]:
         """See `Proxy`."""

@@ -169,7 +169,7 @@ def plan_unready(state: ProxyState) -> list[ProxyChange]:
 
 def _replace_map(name: str, entries: Mapping[str, str], state: ProxyState) -> Iterator[ProxyChange]:
     if entries != state.maps.get(name, {}):
-        yield ProxyChange(name, "it has other entries than it should", (ReplaceMap(name, entries),))
+        yield ProxyChange(name, "its entries differ from the desired ones", (ReplaceMap(name, entries),))
 
 
 def _set_phase(server: str, phase: ServerPhase) -> ProxyCommand:

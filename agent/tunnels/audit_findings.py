@@ -63,6 +63,6 @@ def _finding(step: TunnelStep, have: TunnelState) -> Finding:
         case plan.RemovePeer(name, key):
             return Finding("peer", name, f"{key} is not needed here")
         case plan.SetTunnelRoute(address, name):
-            return Finding("route", name, f"the route to {address} does not lead over it")
+            return Finding("route", name, f"the route to {address} does not use it")
         case plan.RemoveTunnelRoute(address, name):
             return Finding("route", name, f"{address} is not needed here")

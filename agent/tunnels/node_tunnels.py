@@ -217,7 +217,7 @@ class NodeTunnels:
             self._problem = str(error)
             raise
         except OSError as error:
-            self._problem = f"this host refuses a step that tunnels need: {error}"
+            self._problem = f"this host denies an operation that tunnels need: {error}"
             raise TunnelFault(self._problem) from error
         self._settled, self._failures, self._problem = True, 0, ""
 

@@ -93,7 +93,7 @@ class Packing:
                 _close(each)
         if self._shrunk:
             raise Unavailable(
-                f"{shown(self._shrunk)} became shorter while it was copied, so its copy ends with zeros; copy it again"
+                f"{shown(self._shrunk)} shrank while it was copied, so its copy ends with zeros; copy it again"
             )
 
     def entry(self, place: FilePlace, name: bytes) -> Iterator[bytes]:
@@ -109,7 +109,8 @@ class Packing:
         """Open a file for its status only, as opening a device or a fifo can do something. Return None if it is gone."""
         if self.exact and len(path) > _PATH_BYTES_MAX:
             raise FailedPrecondition(
-                f"the path {shown(path[:100])}... has more than {_PATH_BYTES_MAX} bytes; move that file higher up"
+                f"the path {shown(path[:100])}... has more than {_PATH_BYTES_MAX} bytes; move "
+                "that file to a shorter path"
             )
         with naming("read", path):
             try:
@@ -212,7 +213,7 @@ class Packing:
     def _has_shrunk(self, entry: ArchiveEntry) -> None:
         if self.exact:
             raise Unavailable(
-                f"{shown(entry.name)} became shorter while it was read; try again, or stop what writes to it first"
+                f"{shown(entry.name)} shrank while it was read; try again, or stop what writes to it first"
             )
         self._shrunk = self._shrunk or entry.name
 

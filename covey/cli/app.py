@@ -32,7 +32,7 @@ _SECTIONS = {
         "build": LazyCommand(
             "image.build", "Build an image from a Dockerfile, and load it into the cluster."
         ),
-        "run": LazyCommand("container.run", "Run a command once, in a new container on some node."),
+        "run": LazyCommand("container.run", "Run a command once, in a new container on any node."),
         "logs": LazyCommand(
             "container.one_off_logs", "Show the logs of a single container, a service or a task."
         ),

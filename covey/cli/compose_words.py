@@ -15,7 +15,7 @@ COMPOSE_INSTEAD = {
     "compose events": "use covey events",
     "compose export": f"use covey cp shop_web:/ - for a tar archive of its files ({_TASK})",
     "compose images": "use covey compose ps, which shows the image of each task, or covey image ls",
-    "compose kill": "use covey compose stop; stop_signal and stop_grace_period in the file say how",
+    "compose kill": "use covey compose stop; stop_signal and stop_grace_period in the file control how it stops",
     "compose pause": "a paused container would still get requests; use covey compose stop",
     "compose port": "use covey compose ps, which shows the addresses of the services",
     "compose publish": "Covey publishes no projects; covey compose config prints one as a single file",
@@ -51,10 +51,10 @@ _BY_NAMES = {
         "only what has changed is replaced; covey compose start starts services as they are"
     ),
     "--no-start": _switch("use --scale SERVICE=0 for services that should not start yet"),
-    "--no-deps": _switch("only the services that you name are meant; leave it out"),
+    "--no-deps": _switch("only the services that you name are affected; leave it out"),
     "-t --timeout": DockerFlag("write stop_grace_period in the file"),
     "--wait-timeout": DockerFlag(
-        "the wait ends by itself; for a shorter one, use timeout SECONDS covey compose up -d"
+        "the wait has a built-in timeout; for a shorter one, use timeout SECONDS covey compose up -d"
     ),
     "--dry-run": _switch(
         "only covey compose up has this option; covey compose ps shows what a command would act on"
@@ -79,7 +79,7 @@ _BY_NAMES = {
     "--builder -m --memory --provenance --sbom --check --print": DockerFlag(
         "build with that builder yourself, and load the image with covey image load"
     ),
-    "--format": DockerFlag("the output has only one form; leave it out", ("yaml", "table")),
+    "--format": DockerFlag("the output format cannot be changed; leave it out", ("yaml", "table")),
     "-o --output": DockerFlag("use > FILE"),
     "--images --networks --profiles --models --variables --environment --hash": _switch(
         "only --services and --volumes list names; covey compose config prints all"

@@ -85,12 +85,12 @@ _WINDOWS = "this is for Windows, and Covey runs Linux containers; leave it out"
 _RAFT = DockerFlag("managers decide when to write snapshots; leave it out")
 
 _PASSWORD = DockerFlag(
-    "every user of this host sees it in a command line; use --password-stdin, or leave it out"
+    "every user of this host can see a password on the command line; use --password-stdin, or leave it out"
 )
 _SECRET_DRIVER = DockerFlag("secrets come from a file or standard input; leave it out")
 
 _INPUT = DockerFlag(
-    "services have no input; use covey run -it for that, or --tty if the program needs a terminal",
+    "services have no stdin; use covey run -it for that, or --tty if the program needs a terminal",
     ("false",),
     is_switch=True,
 )
@@ -129,7 +129,7 @@ _OF_RUN = {
 }
 """Flags of `docker run` that people try with services."""
 
-_ISOLATED = DockerFlag("only --network, --pid and --ipc can be those of the node; leave it out")
+_ISOLATED = DockerFlag("only --network, --pid and --ipc can be shared with the node; leave it out")
 
 FLAGS = {
     "run": {
@@ -151,7 +151,7 @@ FLAGS = {
         ),
         "--cidfile": DockerFlag("give it a --name, or use -d, which prints the id"),
         "--detach-keys": DockerFlag(
-            "sessions cannot be left and resumed; start it with -d, and use covey exec -it"
+            "sessions cannot be detached and reattached; start it with -d, and use covey exec -it"
         ),
         "--memory-reservation": DockerFlag("use --reserve-memory, which the scheduler keeps free for it"),
         "--platform": DockerFlag("choose the nodes instead, as with --constraint node.platform.arch==arm64"),
@@ -177,7 +177,7 @@ FLAGS = {
             ("false",),
             is_switch=True,
         ),
-        "--detach-keys": DockerFlag("sessions cannot be left and resumed; start the command with -d"),
+        "--detach-keys": DockerFlag("sessions cannot be detached and reattached; start the command with -d"),
         "--external-ca": DockerFlag(
             "the managers sign all certificates themselves; for a root of your own, use "
             "covey cluster ca --rotate --ca-cert FILE --ca-key FILE"

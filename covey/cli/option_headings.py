@@ -65,7 +65,7 @@ NETWORK_CREATE: Headings = {
     COMMON: "driver subnet opt internal label",
     "Addresses": "ipv4 ipv6 gateway ip-range aux-address",
     "Special networks": "ingress config-*",
-    "Accepted for Docker's scripts": "attachable scope ipam-driver",
+    "Accepted for compatibility with Docker": "attachable scope ipam-driver",
 }
 
 _PERMISSIONS: Headings = {"Permissions": "allow revoke take-over"}

@@ -208,8 +208,8 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--linger",
         ParsedType("duration", LINGER.checked),
-        "How long a stopping task keeps serving at its own address, for proxies that poll for tasks: a "
-        "duration, or auto to go by the service's labels. [default: auto]",
+        "How long a stopping task keeps serving at its own address, for proxies that poll for "
+        "tasks: a duration, or auto to decide from the service's labels. [default: auto]",
     ),
     SingleOption(
         "--route-login",

@@ -208,7 +208,7 @@ async def _wait_ready(
         raise _SudoNotTriedError
     await listening
     message = words.decode(errors="replace").strip().removeprefix("Error: ")
-    problem = f"{address}: {message or f'ssh ended with exit code {code}'}"
+    problem = f"{address}: {message or f'ssh exited with code {code}'}"
     raise (FailedPrecondition if code == _REFUSED else Unavailable)(problem)
 
 

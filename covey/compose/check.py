@@ -287,7 +287,7 @@ def _check_dependencies(
             )
             said = "" if is_required else said
         elif other in left_out:
-            said = f"no profile of {other!r} is chosen, so nothing waits for it; choose one, or write required: false"
+            said = f"no profile of {other!r} is enabled, so nothing waits for it; enable one, or write required: false"
             said = said if is_required else ""
         else:
             close = get_close_matches(other, [*stack.services, *left_out], 1)

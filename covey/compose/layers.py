@@ -107,7 +107,7 @@ class Layers:
     def add_files(self, sources: Sequence[StackSource]) -> None:
         """Add the files of the command, with what they include. All but one may be empty."""
         if all(self._parse(source).value is None for source in sources):
-            raise InvalidArgument(f"{sources[0].shown} is empty; write services into it")
+            raise InvalidArgument(f"{sources[0].shown} is empty; add services to it")
         for source in sources:
             self._file_number += 1
             self._add(source, ())

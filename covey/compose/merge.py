@@ -163,5 +163,5 @@ class _Merge:
         if place and service and place.file == service.file:
             remedy = "write !override or !reset before it"
             self._problems.warn(
-                place, path, f"this is empty, so the earlier value stays, as in Docker; {remedy}"
+                place, path, f"this is empty, so the earlier value is kept, as in Docker; {remedy}"
             )

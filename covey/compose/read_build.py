@@ -68,7 +68,9 @@ def _ssh(item: StackItem) -> tuple[str, ...]:
 def _platforms(item: StackItem) -> tuple[str, ...]:
     found = texts(item)
     if len(found) > 1:
-        item.warn("only one platform is built, that of this machine; to build another one, name only it")
+        item.warn(
+            "only one platform is built, that of this machine; to build another one, list only that one"
+        )
         return ()
     return found
 

@@ -26,7 +26,7 @@ def _path(item: StackItem) -> str:
 def _target(item: StackItem) -> str:
     said = text(item)
     if said and not said.startswith("/"):
-        item.warn(f"{said!r} begins at /, not at the working directory; write an absolute path")
+        item.warn(f"{said!r} is relative to /, not to the working directory; write an absolute path")
     return said
 
 

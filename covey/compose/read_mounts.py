@@ -238,7 +238,7 @@ def file_of_service(item: StackItem) -> ComposeServiceFile:
 
 def _checked(item: StackItem, found: ComposeServiceFile) -> ComposeServiceFile:
     if not found.source:
-        raise InvalidArgument("this has no source: write the name of one that the stack has")
+        raise InvalidArgument("this has no source: write the name of one defined in the stack")
     item.problems.places[(*item.path[:-1], found.source)] = item.place
     for key in ("uid", "gid"):
         if (said := getattr(found, key)) and not said.isdecimal():

@@ -156,7 +156,7 @@ def stack_file(item: StackItem) -> ComposeFile:
     found = _with_name(item, part(ComposeFile, _FILE, _NO_DRIVER))
     sources = [key for key in ("file", "content", "environment") if getattr(found, key)]
     if found.external and sources:
-        raise InvalidArgument(f"an external one has its data already; leave out {sources[0]}")
+        raise InvalidArgument(f"an external secret or config already has its data; leave out {sources[0]}")
     if not found.external and len(sources) != 1 and found.content is None:
         said = f"{' and '.join(sources)} conflict" if sources else "there is no data"
         raise InvalidArgument(f"{said}; write one of file, content and environment, or external: true")

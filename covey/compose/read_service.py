@@ -125,7 +125,7 @@ def _entrypoint(item: StackItem) -> tuple[str, ...]:
         return ("",)
     if not found:
         item.warn(
-            "this is empty, so the image's entrypoint stays, as in Docker's stacks; write the program here"
+            "this is empty, so the image's entrypoint is kept, as in Docker's stacks; write the program here"
         )
     return found
 
@@ -309,7 +309,7 @@ def _with_values(item: StackItem, variables: Mapping[str, str | None]) -> dict[s
                 item.problems.warn(
                     place,
                     (*item.path, "environment", name),
-                    "this is empty, so it has the shell's value, as in Docker",
+                    "this is empty, so it takes its value from the shell, as in Docker",
                 )
             found[name] = shell[name]
         else:
@@ -376,7 +376,7 @@ _OWN: Mapping[str, Reader] = {
     "profiles": texts,
     "links": _only_in_projects(texts, (), _NO_SUCH_NETWORK),
     "stdin_open": _only_in_projects(
-        truth, False, "services have no input; use tty if the program needs a terminal"
+        truth, False, "services have no stdin; use tty if the program needs a terminal"
     ),
     **DEVICE_KEYS,
 }

@@ -53,7 +53,7 @@ def with_possible_sidecars(
             e for e in owners if e in absent_vpns or (e in specs and manages_network(specs[e].task.container))
         ]
         if vpns:
-            outcome = f"{key} would run outside the tunnel that {vpns[0]} may make, as it cannot join {service.owner}"
+            outcome = f"{key} would run outside the tunnel that {vpns[0]} may create, as it cannot join {service.owner}"
             problems.error(problems.place_of(path), path, f"{outcome}: {fault}")
         else:
             outcome = (

@@ -126,9 +126,9 @@ def _cause(line: str, before: str, problem: str, unclosed: bool) -> str:
     if "\u00a0" in before + line:
         return "there is a no-break space in this line or the one before; write ordinary spaces"
     if line.startswith("```"):
-        return "``` is Markdown's; leave it out"
+        return "``` is Markdown syntax; leave it out"
     if quote := _TYPOGRAPHIC.search(line):
-        return f"{quote[0]} is a typographic quote, which YAML does not know; write \" or '"
+        return f"{quote[0]} is a typographic quote, which YAML does not recognize; write \" or '"
     if schedule := _UNQUOTED_SCHEDULE.search(line):
         return f'YAML cannot read a value that begins with {schedule[1][0]}; put the schedule in quotes: "{schedule[1]}"'
     if unclosed:

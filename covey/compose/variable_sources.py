@@ -133,7 +133,7 @@ class VariableSources:
             Place(path),
             (),
             "in an env_file, quotes, comments and $ are a part of the value, as in Docker's stacks, but Compose "
-            f"{outcome}; write values as the program should get them, or say with format: raw that they are so",
+            f"{outcome}; write values as the program should get them, or confirm that they are with format: raw",
         )
 
     def _value(self, name: str) -> str | None:

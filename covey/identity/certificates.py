@@ -214,7 +214,7 @@ def find_issuer(root_pem: bytes, certificate_pem: bytes) -> bytes:
         try:
             x509.load_pem_x509_certificate(certificate_pem).verify_directly_issued_by(authority)
         except (ValueError, TypeError, x509.InvalidVersion, InvalidSignature, UnsupportedAlgorithm) as error:
-            reason = str(error) or "its signature is by another root"
+            reason = str(error) or "it is signed by another root"
         else:
             return root
     raise InvalidArgument(f"the certificate was not issued by this cluster: {reason}")
@@ -238,7 +238,7 @@ def _node_id(key: object) -> NodeId:
 
 def _load_request(request_pem: bytes) -> x509.CertificateSigningRequest:
     if len(request_pem) > limits.signing_request_bytes_max:
-        raise InvalidArgument(f"the signing request has {len(request_pem)} bytes, which is too much")
+        raise InvalidArgument(f"the signing request has {len(request_pem)} bytes, which is too large")
     try:
         request = x509.load_pem_x509_csr(request_pem)
         key = request.public_key()

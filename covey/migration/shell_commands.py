@@ -215,7 +215,7 @@ class WayBack:
         if kept := [each.name for each in self.returning if self._data_constraints(each)]:
             yield f"It adds constraints to {', '.join(kept)}, as the swarm would start tasks anywhere, on empty volumes."
         if self._no_manager and any(map(self._data_constraints, self.returning)):
-            yield "A swarm that comes up may move tasks before that; see `docker service ps` before clients return."
+            yield "A restarting swarm may move tasks before that; see `docker service ps` before clients return."
         for service in (each for each in self.export.services if each.name in self.swarm.running):
             if kept := self._not_returned(service):
                 yield f"{service.name} runs in the swarm, so what it has written here stays here: {', '.join(kept)}."

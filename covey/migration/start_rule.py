@@ -361,8 +361,8 @@ def _unclear_folder(facts: StartFacts, folder: FolderFacts, allowed: Sequence[No
         )
     elif folder.is_in_docker_volumes:
         yield Obstacle(
-            f"it binds {path}, where Docker's volumes stay as they were; mount the volumes by their names with `covey "
-            f"service update`, or use {facts.last_resort}"
+            f"it binds {path}, which holds Docker's old copies of the volumes; mount the "
+            f"volumes by their names with `covey service update`, or use {facts.last_resort}"
         )
     elif folder.writes and (others or len(set(filter(None, had.values()))) > len(allowed) > 0):
         # Either an earlier task has left other files, or there are more different folders than nodes to take them.

@@ -67,8 +67,8 @@ def fill_file_template(noun: str, name: str, data: bytes, facts: Facts, call: Ca
     filled, most = text.encode(errors="surrogateescape"), limits.filled_file_bytes_max
     if len(filled) > most:
         raise InvalidArgument(
-            f"{noun} {name} has {len(filled)} bytes once its templates are filled in, more than the maximum of {most}; "
-            "name large secrets and configs less often in it"
+            f"{noun} {name} has {len(filled)} bytes once its templates are filled in, more "
+            f"than the maximum of {most}; include large secrets and configs less often in it"
         )
     return filled
 

@@ -49,7 +49,7 @@ def describe_linger(linger: Linger) -> str:
     if not linger.ns:
         return ""
     why = f"the service has labels of {linger.proxy}; --linger changes that" if linger.proxy else "--linger"
-    return f"tasks serve for another {duration_text(linger.ns)} before they stop ({why})"
+    return f"tasks keep serving for another {duration_text(linger.ns)} before they stop ({why})"
 
 
 def desired_on_node(task: Task) -> TaskState:

@@ -161,8 +161,8 @@ def left_text(missing: MissingData, *, node_exists: bool = True, verb: str = "st
 def earlier_data_text(volume: str, node: str) -> str:
     """Say where the copy of a volume is that a service went on without, and how to go back."""
     if is_folder(volume):
-        return f"its earlier data is on node {node}; to go back, give it the constraint node.hostname=={node}"
-    return f"its earlier data is on node {node}; to go back: covey volume use {volume} --node {node}"
+        return f"its earlier data is on node {node}; to switch back, give it the constraint node.hostname=={node}"
+    return f"its earlier data is on node {node}; to switch back: covey volume use {volume} --node {node}"
 
 
 def borrowed_text(missing: MissingData) -> str:

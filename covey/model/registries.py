@@ -81,7 +81,9 @@ def parse_ca_files(texts: Sequence[str]) -> tuple[tuple[str, str], ...]:
         if not file.startswith("/") or "\0" in file:
             raise InvalidArgument(f"--registry-ca {text!r}: {file!r} is not an absolute path")
         if registry in found:
-            raise InvalidArgument(f"--registry-ca {text!r}: {registry} has a file already; put both into one")
+            raise InvalidArgument(
+                f"--registry-ca {text!r}: {registry} already has a CA file; combine both in one file"
+            )
         found[registry] = file
     return tuple(found.items())
 

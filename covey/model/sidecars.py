@@ -96,7 +96,7 @@ def sidecar_fault(spec: ServiceSpec, name: str, owner: str) -> str:
 def owner_fault(spec: ServiceSpec, name: str) -> str:
     """Say why a service cannot have sidecars, and the remedy; empty if it can."""
     if spec.task.network_of:
-        return f"{name} is a sidecar itself; let all sidecars name the service that has the network"
+        return f"{name} is a sidecar itself; let all sidecars name the service that owns the network"
     why = why_not_single(spec)
     return (
         why

@@ -606,7 +606,7 @@ class Autoscale(Spec, frozen=True):
     window_ns: Annotated[
         int, Option(label="autoscale window", bounds=not_negative("0 scales down at once"))
     ] = limits.autoscale_window_ns
-    warmup_ns: Annotated[int, Option(label="autoscale warmup", bounds=not_negative("0 counts at once"))] = (
+    warmup_ns: Annotated[int, Option(label="autoscale warmup", bounds=not_negative("0 means no warm-up"))] = (
         limits.autoscale_warmup_ns
     )
 

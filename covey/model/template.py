@@ -185,7 +185,7 @@ def _part(action: list[Token]) -> Part:
             return go_string(kind, literal)
         case [Token("word", "index"), Token("fields", labels), Token("raw" | "quoted" as kind, key)]:
             if labels not in LABELS:
-                raise TemplateFault(f"takes an index of {labels}; there is one of {' and '.join(LABELS)}")
+                raise TemplateFault(f"calls index on {labels}; index works only on {' and '.join(LABELS)}")
             return Label(labels, go_string(kind, key))
         case [Token("word", "index"), *_]:
             raise TemplateFault(f"has an index that is not like {_INDEX}")

@@ -5,7 +5,7 @@ import re
 from covey.errors import InvalidArgument
 from covey.validation.access import NOT_A_NAME, allowed_subnet, is_secret_name
 
-_REMEDY = "name addresses or subnets, like 192.0.2.0/24; any admits everybody, and 127.0.0.1 only the nodes themselves"
+_REMEDY = "name addresses or subnets, like 192.0.2.0/24; any allows all clients, and 127.0.0.1 only the nodes themselves"
 
 
 def allow_list(text: str) -> tuple[str, ...]:
@@ -18,7 +18,7 @@ def allow_list(text: str) -> tuple[str, ...]:
         raise InvalidArgument(f"{min(unclear)!r} could mean nobody or no limit; {_REMEDY}")
     if "any" in lowered and len(lowered) > 1:
         raise InvalidArgument(
-            "any admits everybody, so the subnets would have no effect; give one or the other"
+            "any allows all clients, so the subnets would have no effect; give one or the other"
         )
     return () if "any" in lowered else tuple(dict.fromkeys(map(allowed_subnet, words)))
 

@@ -64,7 +64,7 @@ class LabelledOption:
 def _linger_ns(text: str) -> int | None:
     if text.lower() == "auto":
         return None
-    remedy = "write a duration from 0s to 1h, or auto to go by the service's labels"
+    remedy = "write a duration from 0s to 1h, or auto to decide from the service's labels"
     try:
         ns = duration_ns(text)
     except InvalidArgument:

@@ -53,9 +53,7 @@ def _address(text: str, whole: str) -> str:
         remedy = f"write [{address}]" if address.version == 6 else f"write {address}"
         raise InvalidArgument(f"{whole!r}: brackets are for IPv6 addresses, which need them: {remedy}")
     if address.is_unspecified and address.version == 6:
-        raise InvalidArgument(
-            f"{whole!r}: {text!r} stands for every address of IPv6 alone; leave the address out"
-        )
+        raise InvalidArgument(f"{whole!r}: {text!r} means all IPv6 addresses only; leave the address out")
     return "" if address.is_unspecified else str(address)
 
 

@@ -57,7 +57,7 @@ def of_series(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemKind.BACKUP_OVERDUE,
                 ProblemSeverity.WARNING,
                 f"The backup of {what} is overdue",
-                f"{good}: {error or 'it has not had its turn'}",
+                f"{good}: {error or 'it is still queued'}",
                 f"to try at once: {run_command(series.source)}",
                 said,
                 overdue_at_ns(series),

@@ -151,7 +151,7 @@ def _silent(
             "A manager does not answer" if len(missing) == 1 else "Managers do not answer",
             f"{_list(missing)} {_do(missing)} not answer; "
             + (
-                f"the cluster survives {_count(spare)} more"
+                f"the cluster can lose {_count(spare)} more"
                 if spare
                 else "the cluster cannot lose another one"
             ),
@@ -199,7 +199,7 @@ def _of_numbers(managers: ClusterFacts) -> Iterator[ClusterProblem]:
             ProblemKind.MANAGERS_EVEN,
             ProblemSeverity.ADVICE,
             "The number of managers is even",
-            f"{number} managers survive the loss of {(number - 1) // 2 or 'none'}, no more than {number - 1} would",
+            f"{number} managers tolerate the loss of {(number - 1) // 2 or 'none'}, no more than {number - 1} would",
             "promote or demote a node to get an odd number",
         )
 

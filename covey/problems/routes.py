@@ -23,12 +23,12 @@ from .services import service_key
 
 _FAULTS: Mapping[str, tuple[str, str]] = {
     RouteFaultReason.REFUSED: (
-        "nothing answers on port {port} of the tasks of {service}",
+        "nothing is listening on port {port} of the tasks of {service}",
         "give the route the port on which the program listens, and have it listen on more than localhost",
     ),
     RouteFaultReason.NO_ANSWER: (
-        "connections to port {port} of the tasks of {service} get no answer",
-        "see whether the tasks hang (`covey service logs {service}`), or a path is broken (`covey node ls`)",
+        "connections to port {port} of the tasks of {service} time out",
+        "check whether the tasks hang (`covey service logs {service}`), or a network path is broken (`covey node ls`)",
     ),
     RouteFaultReason.ERRORS: (
         "most requests to port {port} of the tasks of {service} end with a status of 500 or more",

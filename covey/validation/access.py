@@ -63,5 +63,5 @@ def allowed_subnet(text: str) -> str:
         )
     if isinstance(given, ipaddress.IPv6Interface) and given.ip.ipv4_mapped is not None:
         meant = f"{given.ip.ipv4_mapped}/{given.network.prefixlen - 96}"
-        raise InvalidArgument(f"{text!r} is IPv4 written as IPv6, which no client has; write {meant}")
+        raise InvalidArgument(f"{text!r} is IPv4 written as IPv6, which matches no client; write {meant}")
     return str(given.network)

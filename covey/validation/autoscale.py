@@ -49,7 +49,7 @@ def autoscale_doubts(spec: ServiceSpec) -> list[str]:
     if 0 < limit.nano_cpus < wanted.nano_cpus:
         found.append(
             f"cpu={cpus:g} is {CPU.text(wanted.nano_cpus)} for each task, more than its limit of "
-            f"{CPU.text(limit.nano_cpus)}, so CPU never makes the service grow; {_as_percentage('cpu', cpus)}"
+            f"{CPU.text(limit.nano_cpus)}, so CPU never triggers a scale-up; {_as_percentage('cpu', cpus)}"
         )
     elif not limit.nano_cpus and cpus >= _LIKELY_PERCENT_CPUS:
         found.append(
@@ -58,7 +58,7 @@ def autoscale_doubts(spec: ServiceSpec) -> list[str]:
     if 0 < limit.memory_bytes < size:
         found.append(
             f"memory is {MEMORY.text(size)} for each task, more than its limit of {MEMORY.text(limit.memory_bytes)}, "
-            f"so memory never makes the service grow; {_as_percentage('memory', size)}"
+            f"so memory never triggers a scale-up; {_as_percentage('memory', size)}"
         )
     elif 0 < size < _MEMORY_BYTES_LEAST:
         found.append(

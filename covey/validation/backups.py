@@ -81,8 +81,9 @@ def _check_dumped_volumes(spec: ServiceSpec, policy: BackupPolicy) -> None:
         raise invalid(
             "backup-database",
             database,
-            f"has its files in none of the service's named local volumes ({listed(targets)}), as far as Covey knows; "
-            "mount one for them, name theirs in backup with dump-covers=PATH, or write dump-covers=none",
+            "does not store its files in any of the service's named local volumes "
+            f"({listed(targets)}), as far as Covey can tell; mount one for them, name their "
+            "volume in backup with dump-covers=PATH, or write dump-covers=none",
         )
 
 

@@ -262,7 +262,7 @@ def _check_name_servers(servers: Sequence[str]) -> None:
             raise invalid(
                 "dns",
                 server,
-                "is Covey's own DNS server, which containers always use; give one that it should ask",
+                "is Covey's own DNS server, which containers always use; give an upstream server",
             )
     check_unique("dns", servers, "is given twice; give it once")
     if len(servers) > limits.dns_upstreams_max:

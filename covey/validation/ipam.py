@@ -148,7 +148,7 @@ def _check_range(ip_range: str, network: IPNetwork) -> IPNetwork:
 
 def _check_ipv6_range(ip_range: str, network: IPNetwork, *, with_ipv4: bool) -> None:
     if with_ipv4:
-        problem = "cannot be used if the network has IPv4, as IPv6 addresses follow from IPv4 ones; give an IPv4 range"
+        problem = "cannot be used if the network has IPv4, as IPv6 addresses derive from IPv4 ones; give an IPv4 range"
         raise invalid("ip-range", ip_range, problem)
     beyond = int(ip_network(ip_range).network_address) - int(network.network_address)
     if beyond >= NUMBERS:

@@ -100,7 +100,7 @@ def check_predefined(spec: ServiceSpec) -> None:
 def _check_kind(spec: NetworkSpec) -> None:
     if spec.driver == predefined.BRIDGE:
         raise invalid(
-            "driver", spec.driver, "is for networks of one host; use overlay, which spans the cluster"
+            "driver", spec.driver, "is for single-host networks; use overlay, which spans the cluster"
         )
     if spec.driver in predefined.NAMES:
         problem = (

@@ -123,5 +123,5 @@ def _preview_problem(spec: ServiceSpec, name: str) -> str:
         )
     on_host = predefined.kind_of(spec.task.networks) == predefined.HOST
     if on_host or any(port.publish_mode is PublishMode.HOST for port in spec.endpoint.ports):
-        return "has previews, which ports of their hosts would lead to; publish in ingress mode, or remove preview"
+        return "has previews, which host-mode ports would expose; publish in ingress mode, or remove preview"
     return ""

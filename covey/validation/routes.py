@@ -108,7 +108,7 @@ def _contradiction(route: HttpRoute) -> str:
         return "strip-prefix needs a path to strip; write one like shop.example.com/api"
     for_tasks = route.sticky_cookie or route.strip_prefix or route.timeout_ns or route.protocol
     if route.redirect_host and (for_tasks or route.target_port != HttpRoute().target_port):
-        return "a redirect reaches no task; leave out the port, protocol, sticky, strip-prefix and timeout"
+        return "a redirect is not forwarded to a task; leave out the port, protocol, sticky, strip-prefix and timeout"
     if route.redirect_host == route.host:
         return "it redirects to itself, which is a loop; name another host"
     return ""

@@ -121,7 +121,7 @@ class EventReader:
             told = {
                 "node": event.attributes.get("node", ""),
                 "data-node": task.files_left_on,
-                "message": f"the files and anonymous volumes of its last run stay behind on {task.files_left_on}",
+                "message": f"the files and anonymous volumes of its last run remain on {task.files_left_on}",
             }
             yield ClusterEvent(at_ns, "task", "started-without-files", task.id, event.name, told)
 

@@ -122,7 +122,10 @@ def forgotten_lines(node: str, volumes: Sequence[VolumeLocation]) -> Iterator[st
         yield f"the cluster no longer tracks the volumes of {node}, whose files stay on that host: {names}"
     for each in volumes:
         if slots := claimants(each):
-            yield f"{', '.join(slots)} will start without the data of {each.name}: empty, unless another node has a copy"
+            yield (
+                f"{', '.join(slots)} will start without the data of {each.name}: with an empty "
+                "volume, unless another node has a copy"
+            )
 
 
 def _row(item: NodeVolume, now_ns: int, whole: bool) -> tuple[str, ...]:

@@ -83,8 +83,8 @@ class BuildSupervisor:
             worker.wait(_CLEANUP_S)
         if worker.returncode and self._cgroup.has_run_out_of_memory():
             tell(
-                f"Note: the build has reached its memory limit of {data_size(memory_limit(self._job.config))}; if a step "
-                "was killed, use `covey build` on a machine with more"
+                f"Note: the build has reached its memory limit of {data_size(memory_limit(self._job.config))}; if a "
+                "step was killed, use `covey build` on a machine with more memory"
             )
         return worker.returncode == 0
 

@@ -28,7 +28,8 @@ def refusal(token: str, method: str, path: str, host: str, origin: str | None) -
     """Say why a request is refused; empty if it is not. `host` and `origin` are its headers."""
     if not _LOOPBACK.fullmatch(host):
         return (
-            "the dashboard answers only as 127.0.0.1 or localhost; use the URL that `covey dashboard` printed"
+            "the dashboard accepts only the host names 127.0.0.1 or localhost; use the URL "
+            "that `covey dashboard` printed"
         )
     if origin != f"http://{host}" and (origin is not None or method not in ("GET", "HEAD")):
         return "this request does not come from a page of the dashboard"

@@ -155,6 +155,6 @@ def _hand_over(owner: Labels, volume: str = "") -> str:
     remove = f"covey compose -p {stack} down" if by_compose else f"covey stack rm {stack}"
     which, name = ("the volume", volume) if volume else ("each volume", f"{stack}_KEY")
     return (
-        f"To hand the stack over with its data: `{remove}` if it still exists, `covey volume move` for data on other "
+        f"To transfer the stack with its data: `{remove}` if it still exists, `covey volume move` for data on other "
         f"nodes, give {which} `external: true` and `name: {name}` in the file, and use -p with another name"
     )

@@ -164,7 +164,7 @@ def _describe_limit(autoscale: Autoscale, recommended: int, decided: int, peak_a
     if decided < recommended:
         if decided == autoscale.max_replicas:
             return f"{decided} is the maximum"
-        return f"it grows to {decided} at most within {GROWTH_PERIOD_MS // 1000}s"
+        return f"it scales up to {decided} at most within {GROWTH_PERIOD_MS // 1000}s"
     if decided == autoscale.min_replicas:
         return f"{decided} is the minimum"
     left_s = max(autoscale.window_ns // 1_000_000 - peak_age_ms, 0) // 1000 + 1

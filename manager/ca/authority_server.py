@@ -207,7 +207,7 @@ class AuthorityServer:
         """Raise `RateLimited` if the caller asks too often."""
         if not self._limit.admits(caller.host, int(self._clock_s() * 1000)):
             if self._refusals.is_new(TOO_MANY_JOINS):
-                log.warning("%s; hosts have to wait, among them %s", TOO_MANY_JOINS, caller.host)
+                log.warning("%s; joins are being delayed, including that of %s", TOO_MANY_JOINS, caller.host)
             raise RateLimited(f"{TOO_MANY_JOINS}; wait a few seconds and try again")
 
 

@@ -59,7 +59,7 @@ class OwnCertificate:
             why = invalidity(own.not_before_ns, own.not_after_ns, now_ns)
             if why:
                 node_identity.save_certificate(self._directory, sign_own(self._store, own, now_ns))
-                log.warning("this manager has signed itself a new certificate: the old one %s", why)
+                log.warning("this manager has issued itself a new certificate: the old one %s", why)
             self._logged = ""
         except (CoveyError, OSError) as error:
             if str(error) != self._logged:

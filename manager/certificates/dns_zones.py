@@ -60,7 +60,7 @@ def read_zones(spec: StoredFileSpec, data: bytes) -> tuple[DnsZone, ...]:
             raise InvalidArgument("it is a template; leave out the template driver")
         zones = tuple(_zone(name, keys) for name, keys in _sections(data).items())
         if len({zone.name for zone in zones}) < len(zones):
-            raise InvalidArgument("it has a zone twice; keep one")
+            raise InvalidArgument("a zone is listed twice; keep one")
         if all(zone.provider == CNAME for zone in zones):
             raise InvalidArgument(
                 "it has no zone to write to; add [example.com], and below it provider = NAME"
@@ -135,7 +135,7 @@ def _check_provider(provider: str, options: dict[str, str]) -> None:
     if not all(options.values()):
         raise InvalidArgument("a key has no value; give it one, or leave it out")
     if provider == CNAME and options:
-        raise InvalidArgument(f"provider {CNAME} changes nothing, and takes only name_servers")
+        raise InvalidArgument(f"provider {CNAME} does not update DNS, and takes only name_servers")
     if provider == RFC_2136:
         if options.keys() - {"key_algorithm"} != set(_KEY_OPTIONS):
             raise InvalidArgument(

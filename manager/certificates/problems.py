@@ -44,13 +44,13 @@ _KNOWN = {
     "caa": ("caa", "a CAA record of the domain forbids this CA", "add the CA to the domain's CAA records"),
     "rejectedIdentifier": (
         "name-refused",
-        "the CA does not issue for this name",
+        "the CA does not issue certificates for this name",
         "use another name, or put a certificate for it into a secret",
     ),
     "rateLimited": (
         "rate-limit",
         "a rate limit of the CA is reached",
-        "wait: the order is repeated when the CA allows",
+        "wait: the order is retried when the CA allows",
     ),
     "accountDoesNotExist": ("account", "the CA does not know the cluster's account", _AGAIN),
     "unauthorized": _ACCOUNT,
@@ -98,7 +98,7 @@ _KNOWN = {
     ),
     DNS_NOT_SEEN: (
         DNS_NOT_SEEN,
-        "the CA does not find the record",
+        "the CA cannot find the record",
         "check that the zone is delegated to these name servers, or raise its delay in the secret of --dns",
     ),
     NO_PACKAGE: ("no-package", "the leader lacks a Python package", "install it on all managers"),

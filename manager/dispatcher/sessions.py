@@ -452,7 +452,7 @@ class Sessions:
         effects: list[Effect] = [*self.silence.step(down, self.liveness)]
         for node_id in down:
             # Its connection may outlast a link that was down for a while: the node must register again to be ready.
-            effects.extend(self._end_session(node_id, "no heartbeat came within the grace period"))
+            effects.extend(self._end_session(node_id, "no heartbeat was received within the grace period"))
         effects.extend(self.clones.tick())
         effects.extend(self._register_challengers())
         if (self.reports or self.acknowledgements) and now_ms >= self.write_at_ms:

@@ -35,7 +35,8 @@ def begin_load(draft: Draft, sent: ClusterImage, avoid: Collection[str] = (), no
         and sum(not each.untagged_ns for each in draft.all(ClusterImage)) >= limits.cluster_images_max
     ):
         raise ResourceExhausted(
-            f"the cluster keeps {limits.cluster_images_max} images, which is the limit; remove some with `covey image rm`"
+            f"the cluster stores {limits.cluster_images_max} images, which is the limit; "
+            "remove some with `covey image rm`"
         )
     if image.blobs != wanted.blobs:
         raise InvalidArgument(f"the cluster has image {image.id} with other blobs; save or build it again")
@@ -80,7 +81,7 @@ def _first_holder(view: View, image: ClusterImage, avoid: Collection[str]) -> st
         raise FailedPrecondition(
             "no other node can store the image; `covey node ls` shows which are up, and `covey system df` their disks"
             if avoid
-            else "no node that is up can hold images; see `covey node ls`, and upgrade those with an older release"
+            else "no node that is up can store images; see `covey node ls`, and upgrade those with an older release"
         )
     return max(
         sorted(chosen, key=lambda id: id not in image.holders), key=lambda id: choice.shared_bytes(image, id)

@@ -112,13 +112,13 @@ def _planning_families(planning: PlanningStats) -> Iterator[MetricFamily]:
     )
     yield counter(
         "covey_planner_passes_total",
-        "Planning passes that changed something. A refused one is planned again: something changed meanwhile.",
+        "Planning passes that changed something. A pass that conflicts with another change is retried.",
         {"committed": planning.committed, "refused": planning.refused},
         ("outcome",),
     )
     yield counter(
         "covey_rebalance_moves_total",
-        "Moves of tasks to better nodes that this manager, as the leader, has seen end.",
+        "Finished rebalancing moves, counted while this manager is the leader.",
         planning.moves,
         ("outcome",),
     )
@@ -154,21 +154,23 @@ def _store_families(facts: ManagerFacts) -> Iterator[MetricFamily]:
     yield gauge("covey_store_applied_index", "Newest change that can be read here.", facts.applied_index)
     yield histogram(
         "swarm_store_write_tx_latency_seconds",
-        "Transactions of this manager, until they were applied or refused.",
+        "Duration of transactions of this manager, until they were applied or refused.",
         store.commits,
     )
     yield counter(
         "covey_store_refused_transactions_total",
-        "Transactions refused because of others at the same time; most are tried again.",
+        "Transactions rejected because of concurrent changes; most are retried.",
         store.refused,
     )
     yield histogram(
         "swarm_raft_transaction_latency_seconds",
-        "The part of these transactions until most managers had them on disk.",
+        "Time until a transaction was on the disks of a majority of the managers.",
         store.appends,
     )
     yield histogram(
-        "swarm_raft_snapshot_latency_seconds", "Writing snapshots of the cluster's state.", store.snapshots
+        "swarm_raft_snapshot_latency_seconds",
+        "Duration of writing snapshots of the cluster's state.",
+        store.snapshots,
     )
 
 
@@ -202,12 +204,12 @@ def _raft_families(facts: ManagerFacts) -> Iterator[MetricFamily]:
     )
     yield gauge(
         "covey_raft_member_silent_seconds",
-        "How long ago the leader last heard another manager.",
+        "How long ago the leader last heard from another manager.",
         silent_s,
         ("node_id",),
     )
     yield histogram(
         "covey_raft_disk_write_seconds",
-        "Writing entries to this manager's log, with fsync.",
+        "Duration of writing entries to this manager's log, with fsync.",
         facts.raft.disk_writes if facts.raft else Timings(),
     )

@@ -166,7 +166,10 @@ class PlanContext:
             after = with_error(after, why)
         if state >= TaskState.SHUTDOWN and task.status.state < TaskState.ASSIGNED:
             ended = TaskStatus(
-                state=TaskState.SHUTDOWN, message="stopped before it had a node", err=why, at_ns=self.now_ns
+                state=TaskState.SHUTDOWN,
+                message="stopped before it was assigned a node",
+                err=why,
+                at_ns=self.now_ns,
             )
             after = replace(with_stage(self.draft, after, Stage.STOPPED, self.now_ns), status=ended)
         return self.put(after) if after != task else after

@@ -83,7 +83,7 @@ class Raft:
         waiting = log.bytes_between(log.commit, log.last_index)
         if waiting + sum(map(len, datas)) > limits.raft_uncommitted_bytes_max and waiting:
             raise errors.ResourceExhausted(
-                f"{waiting} bytes of changes already wait for a majority of managers; try again later"
+                f"{waiting} bytes of changes are already waiting for a majority of managers; try again later"
             )
         return self.state.term, leadership.propose(datas)
 

@@ -34,13 +34,13 @@ class PeerDirectory(Struct):
         own = self.own
         if met.cluster_id != self.cluster_id:
             raise FailedPrecondition(
-                f"{own.address} belongs to cluster {self.cluster_id}, and you to {met.cluster_id}: another cluster's "
-                "state was copied, or the address belongs to another cluster now"
+                f"{own.address} belongs to cluster {self.cluster_id}, and the caller to {met.cluster_id}: "
+                "another cluster's state was copied, or the address belongs to another cluster now"
             )
         if met.format != FORMAT:
             older = "your manager" if met.format < FORMAT else own.address
             raise FailedPrecondition(
-                f"{own.address} replicates in format {FORMAT}, and you in {met.format}; upgrade {older}"
+                f"{own.address} replicates in format {FORMAT}, and the caller in {met.format}; upgrade {older}"
             )
         if met.sender == own.id:
             raise FailedPrecondition(

@@ -83,7 +83,7 @@ def _check_heartbeat_reply(message: HeartbeatReply, _: MemberState) -> None:
 
 def _check_vote(message: RequestVote, _: MemberState) -> None:
     if min(message.last_index, message.last_term) < 0 or message.last_term >= message.term:
-        raise _fault(message, f"stands in term {message.term} with a log of term {message.last_term}")
+        raise _fault(message, f"is a candidate in term {message.term} with a log of term {message.last_term}")
 
 
 def _check_install(message: InstallSnapshot, _: MemberState) -> None:

@@ -185,7 +185,7 @@ def test_the_guide_moves_every_row_in_the_last_release_and_back(tmp_path: Path) 
         assert "service seed stays stopped: it has ended" in said
         assert f"the earlier file is kept as {migration.file}.1" in migration.run(*export)
         said = migration.run("import", code=1)
-        assert "create service web anew, stopped" in said
+        assert "create service web again, stopped" in said
         migration.follow(said, STOP)
         wait_until("the end of all tasks", lambda: not docker(swarm, "ps", "-q"))
         migration.run(*export)

@@ -225,4 +225,6 @@ def test_a_test_run_on_a_bound_folder_is_not_taken_for_the_move() -> None:
         assert "db" in move.run(move.exports[-1], start_anyway=True).started
         move.stop(db)
         left = move.run(move.exports[-1]).left
-    assert any("db has started here before, and lacks what the swarm has written" in each for each in left)
+    assert any(
+        "db has started here before, and does not have the swarm's later writes" in each for each in left
+    )

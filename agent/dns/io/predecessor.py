@@ -43,7 +43,7 @@ class Predecessor:
                 if await self._ended():
                     log.info("ended the previous DNS server, process %d", self.pid)
                     return
-            log.error("the previous DNS server, process %d, does not end, even when killed", self.pid)
+            log.error("the previous DNS server, process %d, did not exit, even when killed", self.pid)
         finally:
             self.close()
 

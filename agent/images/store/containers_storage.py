@@ -147,7 +147,7 @@ def lowerdirs(text: bytes, top: str, root: str) -> tuple[str, ...]:
     while layer:
         if layer not in parents or len(out) > len(parents):
             raise Corrupt(
-                f"layer {layer} of an image is missing in {root}; remove the image, and it is pulled again"
+                f"layer {layer} of an image is missing in {root}; remove the image, so that the image is pulled again"
             )
         out.append(_layer_path(root, layer))
         layer = parents[layer]

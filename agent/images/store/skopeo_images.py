@@ -150,7 +150,7 @@ class SkopeoImages:
         if name in limited:
             return rate_limit_text(limited[name])
         return (
-            "its pull waits for other pulls, which a registry's rate limit delays"
+            "its pull is queued behind other pulls that are delayed by a registry's rate limit"
             if limited and name in self._queued
             else ""
         )

@@ -241,7 +241,7 @@ class HostMonitor:
             return
         if 0 < link_mtu < needed.mtu:
             _log.warning(
-                "the interface's MTU has dropped from %d to %d; networks follow", needed.mtu, link_mtu
+                "the interface's MTU has dropped from %d to %d; adjusting the networks", needed.mtu, link_mtu
             )
             self._report(frozenset(self.interfaces), damaged=True)
 

@@ -254,7 +254,7 @@ def _missing_layers(
             continue
         for layer in _layers_of(mount, Bundle(paths.containers / mount.container_id).layers):
             if not os.path.isdir(layer):
-                remedy = "replace the task, and it is pulled again"
+                remedy = "replace the task, so that the image is pulled again"
                 yield Finding("image", mount.container_id, f"layer {layer} of its image is gone: {remedy}")
 
 

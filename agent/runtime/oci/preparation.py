@@ -161,10 +161,13 @@ class Preparation:
         write_specification(bundle, spec, values, self._memory_files)
         bundle.notes.write_bytes(msgspec.json.encode(_notes(container)))
         for what in clamped(container.spec.ulimits, self._host.rlimit_hard):
-            _log.warning("container %s: ulimit %s: this host allows no more", container.id, what)
+            _log.warning(
+                "container %s: ulimit %s: this host does not allow a higher limit", container.id, what
+            )
         if container.spec.blkio_weight and "io weight" not in self._host.limits:
             _log.warning(
-                "container %s: blkio-weight has no effect: this kernel has no weights for disks", container.id
+                "container %s: blkio-weight has no effect: this kernel does not support I/O weights",
+                container.id,
             )
         if devices.hooks:
             record = replace(record, has_hooks=True)

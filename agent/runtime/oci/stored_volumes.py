@@ -85,7 +85,7 @@ class StoredVolumes:
         try:
             await self._resume()
         except NotMounted as error:
-            _log.warning("the volumes wait for their disk: %s", error)
+            _log.warning("volumes are unavailable until their disk is mounted: %s", error)
 
     async def _resume(self, *names: str) -> None:
         """Do the work of `open` for these volumes, or for all that are mounted, unless it is done. Raises `NotMounted`.

@@ -130,7 +130,7 @@ class VolumeRecords:
         problems = {*unreadable.values(), *losses}
         if truncated := len(found) + len(unreadable) > most:
             problems.add(
-                f"the managers know only {most} of this node's volumes; remove some: covey volume prune"
+                f"the managers track only {most} of this node's volumes; remove some: covey volume prune"
             )
             # Report named volumes rather than anonymous ones, and then used volumes rather than unused ones.
             found.sort(key=lambda each: (each[0], not each[1].used))

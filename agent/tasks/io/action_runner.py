@@ -313,7 +313,7 @@ class ActionRunner:
                 await self.networks.wait_drained(drain.pid)
         except TimeoutError:
             log.info(
-                "task %s: connections are still open after its drain time of %d ms, and end with it",
+                "task %s: connections are still open after its drain time of %d ms, and will be closed",
                 *(drain.task_id, drain.drain_time_ms),
             )
             return DrainTimedOut(drain.drain_time_ms)
@@ -376,7 +376,7 @@ class ActionRunner:
             try:
                 await self.networks.limit_ports(task_id, limit.allow_from, closed=limit.closed)
             except (CoveyError, OSError) as error:
-                line = f"task {task_id}: its allow list is not in force yet, trying again: {error}"
+                line = f"task {task_id}: its allow list is not applied yet, trying again: {error}"
                 if self._failures.is_new(line):
                     log.error("%s", line)
                 await asyncio.sleep(limits.task_retry_delay_ms / 1000)

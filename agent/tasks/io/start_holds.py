@@ -72,7 +72,9 @@ class StartHolds:
 
         async def wait(hold: StartHold) -> None:
             if not await within(self._timeout_s, hold.wait_released(task_id)):
-                log.warning("task %s starts, as the caller that holds it back does not answer", task_id)
+                log.warning(
+                    "task %s starts, because the client that delayed its start does not respond", task_id
+                )
                 hold.end()
 
         if holds := [each for each in self._holds if each.applies_to(task_id)]:

@@ -221,8 +221,8 @@ class Catalog:
                 self._keys[name] = await self._restic.read_text(entry.id, _KEY_FILE)
             except Corrupt as error:
                 raise _DamagedCatalog(
-                    f"the key of series {name} is lost, since {error}; "
-                    "`covey backup destination SECRET` gives it a new one"
+                    f"the key of series {name} is lost, since {error}; `covey backup "
+                    "destination SECRET` creates a new key"
                 ) from None
         return self.destination.below(_directory(series, number), self._keys[name])
 

@@ -229,7 +229,7 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
     if now.damage is not None and now.damage != before.damage:
         yield f"{now.damage.text}; this backup is complete, but earlier ones may not restore"
     if now.shrinking is not None and now.shrinking != before.shrinking:
-        yield f"it has shrunk {now.shrinking.text}, so {now.id}:{now.shrinking.backup_id} is kept for a while"
+        yield f"the backup has shrunk {now.shrinking.text}, so {now.id}:{now.shrinking.backup_id} is kept for a while"
     if now.warnings is not None:
         yield from now.warnings.text.splitlines()
     if now.check_error:

@@ -95,14 +95,14 @@ def migrate() -> None:
 @click.option(
     "--with-secrets",
     is_flag=True,
-    help="Read the secrets, by a service that runs on that manager for seconds.",
+    help="Read the secrets, using a temporary service on that manager.",
 )
 @click.option(
     "--secrets-image",
     default="busybox:stable",
     show_default=True,
     metavar="IMAGE",
-    help="The image of that service. It needs sleep and tar, and sees all secrets.",
+    help="Image of the service that reads the secrets. It needs sleep and tar, and sees all secrets.",
 )
 @click.option(
     "--save-image",
@@ -177,7 +177,7 @@ def _why_keep_earlier(reading: SwarmReading, earlier: SwarmExport | None) -> str
         reasons.append(f"this export lacks {listed(gone)}")
     for name in reading.unread:
         is_known = name not in found.unread_nodes
-        reasons.append(f"node {name} was not read{' (the earlier export stands in)' * is_known}")
+        reasons.append(f"node {name} was not read{' (using the earlier export)' * is_known}")
     return "; ".join(reasons)
 
 
@@ -247,7 +247,7 @@ def _contents(found: SwarmExport) -> str:
     "--use-existing",
     multiple=True,
     metavar="[KIND:]NAME",
-    help="Keep what the cluster has by this name, as in secret:key, in place of the swarm's; repeatable.",
+    help="Use the cluster's existing object of this name, as in secret:key, instead of the swarm's; repeatable.",
 )
 @click.option(
     "--copy-live",

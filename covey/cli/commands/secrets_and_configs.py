@@ -232,7 +232,7 @@ def _update(kind: FileKind, noun: str) -> click.Command:
     @click.argument("source", metavar="[FILE]", required=False)
     @click.option("--label-add", type=PAIR, multiple=True, metavar="KEY=VALUE", help=f"Set a {noun} label.")
     @click.option("--label-rm", multiple=True, metavar="KEY", help=f"Remove a {noun} label.")
-    @click.option("--no-roll", is_flag=True, help="Update no services. They keep the version they have.")
+    @click.option("--no-roll", is_flag=True, help="Do not update services. They keep the version they have.")
     @click.option(
         "--revoke",
         is_flag=True,

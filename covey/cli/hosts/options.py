@@ -40,7 +40,7 @@ package_option = click.option(
     type=ParsedType("file", read_package),
     multiple=True,
     required=True,
-    help="Debian package of Covey, as `make deb` builds it. If there are several, a host gets the first that fits.",
+    help="Debian package of Covey, as `make deb` builds it. If there are several, a host gets the first compatible one.",
 )
 return_timeout = click.option(
     "--timeout",

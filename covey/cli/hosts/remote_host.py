@@ -199,7 +199,12 @@ class RemoteHost:
                 return package
             reasons.append(f"{package.path.name} {reason}")
         raise FailedPrecondition(
-            "\n".join([f"no package fits {self.login} ({self.system}, {self.architecture}):", *reasons])
+            "\n".join(
+                [
+                    f"no package is compatible with {self.login} ({self.system}, {self.architecture}):",
+                    *reasons,
+                ]
+            )
         )
 
     async def _misfit(self, package: PackageFile) -> str:

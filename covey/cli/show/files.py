@@ -79,8 +79,8 @@ def stack_warnings(change: FileUpdate) -> Iterator[str]:
     spec = change.before.spec
     if change.revoked and (stack := stack_of(spec.labels)):
         yield (
-            f"{spec.name} belongs to stack {stack}; make sure that the stack's file or variable has the new data, "
-            "or the next deploy brings the revoked data back"
+            f"{spec.name} belongs to stack {stack}; make sure that the stack's file or "
+            "variable has the new data, or the next deploy restores the revoked data"
         )
 
 

@@ -99,7 +99,8 @@ def summary_text(name: str, services: Sequence[ServiceDetail], missing: Mapping[
         if (item.service.trial is not None or item.awaited_promotions) and item.service.name not in missing
     ]
     lines += [
-        f"{each.name} {'' if each.hold else 'is on trial: '}{each.update_status.message}" for each in waiting
+        f"{each.name} {'' if each.hold else 'is running canaries: '}{each.update_status.message}"
+        for each in waiting
     ]
     if missing:
         lines.append(

@@ -45,7 +45,7 @@ def of_service(body: bytes) -> Iterator[str]:
     task = _get(decode(body, dict[str, Any]), "TaskTemplate")
     container, resources = _get(task, "ContainerSpec"), _get(task, "Resources")
     if _get(container, "OpenStdin") and not _get(container, "TTY"):
-        yield _warning("OpenStdin", "services have no input; use TTY if the program needs a terminal")
+        yield _warning("OpenStdin", "services have no stdin; use TTY if the program needs a terminal")
     yield from _of_mounts(container, "ReadOnlyForceRecursive", "CreateMountpoint")
     yield from _of_resources(resources)
     yield from _unsupported(resources, "SwapBytes")

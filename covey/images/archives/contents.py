@@ -40,7 +40,7 @@ class Extent(NamedTuple):
         except OSError as error:
             raise InvalidArgument(f"cannot read the archive: {error.strerror}") from error
         if len(data) != wanted:
-            raise InvalidArgument("the archive became shorter while it was read; load it again")
+            raise InvalidArgument("the archive shrank while it was read; load it again")
         return data
 
     def pieces(self) -> Iterator[bytes]:

@@ -122,7 +122,7 @@ class _Document:
     def verify(self, digest: str) -> None:
         if self.digest != digest:
             raise InvalidArgument(
-                f"the bytes of blob {digest} have the digest {self.digest}, so they are damaged; {_AGAIN}"
+                f"the contents of blob {digest} have the digest {self.digest}, so they are damaged; {_AGAIN}"
             )
 
 
@@ -337,5 +337,5 @@ def _decode(file: Extent | bytes, kind: type[T], what: str) -> T:
         return msgspec.json.decode(file if isinstance(file, bytes) else _whole(file, what), type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise InvalidArgument(
-            f"the archive's {what[:200]} is not that of an image ({error}); {_AGAIN}"
+            f"the archive's {what[:200]} does not describe an image ({error}); {_AGAIN}"
         ) from None

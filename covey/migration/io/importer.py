@@ -216,7 +216,7 @@ class _Importer:
             name for name, each in live.items() if name not in exported and stack in ("", each.stack)
         ]:
             self._tell.warn(
-                f"the export lacks {listed(sorted(new), 20)}, which the swarm has by now; export again"
+                f"the export lacks {listed(sorted(new), 20)}, which the swarm now has; export again"
             )
         if any(not each.version for each in self._export.services):
             self._tell.warn(
@@ -241,7 +241,8 @@ class _Importer:
         for old in (each for each in self._export.nodes if each.labels):
             if old.name not in target_ids:
                 self._tell.warn(
-                    f"the labels of {old.name} wait for a node of that name, or for --to {old.name}=NODE"
+                    f"the labels of {old.name} will be applied once there is a node of that "
+                    f"name, or with --to {old.name}=NODE"
                 )
             elif (pair := f"{old.id} {target_ids[old.name]}") not in self._record.labelled:
                 node = await self._cluster.get_node(target_ids[old.name])

@@ -168,11 +168,11 @@ class ServiceImport:
             self.updated.add(name)
         receipt, runs_there = record.receipts.get(name, self._receipt(name)), name in self._run.swarm.running
         if changed_settings(source, live) or receipt.digest != self._receipt(name).digest:
-            state = "lacks what has changed in the swarm since"
+            state = "does not have the later changes made in the swarm"
         elif detail.service.stopped and not is_at_rest:
             state = f"was stopped; `covey service start {name}` starts it"
         elif (runs_there or receipt.is_for_test_run) and any(written_folders(self._run.export, source)):
-            state = "lacks what the swarm has written to its bound folders since"
+            state = "does not have the swarm's later writes to its bind mounts"
         else:
             return
         remedy = f"To move it again, run `covey service rm {name}`, and repeat the import"
@@ -257,7 +257,7 @@ class ServiceImport:
         would then run on the new data.
         """
         run, name, key = self._run, spec.name, str(Named(SERVICE, spec.name))
-        run.tell.say(f"create {key}{' anew' if old else ''}{'' if verdict.starts else ', stopped'}")
+        run.tell.say(f"create {key}{' again' if old else ''}{'' if verdict.starts else ', stopped'}")
         if run.options.plan:
             return ""
         if old is not None:

@@ -77,7 +77,7 @@ def _add_images(
             with DockerApi(addresses[node]) as docker:
                 return list(docker.ask("/containers/json"))
         except CoveyError as error:
-            warn(f"it is not known which images run on {node} by now: {error}")
+            warn(f"it is not known which images run on {node} now: {error}")
             return []
 
     for exported in (each for each in export.services if each.unpinned_image and each.name in running):

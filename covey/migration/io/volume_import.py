@@ -103,8 +103,9 @@ class VolumeImport:
         freed = await self._run.freed_hosts(each.node for each in counting)
         if others := [each.node for each in counting if each.node not in freed]:
             raise FailedPrecondition(
-                f"it is on the disk {first.options.get('device')} of {listed(others)}; join that host, or give a node "
-                f"the disk or a copy of its files by `covey volume create`, and add --use-existing volume:{first.name}"
+                f"it is on the disk {first.options.get('device')} of {listed(others)}; join "
+                "that host, or give a node the disk or a copy of its files with `covey volume "
+                f"create`, and add --use-existing volume:{first.name}"
             )
         await self._copier.create_mounted(first, [nodes[id] for id in freed.values()])
         return VolumeFacts(

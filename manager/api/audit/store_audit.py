@@ -111,9 +111,7 @@ def persistent_findings(view: View, first: StoreAudit, second: StoreAudit) -> It
     for (node_id, network_id), (sent, applied) in still_lagging(first, second.lagging_tables).items():
         network = view.get(Network, network_id)
         place = network.spec.name if network is not None else network_id
-        words = (
-            f"node {name_of_node(view, node_id)} still follows {_text(applied)}, but was sent {_text(sent)}"
-        )
+        words = f"node {name_of_node(view, node_id)} still uses {_text(applied)}, but was sent {_text(sent)}"
         yield Finding("table", place, words)
 
 
@@ -146,7 +144,7 @@ def task_findings(
         for task_id in sorted(expected - has) if not report.omitted_tasks else ():
             yield Finding("task", task_id, f"node {node} accepted it, but does not have it any more")
         for task_id in sorted(has - known):
-            yield Finding("task", task_id, f"node {node} has it, but the managers do not know it")
+            yield Finding("task", task_id, f"node {node} has it, but the managers have no record of it")
 
 
 def _text(version: ClusterVersion) -> str:

@@ -148,7 +148,7 @@ def _check_digest(file: BinaryIO, path: Path) -> None:
     while left:
         data = file.read(min(left, BACKUP_READ_BYTES))
         if not data:
-            raise Corrupt(f"{path}: the backup became shorter while it was read; {_REMEDY}")
+            raise Corrupt(f"{path}: the backup shrank while it was read; {_REMEDY}")
         digest.update(data)
         left -= len(data)
     if file.read() != digest.digest():

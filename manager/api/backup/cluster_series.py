@@ -70,7 +70,7 @@ class ClusterSeries:
         images = [each for each in in_use if available_holders(self._store, each)]
         lacks = ""
         if lost := [each.title for each in in_use if each not in images]:
-            lacks = f"no node that is up holds image {listed(lost)}; restore it: covey backup restore cluster.images"
+            lacks = f"no node that is up stores image {listed(lost)}; restore it: covey backup restore cluster.images"
             if not images:
                 raise FailedPrecondition(lacks)
         digest = hashlib.sha256(msgspec.json.encode([(each.id, each.names) for each in images])).hexdigest()
@@ -83,7 +83,7 @@ class ClusterSeries:
         """Bring back the images that have no holder: from backup `only_id`, or else from the newest that have them."""
         if not (images := images_without_holder(self._store)):
             yield pb.BackupProgress(
-                note="nodes hold all images of the cluster, so there is nothing to restore"
+                note="all images of the cluster are available on nodes, so there is nothing to restore"
             )
             return
         recovery = self._images.recover(images)

@@ -178,7 +178,7 @@ class Restorer:
             if plan.node.description.feature_level < GUARDED_RESTORES.level:
                 why = f"{self._there} runs an older release"
             warnings.append(
-                f"{plan.service} runs before its database is loaded, and may change its other files: {why}"
+                f"{plan.service} starts before its database is loaded, and may change its other files: {why}"
             )
         return [pb.BackupProgress(warning=each) for each in warnings]
 

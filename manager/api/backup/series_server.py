@@ -123,7 +123,9 @@ class SeriesServer:
                 warning="its catalog is damaged; each series that it lists has a working key now"
             )
         if existed:
-            yield pb.BackupProgress(note="it has been used before; `covey backup ls` lists what is there")
+            yield pb.BackupProgress(
+                note="the destination already contains backups; `covey backup ls` lists what is there"
+            )
         yield pb.BackupProgress(
             note="keep a copy of the secret outside the cluster: no backup can be read without it"
         )

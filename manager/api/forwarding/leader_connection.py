@@ -105,7 +105,7 @@ class LeaderConnection:
             if caller.via and not status.leads:
                 raise NotLeader(
                     "this manager is not the leader; "
-                    f"{f'node {status.leader} does' if status.leader else 'nobody does'}"
+                    f"{f'node {status.leader} is' if status.leader else 'nobody is'}"
                 )
             silent = self._silent_ms() > FORWARD_SILENCE_MS
             if status.address and not status.leads and not silent:

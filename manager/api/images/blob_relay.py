@@ -86,9 +86,11 @@ class BlobRelay:
                 or self._node_calls.is_pulling(caller.node_id, digest)
             )
         ):
-            raise PermissionDenied(f"{caller} neither holds image {digest[:80]} nor has a task that needs it")
+            raise PermissionDenied(
+                f"{caller} neither stores image {digest[:80]} nor has a task that needs it"
+            )
         if image is None:
-            raise NotFound(f"the cluster does not keep image {digest[:80]}; load it again")
+            raise NotFound(f"the cluster does not store image {digest[:80]}; load it again")
         return image
 
     async def _pieces(self, image: ClusterImage, wanted: ReadBlob) -> AsyncGenerator[bytes, None]:

@@ -399,9 +399,7 @@ class LogsServer:
         finally:
             if reader is not None and source is not None and subscription_id in self._by_subscription:
                 del self._by_subscription[subscription_id]
-                warning = (
-                    f"node {name_of_node(self._store, caller.node_id)} stopped sending logs before their end"
-                )
+                warning = f"node {name_of_node(self._store, caller.node_id)} stopped sending logs early"
                 reader.finish(source, warning)
         return PublishLogsResponse()
 

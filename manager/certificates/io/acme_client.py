@@ -274,5 +274,5 @@ def _checked(chain: bytes, host: str, order: AcmeOrder) -> OrderCompleted | Call
     if host not in names:
         return CallFailed(problems.UNUSABLE, f"it is not for {host}", True)
     if keyed.expires_at_ns <= time.time_ns():
-        return CallFailed(problems.UNUSABLE, "it has expired by the leader's clock", True)
+        return CallFailed(problems.UNUSABLE, "it has expired according to the leader's clock", True)
     return OrderCompleted(keyed)

@@ -27,7 +27,7 @@ def check_settings(spec: NetworkSpec) -> None:
             problem = "cannot be used by a config-only network; remove config-only or config-from"
             raise invalid("config-from", spec.config_from, problem)
     if spec.config_from and settings_of(spec) != settings_of(NetworkSpec()):
-        problem = "already gives subnets, IP versions, internal and options; remove those, or config-from"
+        problem = "already provides subnets, IP versions, internal and options; remove those, or config-from"
         raise invalid("config-from", spec.config_from, problem)
 
 

@@ -42,7 +42,7 @@ def misplaced_label_warnings(spec: ServiceSpec, before: ServiceSpec | None) -> l
 
 def _restored_login(restored: ServiceSpec, before: ServiceSpec) -> list[str]:
     old, new = before.endpoint.route_login, restored.endpoint.route_login
-    return [f"this brings back the login {new} in place of {old}"] if old and new and old != new else []
+    return [f"this restores the login {new} in place of {old}"] if old and new and old != new else []
 
 
 def loosening_warnings(spec: ServiceSpec, before: ServiceSpec) -> list[str]:
@@ -97,7 +97,7 @@ def _gaps(view: View, spec: ServiceSpec) -> Iterator[str]:
         yield "its login has no effect until it has a route"
     elif endpoint.route_login:
         if plain := [route_key(each) for each in endpoint.routes if each.plain_http]:
-            yield f"the password for {listed(plain)} travels unencrypted; leave out the http:// in front"
+            yield f"the password for {listed(plain)} is sent unencrypted; leave out the http:// prefix"
         if endpoint.ports and not endpoint.allow_from:
             yield "its published ports do not require a password; remove them, or limit them with --allow-from"
     if access_of(spec) == Access():

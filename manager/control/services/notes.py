@@ -80,7 +80,9 @@ def lingering_advice(view: View, spec: ServiceSpec) -> list[str]:
     if not linger.ns:
         return []
     if not _is_possible(view):
-        return [f"{proxy} loses requests when tasks stop; they linger once all managers are upgraded"]
+        return [
+            f"{proxy} loses requests when tasks stop; --linger takes effect once all managers are upgraded"
+        ]
     if spec.mode.kind is not ServiceModeKind.REPLICATED or spec.mode.replicas != 1:
         return []
     if spec.update.order is UpdateOrder.START_FIRST:
@@ -164,7 +166,7 @@ def schedule_notes(service: Service, spec: ServiceSpec) -> list[str]:
         begun = local_text(schedule, run.started_at_ns)
         notes.append(f"{explained_run_text(run)} (begun at {begun}){skipped}{logs}")
     if state.requested_by:
-        notes.append(f"{state.requested_by} has asked for a run, which begins when that one has ended")
+        notes.append(f"{state.requested_by} has requested a run, which begins when the current one ends")
     return notes
 
 
@@ -173,7 +175,7 @@ def time_limit_note(service: Service, spec: ServiceSpec) -> str:
     if has_timed_out(service):
         again = f"`covey service restart {service.name}` runs it again"
         return f"it {time_limit_text(spec.time_limit_ns)}, and was stopped; {again}"
-    return f"a run may take {duration_text(spec.time_limit_ns)}" if spec.time_limit_ns else ""
+    return f"a run may take at most {duration_text(spec.time_limit_ns)}" if spec.time_limit_ns else ""
 
 
 def service_notes(view: View, service: Service, revision: Revision) -> list[str]:

@@ -103,5 +103,6 @@ def sidecar_note(view: View, spec: ServiceSpec) -> str:
         )
     names = listed([each.name for each in sidecar_services(view, spec.name)])
     return (
-        names and f"its node must also suit the constraints, reservations and data of its sidecars: {names}"
+        names
+        and f"its node must also satisfy the constraints, reservations and data of its sidecars: {names}"
     )

@@ -307,9 +307,9 @@ class _StackWriter:
             self._renewed.append(file)
             if present.versions[-1].revokes:
                 self._warnings.append(
-                    f"{noun} {spec.name}: this deploy replaces version {before}, which took the place of revoked "
-                    f"data; if the stack's file or variable still has that data, change it and run "
-                    f"`covey {noun} update --revoke {spec.name} FILE` again"
+                    f"{noun} {spec.name}: this deploy replaces version {before}, which replaced revoked "
+                    "data; if the stack's file or variable still has that data, change it and run `covey "
+                    f"{noun} update --revoke {spec.name} FILE` again"
                 )
         changed = list(_label_changes(present.spec.labels, spec.labels))
         if before != after:

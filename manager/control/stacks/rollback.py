@@ -144,8 +144,8 @@ def _find_rollback(
         map(is_database_server, (current.spec, target.spec))
     ):
         return (
-            f"it is a database, and its earlier image {target.spec.task.container.image} may not read the data any "
-            f"more; if it does, run {by_hand}"
+            f"it is a database, and its earlier image {target.spec.task.container.image} may "
+            f"be unable to read the data any more; if it can, run {by_hand}"
         )
     rotated = _rotated_between(history, before.number, deployed.number) | rotated
     return _Rollback(service, record, current, target, scaled_by_deploy and service.trial is None, rotated)

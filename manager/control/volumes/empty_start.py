@@ -68,8 +68,8 @@ def _refuse_doubt(view: View, service: Service, task: Task) -> None:
         return
     if (awaited := awaited_by(view, service, group.revision.spec, task)) is not None:
         raise FailedPrecondition(
-            f"{service.name}.{task.slot} waits with service {awaited.service} for the backup of its volume; restore "
-            f"that, or start that service empty first: covey service start --empty {awaited.service}"
+            f"{service.name}.{task.slot} and service {awaited.service} are waiting for their volume to be restored; "
+            f"restore it, or start that service empty first: covey service start --empty {awaited.service}"
         )
     data = group.volumes.find(task)
     doubt = group.volumes.doubt_text(data) or group.volumes.unheard_text(data)

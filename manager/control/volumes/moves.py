@@ -29,7 +29,9 @@ from .users import mounting_tasks
 def begin_move(draft: Draft, move: PlannedMove) -> None:
     """Begin a move, if all that was checked when it was planned is still true."""
     if not (move.id and move.volumes and move.from_node_id):
-        raise InvalidArgument("a move needs an id, volumes and two nodes; have the managers plan it first")
+        raise InvalidArgument(
+            "a move needs an id, volumes and two nodes; request a plan from the managers first"
+        )
     if _marked_locations(draft, move):
         return  # the answer to an earlier request was lost
     planned = plan_moves(draft, move.volumes, move.to_node_id, move.from_node_id)

@@ -31,7 +31,7 @@ async def while_leading(store: Store, serve: Serve) -> None:
         await _one_term(store, serve, status)
         status = store.leader_status
         if status.leads:
-            log.info("this manager is still the leader, and starts its work again")
+            log.info("this manager is still the leader, and restarts its control loops")
             continue
         leader = f"node {status.leader} is" if status.leader else "no other is known"
         log.info("this manager is no longer the leader; %s", leader)

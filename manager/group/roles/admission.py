@@ -52,7 +52,8 @@ def check_unused(membership: RaftMembership, node_id: str, address: str, answeri
     for member in membership.members:
         if member.address == address and member.node_id != node_id and member.id in answering:
             raise FailedPrecondition(
-                f"address: {address} belongs to manager {member.node_id}, which answers there; give this host's own"
+                f"address: {address} belongs to manager {member.node_id}, which answers there; "
+                "use this host's own address"
             )
 
 

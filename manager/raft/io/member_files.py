@@ -53,8 +53,8 @@ def _open(
     found = probe(path, cluster_id)
     if found is None and (orphans := list(folder.glob("*.snapshot"))):
         raise errors.Corrupt(
-            f"the log {path} is missing, but there is a snapshot ({orphans[0]}): the log was lost, and with it how this "
-            f"manager voted; {rejoin(directory)}"
+            f"the log {path} is missing, but there is a snapshot ({orphans[0]}): the log was "
+            f"lost, and with it this manager's vote; {rejoin(directory)}"
         )
     if key is None:
         file = KeyFile(directory / "key")

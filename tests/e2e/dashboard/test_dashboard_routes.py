@@ -34,7 +34,7 @@ def test_requests_and_errors_are_counted_by_route(dev: DevCluster, page: "Page")
     expect(page.locator("#confirm")).to_have_class("danger")
     for path in ("", "services/web", "routes"):
         page.goto(path)
-        expect(page.locator("main")).to_contain_text("nothing answers on port 81 of the tasks of web")
+        expect(page.locator("main")).to_contain_text("nothing is listening on port 81 of the tasks of web")
     assert "Route wrong.localhost fails" in dev.covey("cluster", "status")
     secure = page.locator('[id="r-secure.localhost"]')
     expect(secure).to_contain_text("cluster's root")

@@ -165,7 +165,7 @@ def test_a_series_follows_a_move_and_a_restore_but_not_an_empty_start(
     assert [len(each["backups"]) for each in dev.rows("backup", "ls")] == [2], "keep-last=2"
     assert "stop it first" in dev.refused("backup", "restore", "--force", "app")
     dev.covey("service", "stop", "app")
-    assert "--force to replace its data" in dev.refused("backup", "restore", "app")
+    assert "--force replaces it" in dev.refused("backup", "restore", "app")
     dev.covey("volume", "rm", "--force", "--node", "w1", "--node", "w2", "saved")
     dev.until_none("locations", lambda: dev.call(lambda client: client.list_volume_locations("saved")))
     dev.covey("service", "start", "app")

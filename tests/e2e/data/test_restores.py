@@ -154,7 +154,7 @@ def create_with_sqlite(dev: DevCluster, path: str, setup: str = "true") -> None:
 def test_an_sqlite_database_is_in_place_before_the_first_start(dev: DevCluster) -> None:
     create_with_sqlite(dev, "/data/app.db")
     with restoring(dev, "app") as running:
-        assert "runs before its database is loaded" not in ended(running)
+        assert "starts before its database is loaded" not in ended(running)
     assert (
         shell(dev, "app", "sqlite3 /data/app.db 'SELECT count(*) FROM starts'; cat /data/upload")
         == "2\nphoto"
@@ -165,7 +165,7 @@ def test_an_sqlite_database_is_in_place_before_the_first_start(dev: DevCluster) 
 def test_an_sqlite_database_behind_a_link_is_loaded_by_its_task(dev: DevCluster) -> None:
     create_with_sqlite(dev, "/data/now/app.db", "mkdir -m 777 /data/v1; ln -s /data/v1 /data/now")
     with restoring(dev, "app") as running:
-        assert "runs before its database is loaded" in ended(running)
+        assert "starts before its database is loaded" in ended(running)
     assert shell(dev, "app", "sqlite3 /data/now/app.db 'SELECT count(*) FROM starts'") == "2"
 
 

@@ -34,4 +34,4 @@ def test_hosts_behind_one_address_all_join() -> None:
     with large_cluster(one_address=True) as large:
         large.join(hosts)
         assert len(large.ask(lambda client: client.nodes())) == hosts + 1
-        assert "hosts have to wait" in large.paths.log("m1").read_text()
+        assert "joins are being delayed" in large.paths.log("m1").read_text()

@@ -79,7 +79,7 @@ def test_a_folder_becomes_a_service_that_answers_on_localhost(shop: Workshop) ->
     assert f"app_web answers at http://localhost:{port}\n" in shop.deploy("--build")
     shop.dev.until("the page", lambda: get(port) == "first")
     again = shop.deploy("--build", "--detach")
-    assert "the cluster has it already" in again
+    assert "the cluster already has this image" in again
     assert "No changes" in again
 
 

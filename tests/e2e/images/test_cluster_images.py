@@ -272,7 +272,7 @@ def test_lost_and_damaged_blobs_are_copied_again(three: SeveralManagers) -> None
     whole = blob_file(dev, "m3", layer).read_bytes()
     for node in ("m1", "m2"):
         blob_file(dev, node, layer).write_bytes(whole[:1000] + b"damage" + whole[1006:])
-    assert "neither holds image" in dev.exec(
+    assert "neither stores image" in dev.exec(
         "w1", sys.executable, "-c", _READ_AS_WORKER, str(dev.paths.state("w1")), address_of("m3"), digest
     )
     dev.covey("image", "pull", "--node", "w1", "app")

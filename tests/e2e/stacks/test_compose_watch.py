@@ -123,7 +123,7 @@ def test_all_replicas_follow_also_after_a_crash_or_a_refusal(shop: Watched) -> N
         shop.until_said("cannot replace /etc/hosts")
         shop.save("hook", "touch /tmp/ran; exit 3")
         shop.until_all("ls /tmp/ran", "/tmp/ran", 3)
-        shop.until_said("`sh /hook` exited with code 3")
+        shop.until_said("`sh /hook` ended with exit code 3")
         assert shop.dev.running("shop_web") == tasks
 
         for task in tasks:

@@ -63,7 +63,7 @@ def test_starting_empty_says_where_the_data_is(cluster: FakeCluster, flag: str) 
         "the task to wait", lambda: "waits for its data" in str(listed(cluster, "service", "ps", "db"))
     )
     said = covey(cluster, "service", "start", "--empty", flag, "db.1")[1]
-    assert said.count("to go back: covey volume use pgdata --node w1") == 1
+    assert said.count("to switch back: covey volume use pgdata --node w1") == 1
     assert (
         "no task of service db is waiting" in covey(cluster, "service", "start", "--empty", "db", code=1)[1]
     )
@@ -80,7 +80,7 @@ def test_removing_a_node_names_its_data_and_who_loses_it(cluster: FakeCluster) -
     assert out == "w1\n"
     assert warnings.splitlines() == [
         "Warning: the cluster no longer tracks the volumes of w1, whose files stay on that host: pgdata",
-        "Warning: db.1 will start without the data of pgdata: empty, unless another node has a copy",
+        "Warning: db.1 will start without the data of pgdata: with an empty volume, unless another node has a copy",
     ]
 
 

@@ -148,7 +148,7 @@ def test_a_server_that_does_not_answer_is_reported(run: Path, monkeypatch: pytes
 
     async def work() -> None:
         async with DnsFeed(run / "nobody.sock", Random(1)) as names:
-            with pytest.raises(Unavailable, match="did not say within"):
+            with pytest.raises(Unavailable, match="did not report within"):
                 await names.audit()
 
     asyncio.run(work())

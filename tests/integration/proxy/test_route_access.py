@@ -247,7 +247,7 @@ def test_passwords_are_confirmed_only_once_haproxy_has_dropped_the_old_ones(
     bed.stop_agent()
     bed.start_agent()
     send(bed, staff="ada:new")  # an agent without a table changes nothing
-    with pytest.raises(Unavailable, match="earlier passwords"):
+    with pytest.raises(Unavailable, match="the old passwords"):
         bed.wait(bed.proxy.wait_logins)
     bed.apply(plain_table(route_login="staff"))
     bed.wait(bed.proxy.wait_logins)

@@ -228,7 +228,7 @@ def test_a_member_removed_while_it_was_away_is_told_when_it_comes_back() -> None
 @pytest.mark.parametrize(
     ("change", "sentence"),
     [
-        ({"cluster_id": "another"}, "and you to another"),
+        ({"cluster_id": "another"}, "and the caller to another"),
         ({"format": 0}, "upgrade your manager"),
         ({"format": 9}, "replicates in format"),
         ({"sender": 1}, "two managers run with member id 1"),

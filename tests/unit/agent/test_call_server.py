@@ -37,5 +37,5 @@ def test_a_call_waits_until_the_agent_is_ready() -> None:
 
 def test_it_does_not_wait_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "agent_starting_wait_s", 0.01)
-    with pytest.raises(Unavailable, match="still taking over its containers"):
+    with pytest.raises(Unavailable, match="still recovering its containers"):
         asyncio.run(ask(CallServer(), asyncio.Event()))

@@ -386,7 +386,7 @@ def test_a_backup_whose_file_shrinks_fails_and_is_not_restored(
         return real(*arguments)
 
     monkeypatch.setattr(os, call, shrinking)
-    with pytest.raises(CoveyError, match=r"\./a became shorter while it was read; try again"):
+    with pytest.raises(CoveyError, match=r"\./a shrank while it was read; try again"):
         volume_files.pack(str(small), out)
     with pytest.raises(InvalidArgument, match="ends in the middle"):
         restored(out.getvalue(), tmp_path)

@@ -119,7 +119,7 @@ def test_a_node_that_never_applies_its_table_is_reported(
     )
     assert bool(found) is lags
     if lags:
-        assert "node host1 still follows" in found[0].words
+        assert "node host1 still uses" in found[0].words
 
 
 def test_missing_and_unknown_tasks_are_reported() -> None:

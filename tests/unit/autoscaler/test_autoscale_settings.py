@@ -127,7 +127,7 @@ _LIMITS = Resources(nano_cpus=10**9, memory_bytes=512 * 2**20)
 @pytest.mark.parametrize(
     ("target", "limits", "said"),
     [
-        ("cpu=70", _LIMITS, "never makes the service grow; for a percentage, write cpu=70%"),
+        ("cpu=70", _LIMITS, "never triggers a scale-up; for a percentage, write cpu=70%"),
         ("cpu=60", Resources(), "is 60 CPUs for each task; for a percentage, write cpu=60%"),
         ("memory=80", Resources(), "stays at its maximum; for a percentage, write memory=80%"),
         ("memory=1g", _LIMITS, "more than its limit of 512 MiB"),

@@ -116,7 +116,7 @@ def test_growth_is_limited_and_ends_at_the_maximum() -> None:
     cluster = settled("max=30,cpu=0.5,warmup=0s", 0.5, 1)
     cluster.cpus = 100
     assert cluster.go(12) == 5
-    assert "it grows to 5 at most within 15s" in cluster.why()
+    assert "it scales up to 5 at most within 15s" in cluster.why()
     cluster.go(60)
     assert cluster.counts == [1, 5, 10, 20, 30]
     assert "30 is the maximum" in cluster.why()

@@ -198,7 +198,7 @@ def test_a_restored_cluster_leaves_dns_alone_until_it_is_resumed() -> None:
         ("hunter2", "line 1 is not in a zone"),
         (ZONE + "  hunter2", "line 4 is neither"),
         (ZONE + ZONE, "line 4 repeats"),
-        (ZONE + ZONE.lower(), "a zone twice"),
+        (ZONE + ZONE.lower(), "a zone is listed twice"),
         (ZONE + "ttl = hunter2", "ttl is not valid"),
         (ZONE + "name_servers = hunter2:99999", "a server is not valid"),
         (ZONE + "zone_id =", "has no value"),

@@ -56,7 +56,7 @@ def test_boolean_flags_after_a_name_can_have_values() -> None:
     ("words", "says"),
     [
         ("service create --detach=maybe img", "'maybe' is neither true nor false; use --detach alone"),
-        ("service create -it img sh", "-it: services have no input; use covey run -it"),
+        ("service create -it img sh", "-it: services have no stdin; use covey run -it"),
         ("secret create -d vault key -", "-d: secrets come from a file or standard input"),
         ("service create -v data:/data img", "-v: use --mount type=volume,source=data"),
         ("service create --restart=always img", "--restart: use --restart-condition any"),

@@ -45,8 +45,8 @@ def test_restart(restart: str, policy: str, condition: RestartCondition, is_warn
 @pytest.mark.parametrize(
     ("file", "said"),
     [
-        (web("entrypoint: []"), "entrypoint: this is empty, so the image's entrypoint stays"),
-        (web("entrypoint: ''"), "entrypoint: this is empty, so the image's entrypoint stays"),
+        (web("entrypoint: []"), "entrypoint: this is empty, so the image's entrypoint is kept"),
+        (web("entrypoint: ''"), "entrypoint: this is empty, so the image's entrypoint is kept"),
         (web("depends_on: {db: {required: false}}"), "required: false has no effect"),
         (web("x-Schedule: '@daily'"), "x-Schedule: this has no effect; did you mean x-schedule?"),
         (web("x-cron: '@daily'"), "did you mean x-schedule?"),

@@ -262,8 +262,8 @@ networks: {default: {labels: [a]}}
     assert (merged.deploy.replicas, limits.cpus, limits.memory) == (0, "2", 5 << 20)
     assert not loaded.stack.networks["default"].internal
     assert [str(each) for each in loaded.warnings] == [
-        "2.yml:6:5: services.dns.tty: this is empty, so the earlier value stays, as in Docker; "
-        "write !override or !reset before it",
-        "2.yml:8:19: services.dns.environment.A: this is empty, so the earlier value stays, as in Docker; "
-        "write !override or !reset before it",
+        "2.yml:6:5: services.dns.tty: this is empty, so the earlier value is kept, as in "
+        "Docker; write !override or !reset before it",
+        "2.yml:8:19: services.dns.environment.A: this is empty, so the earlier value is kept, "
+        "as in Docker; write !override or !reset before it",
     ]

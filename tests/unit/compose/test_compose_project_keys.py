@@ -167,7 +167,7 @@ def test_maps_of_autoscaling_are_merged(later: str, meant: tuple[int, int, int])
 def test_files_may_be_empty_unless_all_are() -> None:
     assert specs(project(web(""), "# services:\n")) == specs(project("", web("")))
     assert load(web("") + "include: [a.yml]", "", a_yml="# none").stack == load(web("")).stack
-    assert problems("", "# none") == ["1.yml is empty; write services into it"]
+    assert problems("", "# none") == ["1.yml is empty; add services to it"]
 
 
 def test_a_name_that_is_too_long_names_the_flag_that_shortens_it() -> None:
@@ -180,7 +180,7 @@ def test_a_dependency_that_is_not_there() -> None:
     assert "no service 'dbb', so nothing waits for it; did you mean db?" in said(
         project(web("depends_on: [dbb]"))
     )
-    assert "no profile of 'db' is chosen" in said(project(web("depends_on: [db]", "profiles: [x]")))
+    assert "no profile of 'db' is enabled" in said(project(web("depends_on: [db]", "profiles: [x]")))
     optional = project(
         web("depends_on: {db: {condition: service_started, required: false}}", "profiles: [x]")
     )

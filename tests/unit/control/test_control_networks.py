@@ -64,7 +64,7 @@ def macvlan(**spec: Any) -> NetworkSpec:
 
 UNSOUND_NETWORKS = {
     "driver: 'host' is a network that every node already has": NetworkSpec("a", driver="host"),
-    "driver: 'bridge' is for networks of one host; use overlay": NetworkSpec(name="n", driver="bridge"),
+    "driver: 'bridge' is for single-host networks; use overlay": NetworkSpec(name="n", driver="bridge"),
     "driver: 'weave' is not supported; use one of overlay, macvlan, ipvlan": NetworkSpec(
         name="n", driver="weave"
     ),
@@ -129,7 +129,7 @@ UNSOUND_NETWORKS = {
     "aux-address: 'fd00:1::1' is reserved twice, or is the gateway's address; use each address once": v6(
         "fd00:1::/64", reserved={"a": "fd00:1:0:0::1"}
     ),
-    "ip-range: 'fd00:1::/112' cannot be used if the network has IPv4, as IPv6 addresses follow from IPv4 ones;": v6(
+    "ip-range: 'fd00:1::/112' cannot be used if the network has IPv4, as IPv6 addresses derive from IPv4 ones;": v6(
         "fd00:1::/64", ip_range="fd00:1::/112"
     ),
     "ip-range: 'fd00:1:0:0:1::/112' is not inside fd00:1::/96, from which addresses are assigned; use a range": v6(

@@ -78,7 +78,7 @@ UNSOUND = {
     "dns: 'ff02::1' is not the address of a single host; use that of a name server": container(
         dns=DnsConfig(nameservers=("ff02::1",))
     ),
-    "dns: '127.0.0.11' is Covey's own DNS server, which containers always use; give one that it should ask": container(
+    "dns: '127.0.0.11' is Covey's own DNS server, which containers always use; give an upstream server": container(
         dns=DnsConfig(nameservers=("127.0.0.11",))
     ),
     "dns: '10.1.1.1' is given twice": container(dns=DnsConfig(nameservers=("10.1.1.1", "10.1.1.1"))),

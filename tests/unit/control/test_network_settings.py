@@ -98,10 +98,13 @@ def test_a_config_only_network_in_use_cannot_be_removed() -> None:
             NetworkSpec(name="n", config_only=True, config_from="base"),
             "config-from: 'base' cannot be used by a config-only network",
         ),
-        (NetworkSpec(name="n", config_from="base", ipv6=True), "config-from: 'base' already gives subnets"),
+        (
+            NetworkSpec(name="n", config_from="base", ipv6=True),
+            "config-from: 'base' already provides subnets",
+        ),
         (
             NetworkSpec(name="n", config_from="base", options={"mtu": "1400"}),
-            "config-from: 'base' already gives subnets",
+            "config-from: 'base' already provides subnets",
         ),
         (NetworkSpec(name="n", config_from="plain"), "config-from: 'plain' is not config-only"),
         (

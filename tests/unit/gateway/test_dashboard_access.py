@@ -22,7 +22,7 @@ def test_the_token_must_be_the_first_part_of_the_path(path: str) -> None:
     "host", ["", "evil.example:8900", "127.0.0.1.evil.example", "localhost:1@evil.example", "localhost\n"]
 )
 def test_other_names_are_refused_also_with_the_token(host: str) -> None:
-    assert "only as 127.0.0.1" in refusal("abc", "GET", "/abc/", host, f"http://{host}")
+    assert "only the host names 127.0.0.1" in refusal("abc", "GET", "/abc/", host, f"http://{host}")
 
 
 @pytest.mark.parametrize("method", ["GET", "POST"])

@@ -116,8 +116,8 @@ def test_a_route_that_fails_shows_on_its_service_and_on_the_first_page() -> None
     described = o.NodeDescription(route_faults=(o.RouteFault("a.test", 81, "refused"),))
     tables.node["n"] = replace(tables.node["n"], description=described)
     assert shown_service(tables, tables.service["s"], NOW).standing == ("bad", "Route fails")
-    assert "nothing answers on port 81" in html(overview.overview, tables)
-    assert "nothing answers on port 81" in html(service.service, tables, {"name": "web"})
+    assert "nothing is listening on port 81" in html(overview.overview, tables)
+    assert "nothing is listening on port 81" in html(service.service, tables, {"name": "web"})
 
 
 def _lost() -> ClusterClient:

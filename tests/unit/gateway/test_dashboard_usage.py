@@ -95,7 +95,7 @@ def test_the_fullest_node_comes_first_and_those_without_figures_last() -> None:
     channel, tables = NodesChannel(), StateTables(node={**ready("a", "busy", "full"), "down": o.Node("down")})
     page = html_of(nodes.nodes, visit_with(channel, tables, sort="-disk"))
     assert [each.partition('"')[0] for each in page.split('id="n-')[1:]] == ["full", "a", "busy", "down"]
-    assert "No figures from 1 node: viewers have used up their share" in page
+    assert "No statistics from 1 node: viewers have used up their share" in page
     assert {id for id, _ in channel.calls} == {"a", "busy", "full"}
     assert "100% <small>on full" in html_of(overview.overview, visit_with(channel, tables))
 

@@ -233,7 +233,7 @@ BAD = {
     "compressed twice": (gzip.compress(gzip.compress(tar({"a": b""}))), "compressed twice"),
     "two joined": (tar(oci(WEB)) * 2, "several were joined"),
     "zeros": (bytes(2 << 20), "nothing but zeros"),
-    "another manifest.json": (tar({"manifest.json": b'{"name":"app"}'}), "not that of an image"),
+    "another manifest.json": (tar({"manifest.json": b'{"name":"app"}'}), "not describe an image"),
     "no images": (tar({"manifest.json": b"[]"}), "has no container image"),
     "an entry outside": (tar({"../x": b"", **oci(WEB)}), "'../x', which is outside"),
     "a layer outside": (tar(listed(Layers=["a/../../layer"])), "outside"),

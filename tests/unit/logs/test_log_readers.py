@@ -149,7 +149,7 @@ def test_missing_logs_give_a_warning() -> None:
         assert lines == ["one"]
         assert [w.partition(":")[0] for w in warnings] == [
             "node n2 is not connected",
-            "node n1 stopped sending logs before their end",
+            "node n1 stopped sending logs early",
         ]
 
     with_logs(scenario)

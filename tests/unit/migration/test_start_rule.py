@@ -118,7 +118,7 @@ def test_a_service_starts_if_nothing_speaks_against_it(given: StartFacts) -> Non
         ),
         (
             facts(service(BIND), folders=[FolderFacts("/var/lib/docker/volumes", is_in_docker_volumes=True)]),
-            "Docker's volumes stay",
+            "Docker's old copies of the volumes",
         ),
         (
             facts(service(BIND), folders=[FolderFacts("/srv", swarm_writers={"web": True})]),

@@ -67,7 +67,7 @@ UNSOUND = {
     "{{-.Task.Slot}}": "has '-.Task.Slo' in an action",
     "{{.Task.Slot-}}": "has '-}}' in an action",
     '{{"a" "b"}}': "has several values in one pair of braces",
-    '{{index .Task.Name "x"}}': "takes an index of .Task.Name; there is one of .Service.Labels and .Node.Labels",
+    '{{index .Task.Name "x"}}': "calls index on .Task.Name; index works only on .Service.Labels and .Node.Labels",
     "{{index .Node.Labels}}": 'has an index that is not like index .Service.Labels "NAME"',
     r'{{"\q"}}': r"has the escape '\\q', which is not valid in a string",
     r'{{"\ud800"}}': "which is not valid in a string",

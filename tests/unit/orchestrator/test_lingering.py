@@ -206,9 +206,15 @@ def planned(cluster: PlannerCluster) -> DryRunResult:
 def test_plan_and_why_say_that_tasks_linger() -> None:
     cluster = serving(f"{TRAEFIK} replicas=2")
     plan = planned(cluster)
-    assert [step.reason for step in plan.steps] == ["", "replaced by another task; it lingers first"] * 2
+    assert [step.reason for step in plan.steps] == [
+        "",
+        "replaced by another task; it lingers first",
+    ] * 2
     assert not plan.warnings
-    told = "tasks serve for another 20s before they stop (the service has labels of Traefik; --linger changes that)"
+    told = (
+        "tasks keep serving for another 20s before they stop "
+        "(the service has labels of Traefik; --linger changes that)"
+    )
     assert plan.lingering == told
     shown = plan_text(Plan((PlanStep(PlanAction.STOP),), lingering=told), "web", ServiceModeKind.REPLICATED)
     assert f"Lingering: {told}" in shown

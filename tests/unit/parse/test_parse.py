@@ -134,7 +134,7 @@ def test_published_ports(text: str, expected: list[PortConfig]) -> None:
         ("localhost:8080:80", "'localhost' is not an address: write it like .* or \\[2001:db8::1\\]:8080:80"),
         ("::1:8080:80", r"brackets are for IPv6 addresses, which need them: write \[::1\]"),
         ("[192.0.2.1]:8080:80", "write 192.0.2.1"),
-        ("[::]:8080:80", "every address of IPv6 alone; leave the address out"),
+        ("[::]:8080:80", "means all IPv6 addresses only; leave the address out"),
         ("target=80,mesh=local,health-port=1-2", "health-port '1-2' is more than one port"),
         ("target=80,mesh=far", "mesh 'far' is not one of preserve, masquerade and local"),
         ("8080:80/sctp", "neither tcp nor udp"),

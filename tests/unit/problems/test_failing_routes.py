@@ -47,7 +47,7 @@ def test_a_route_fails_once_however_many_nodes_see_it() -> None:
         "route:www.test route-failing critical route:api.test",
     ]
     first = problems_of(cluster)[0]
-    assert first.cause == "nothing answers on port 81 of the tasks of api (seen on a, b)"
+    assert first.cause == "nothing is listening on port 81 of the tasks of api (seen on a, b)"
     assert first.began_at_ns == 5
     assert not in_effect(cluster.tables.all(Node)), "conditions raise alerts"
     assert for_planners(cluster.tables.get(Node, "b").description) == before
@@ -113,6 +113,6 @@ def test_a_route_whose_tasks_do_not_answer_says_so() -> None:
     (problem,) = problems_of(cluster)
     assert (problem.severity, problem.cause) == (
         "critical",
-        "connections to port 81 of the tasks of api get no answer (seen on a)",
+        "connections to port 81 of the tasks of api time out (seen on a)",
     )
     assert "whether the tasks hang" in problem.remedy

@@ -51,8 +51,11 @@ BAD: list[tuple[AnyMessage, str]] = [
     (RaftHeartbeat(sender=2, to=1, term=9, commit=-1), "negative"),
     (RaftHeartbeat(sender=2, to=1, term=9, commit=4), "our log ends at 3"),
     (HeartbeatReply(sender=2, to=1, term=9, read=-1), "negative"),
-    (RequestVote(sender=2, to=1, term=9, last_index=-1, last_term=1), "negative|stands in"),
-    (RequestVote(sender=2, to=1, term=9, last_index=4, last_term=9), "stands in term 9 with a log of term 9"),
+    (RequestVote(sender=2, to=1, term=9, last_index=-1, last_term=1), "negative|is a candidate in"),
+    (
+        RequestVote(sender=2, to=1, term=9, last_index=4, last_term=9),
+        "is a candidate in term 9 with a log of term 9",
+    ),
     (InstallSnapshot(sender=2, to=1, term=9, mark=SnapshotMark(0, 0)), "snapshot of entry 0"),
     (InstallSnapshot(sender=2, to=1, term=9, mark=SnapshotMark(5, 10)), "term 10"),
     (ReadReply(sender=2, to=1, term=9, key=1, index=-1), "negative"),

@@ -487,7 +487,7 @@ def test_too_much_that_waits_for_a_majority_is_refused() -> None:
     part = limits.raft_uncommitted_bytes_max // 4
     for _ in range(3):
         network[1].core.propose([bytes(part)])
-    with pytest.raises(errors.ResourceExhausted, match="wait for a majority"):
+    with pytest.raises(errors.ResourceExhausted, match="waiting for a majority"):
         network[1].core.propose([bytes(2 * part)])
     network.restart(2)
     network.tick(6)

@@ -424,9 +424,7 @@ def test_a_lost_log_beside_a_snapshot_is_an_error(tmp_path: Path) -> None:
     for path in tmp_path.glob("log*"):  # also `log-created`, which earlier releases do not write
         path.unlink()
     for _ in range(2):
-        with pytest.raises(
-            errors.Corrupt, match=rf"the log .* is missing.*how this manager voted; .*{REMEDY}"
-        ):
+        with pytest.raises(errors.Corrupt, match=rf"the log .* is missing.*this manager's vote; .*{REMEDY}"):
             load(tmp_path)
 
 

@@ -215,7 +215,7 @@ def test_members_are_let_in() -> None:
 @pytest.mark.parametrize(
     ("met", "kind", "sentence"),
     [
-        (PeerHello("c2", 2, 1, "n2"), errors.FailedPrecondition, "and you to c2"),
+        (PeerHello("c2", 2, 1, "n2"), errors.FailedPrecondition, "and the caller to c2"),
         (PeerHello("c1", 2, 1, "n2", FORMAT - 1), errors.FailedPrecondition, "upgrade your manager"),
         (PeerHello("c1", 2, 1, "n2", FORMAT + 1), errors.FailedPrecondition, "upgrade a1:1"),
         (PeerHello("c1", 1, 1, "n1"), errors.FailedPrecondition, "two managers run with member id 1"),

@@ -70,14 +70,14 @@ def test_of_two_managers_one_is_no_majority() -> None:
     found = facts(manager(1, leader=False), manager(2, NO))
     assert not found.has_quorum
     assert "1 of 2 managers does not answer" in advise(found)[0]
-    assert "2 managers survive the loss of none, no more than 1 would" in advise(found)[1]
+    assert "2 managers tolerate the loss of none, no more than 1 would" in advise(found)[1]
 
 
 @pytest.mark.parametrize(
     ("total", "missing", "left"),
     [
         (3, 1, "the cluster cannot lose another one"),
-        (5, 1, "the cluster survives one more"),
+        (5, 1, "the cluster can lose one more"),
         (5, 2, "the cluster cannot lose another one"),
     ],
 )
@@ -98,7 +98,7 @@ def test_an_election_is_reported() -> None:
 def test_an_even_number_of_managers_is_advised_against() -> None:
     found = facts(*(manager(each) for each in (1, 2, 3, 4)))
     assert advise(found) == (
-        "4 managers survive the loss of 1, no more than 3 would; promote or demote a node to get an odd number",
+        "4 managers tolerate the loss of 1, no more than 3 would; promote or demote a node to get an odd number",
     )
     leaving = facts(*(manager(each, departs=each == 4) for each in (1, 2, 3, 4)))
     assert advise(leaving) == ("m4 (10.0.0.4:2377) is being demoted",)

@@ -173,7 +173,7 @@ def test_a_service_that_shares_the_volume_waits_too_and_follows(
     db, web = cluster.saved(), cluster.deploy("web", "data-wait=0s")
     cluster.lose_all(removed=removed)
     assert cluster.new_nodes(web) == []
-    with pytest.raises(FailedPrecondition, match="waits with service db"):
+    with pytest.raises(FailedPrecondition, match="and service db are waiting"):
         cluster.write(lambda draft: start_empty(draft, web))
     cluster.load(cluster.old_series[0], "z")
     assert cluster.new_nodes(db) == cluster.new_nodes(web) == ["z"]

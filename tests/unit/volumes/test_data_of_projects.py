@@ -76,7 +76,7 @@ def test_a_task_waits_for_its_folder_until_its_data_wait_is_over() -> None:
     cluster.wait(10)
     assert cluster.where(id) in (["a"], ["b"])
     (note,) = left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))
-    assert "its earlier data is on node c; to go back, give it the constraint node.hostname==c" in note
+    assert "its earlier data is on node c; to switch back, give it the constraint node.hostname==c" in note
 
 
 def test_no_move_leaves_a_folder_behind_unasked() -> None:

@@ -36,7 +36,7 @@ WAYS = (
     "covey volume restore --node NODE data",
     "covey service start --empty db",
 )
-BACK = "its earlier data is on node c; to go back: covey volume use data --node c"
+BACK = "its earlier data is on node c; to switch back: covey volume use data --node c"
 DB = "svc-db"
 
 

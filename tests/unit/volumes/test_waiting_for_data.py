@@ -69,7 +69,7 @@ def test_after_its_wait_a_task_starts_empty_and_keeps_the_new_volume(obstacle: s
     cluster.run(3)
     (task,) = cluster.running(id)
     assert (task.node_id, left_data(task)) == ("a", LEFT_ON_C)
-    assert "is on node c; to go back: covey volume use data --node c" in left_text(LEFT_ON_C)
+    assert "is on node c; to switch back: covey volume use data --node c" in left_text(LEFT_ON_C)
     assert cluster.location("c").superseded
 
     OBSTACLES[obstacle](cluster, False)

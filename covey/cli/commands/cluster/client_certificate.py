@@ -76,10 +76,10 @@ def client_certificate(
     revoke: bool,
     form: str | ListTemplate,
 ) -> None:
-    """Create a certificate with which a person operates the cluster from another machine.
+    """Create a certificate for managing the cluster from another machine.
 
-    Whoever has the files of an operator owns the cluster, like root on a manager. They work with `covey -H tcp://HOST`
-    and with the docker command. Without NAME, list the certificates that are valid.
+    Whoever has the files of an operator has full control of the cluster, like root on a manager. They work with
+    `covey -H tcp://HOST` and with the docker command. Without NAME, list the certificates that are valid.
     """
     if stack is not None and (not stack or role is not None):
         raise click.UsageError("--deploys needs the name of a stack, and takes no --role")
@@ -126,7 +126,7 @@ def _create(
         else "can read settings, variables and logs"
     )
     if stack:
-        may = f"chooses the images of stack {stack}, and so has its secrets and data"
+        may = f"can change the images of stack {stack}, and so can access its secrets and data"
     echo(f"{directory}: ca.pem, cert.pem and key.pem. Whoever has these files {may}.\n")
     echo("To use them on another machine, copy the directory there, and set:\n")
     echo(f"    export COVEY_HOST=tcp://MANAGER {certificate_files.VARIABLE}={path}")

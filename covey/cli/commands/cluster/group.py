@@ -62,7 +62,7 @@ _LAZY = {
     ),
     "upgrade": LazyCommand("cluster.upgrade", "Upgrade all hosts through ssh, one at a time."),
     "set-store": LazyCommand("cluster.store", "Change how the managers connect to etcd."),
-    "rebalance": LazyCommand("cluster.rebalance", "Move tasks to better nodes, such as one that is back."),
+    "rebalance": LazyCommand("cluster.rebalance", "Rebalance tasks across the nodes of the cluster."),
     "ca": LazyCommand("cluster.ca", "Show the root certificate of the cluster, or rotate it."),
     "client-certificate": LazyCommand(
         "cluster.client_certificate",
@@ -106,7 +106,7 @@ def status(host: Host, form: str | ListTemplate) -> int:
 @click.option(
     "--data-wait",
     type=ParsedType("duration", cluster_wait),
-    help="How long tasks wait for the nodes that have their volumes, unless their service says otherwise: a duration, "
+    help="How long tasks wait for the nodes that have their volumes, unless their service overrides it: a duration, "
     f"forever, or auto (forever with one replica or a volume per slot, else {duration_text(limits.data_wait_ns)}).",
 )
 @click.option(
@@ -118,8 +118,8 @@ def status(host: Host, form: str | ListTemplate) -> int:
 @click.option(
     "--ingress",
     type=click.Choice(["closed", "open"]),
-    help="On a closed ingress network, a task reaches another only at the targets of ports that are published for "
-    "everybody. On an open one it reaches all its ports.",
+    help="On a closed ingress network, tasks can reach each other only on target ports that "
+    "are published without an allow list. On an open one they can reach all ports.",
 )
 @click.option(
     "--new-node-routes",
@@ -237,7 +237,7 @@ def accept_loss(host: Host) -> None:
             return await manager.accept_loss()
 
     echo(
-        f"The loss is accepted. These nodes follow the managers again within seconds: {', '.join(run(work))}"
+        f"The loss is accepted. These nodes will resynchronize with the managers within seconds: {', '.join(run(work))}"
     )
 
 
@@ -255,7 +255,9 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Notifications: {_notifications_text(found)}")
     echo(f"Backups of the cluster: {policy_text(spec.backup) if spec.backup and spec.backup.cron else 'off'}")
     after_ns = spec.rebalance_after_ns
-    echo(f"Rebalancing: {f'once a node has been well for {duration_text(after_ns)}' if after_ns else 'off'}")
+    echo(
+        f"Rebalancing: {f'once a node has been healthy for {duration_text(after_ns)}' if after_ns else 'off'}"
+    )
     routes = spec.routes or RouteSettings()
     trusted = ", ".join(routes.trusted_proxies) or "none"
     echo(

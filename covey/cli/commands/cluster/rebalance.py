@@ -23,7 +23,7 @@ POLL_S = 0.3
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the tasks to move.")
 @click.pass_obj
 def rebalance(host: Host, planned: bool, detach: bool) -> int:
-    """Move tasks to better nodes, such as one that has come back.
+    """Rebalance tasks across nodes, for example after one has come back.
 
     A few tasks move at a time, each as in a drain, and only if the scheduler finds another node strictly better. Tasks
     with volumes or writable bind mounts stay, and so do jobs, global services and services that are being updated.
@@ -72,7 +72,7 @@ def _summary(result: RebalanceRun, *, planned: bool) -> str:
     if planned and result.in_progress:
         return f"At least {tasks} would move; the plan ends here. Nothing was changed."
     if not (result.moved or result.failed):
-        return "Nothing to move: no task that may move has a better node."
+        return "Nothing to move: no movable task would be better placed on another node."
     if planned:
         return f"{tasks} would move. Nothing was changed."
     return f"Moved {tasks}" + (f"; {result.failed} failed." if result.failed else ".")

@@ -108,7 +108,7 @@ def upgrade(
         await _upgrade_all(host, upgrades, timeout_ns)
         echo(f"Covey {version} runs on {len(upgrades)} of {counted(len(nodes), 'node')}.")
         if left_out:
-            print_warnings([f"upgrade {listed(left_out)} in the way that Covey was installed there"])
+            print_warnings([f"upgrade {listed(left_out)} the same way that Covey was installed there"])
         return REFUSED if left_out else OK
 
     with one_login_per_host(), sigterm_interrupts():

@@ -197,6 +197,6 @@ def tied_text(spec: ServiceSpec) -> str:
     if not paths or spec.mode.replicas != 1 or spec.mode.kind.everywhere:
         return ""
     return (
-        f"{spec.name} stays on its node, where its files of {listed(paths)} are, and waits while that is down; add "
+        f"{spec.name} stays on its node, which has its files in {listed(paths)}, and waits while the node is down; add "
         "`:ro` to a mount that it only reads, or set `x-data-wait` to let it start elsewhere without them"
     )

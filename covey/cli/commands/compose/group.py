@@ -74,13 +74,13 @@ def compose(ctx: click.Context, /, **options: Any) -> None:
 
 
 @compose.command(epilog=example("covey compose config", "covey compose config --services"))
-@click.option("-q", "--quiet", is_flag=True, help="Only check the files.")
+@click.option("-q", "--quiet", is_flag=True, help="Only validate the files.")
 @click.option("--services", "only", flag_value="services", help="Print only the names of the services.")
 @click.option("--volumes", "only", flag_value="volumes", help="Print only the names of the volumes.")
 @_services
 @click.pass_context
 def config(ctx: click.Context, quiet: bool, only: str | None, keys: Sequence[str]) -> None:
-    """Print the files of the project as one, as Covey reads them. Nothing is sent to the cluster."""
+    """Print the merged Compose files of the project, as Covey reads them. Nothing is sent to the cluster."""
     loaded = ComposeProject.of(ctx).load(keys)
     with warnings_before_errors():
         check_convertible(loaded, whole=True)
@@ -97,7 +97,7 @@ def config(ctx: click.Context, quiet: bool, only: str | None, keys: Sequence[str
 @click.option(
     "--build-arg", "args", type=containers.VARIABLE, multiple=True, help="Set a build-time variable."
 )
-@click.option("--no-cache", is_flag=True, help="Do not use the layers of earlier builds.")
+@click.option("--no-cache", is_flag=True, help="Do not use the build cache.")
 @click.option("--pull", is_flag=True, help="Look for newer base images.")
 @click.option("-q", "--quiet", is_flag=True, help="Do not show the output of the builder.")
 @_services
@@ -210,7 +210,7 @@ def start(ctx: click.Context, take_over: bool, keys: Sequence[str]) -> None:
 @_services
 @click.pass_context
 def restart(ctx: click.Context, take_over: bool, keys: Sequence[str]) -> None:
-    """Replace the tasks of the project, and start stopped services. Changes of the files need `up`."""
+    """Replace the tasks of the project, and start stopped services. Use `up` to apply changed files."""
     services = ComposeProject.of(ctx).to_change(keys, take_over=take_over)
     warn_before_replacing(ctx.obj, services)
     for group in reversed(dependents_first(services)):  # a client ends while its server is up again

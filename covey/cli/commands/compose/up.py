@@ -79,7 +79,7 @@ ENDED_POLL_S = 1.0  # while the logs are followed
     "--pull",
     type=click.Choice(["always", "missing", "policy", "never"]),
     default="policy",
-    help="always: look for newer images of the same tags. never: ask no registry for digests.",
+    help="always: look for newer images of the same tags. never: do not resolve digests.",
 )
 @click.option("--force-recreate", is_flag=True, help="Replace the tasks even if nothing has changed.")
 @click.option(
@@ -100,7 +100,10 @@ ENDED_POLL_S = 1.0  # while the logs are followed
 @click.option("--timestamps", is_flag=True, help="Print the time of each line of the logs.")
 @click.option("--no-log-prefix", "raw", is_flag=True, help="Print the logs without the names of their tasks.")
 @click.option(
-    "-y", "--yes", is_flag=True, help="Do not ask before the files of a project of release 0.3.0 are lost."
+    "-y",
+    "--yes",
+    is_flag=True,
+    help="Do not ask before deleting the container files of a project created by release 0.3.0.",
 )
 @grant_options
 @take_over_option

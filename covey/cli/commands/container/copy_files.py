@@ -50,7 +50,7 @@ from .copy_places import CopyPlace, Existing, means_content, parse_place, place_
     help="Keep the owners of files. Without it, copies belong to root in a task, and to you on this machine.",
 )
 @click.option("-L", "--follow-link", is_flag=True, help="If SRC is a symbolic link, copy its target.")
-@click.option("-q", "--quiet", is_flag=True, help="Do not say how much was copied.")
+@click.option("-q", "--quiet", is_flag=True, help="Do not print how much was copied.")
 @click.pass_obj
 def cp(host: Host, source: str, target: str, archive: bool, follow_link: bool, quiet: bool) -> None:
     """Copy files from a task to this machine, or the other way round.

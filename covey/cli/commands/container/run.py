@@ -132,7 +132,7 @@ volume_option = click.option(
 @shared_options
 @click.pass_obj
 def run(host: Host, /, **options: Any) -> int:
-    """Run a command once, in a new container on some node.
+    """Run a command once, in a new container on any node.
 
     It starts at most once, unless --restart says otherwise. Exits with the command's exit code; 125: it was not
     started, or not followed to its end; 126: it cannot be run; 127: there is no such command.

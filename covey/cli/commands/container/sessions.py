@@ -130,7 +130,7 @@ def attach(host: Host, no_stdin: bool, target: str) -> int:
                 return _exit_code(await talk_to(runs, found.spec, found.task.id, stdin=True))
         async with _call_task(host, target, NodeCallRequest(attach=Attach())) as call:
             if not no_stdin and terminal.is_terminal(0):
-                print_notes(["containers of services have no input; Ctrl-C ends only this command"])
+                print_notes(["containers of services have no stdin; Ctrl-C ends only this command"])
             return _exit_code(await print_output(call))
 
     return run(work)

@@ -24,7 +24,7 @@ from covey.wording.usage import FIELD_HEADERS, usage_fields, usage_table
 
 @click.command(epilog=example("covey stats web", "covey stats --no-stream --format json"))
 @click.argument("targets", nargs=-1, metavar="[SERVICE|TASK]...")
-@click.option("--no-stream", is_flag=True, help="Print the figures once.")
+@click.option("--no-stream", is_flag=True, help="Print the statistics once, and exit.")
 @output_format
 @no_trunc
 @click.pass_obj

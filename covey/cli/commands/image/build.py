@@ -89,7 +89,7 @@ from .build_platform import build_for_nodes, nodes_platform
     "--build-context",
     multiple=True,
     metavar="NAME=PATH",
-    help="One more context, for COPY --from=NAME; repeatable.",
+    help="Additional build context, for COPY --from=NAME; repeatable.",
 )
 @click.option(
     "--shm-size",
@@ -150,7 +150,7 @@ def load_built(
     resume_collections()
     with ImageDisplay(quiet) as display:
         loaded = send_built(host, builder, built_id, names, display.show)
-    image_id, digest, sent = f"sha256:{loaded.id}", loaded.digest, "the cluster has it already"
+    image_id, digest, sent = f"sha256:{loaded.id}", loaded.digest, "the cluster already has this image"
     if loaded.sent_bytes:
         sent = f"sent {data_size(loaded.sent_bytes)} of {data_size(loaded.size_bytes)}"
     if not quiet:

@@ -128,7 +128,7 @@ def _find(images: Sequence[ShownImage], wanted: str) -> tuple[ShownImage, Listed
 @inspect_options
 @click.pass_obj
 def inspect(host: Host, references: Sequence[str], readable: bool, form: str | Template) -> None:
-    """Show the details of images: where they are from, who has them, and their configuration."""
+    """Show the details of images: where they are from, which nodes have them, and their configuration."""
 
     async def work() -> list[ShownImage]:
         images = await _all_images(host, ())
@@ -197,7 +197,7 @@ def pull(host: Host, reference: str, nodes: Sequence[str]) -> None:
 def rm(host: Host, references: Sequence[str], force: bool, nodes: Sequence[str]) -> None:
     """Remove images from all nodes, or a name of an image that the cluster keeps.
 
-    Those that a task needs stay. So do those of the cluster while they have another name, or a revision of a service
+    Images that a task needs are kept. So are cluster images while they have another name, or a revision of a service
     refers to them. With --node, only what these nodes have pulled is removed.
     """
     failed = False

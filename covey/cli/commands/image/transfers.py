@@ -55,7 +55,7 @@ _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not show progress.
     "--platform",
     default="",
     metavar="OS/ARCH",
-    help="Which one to load, if the archive has several. [default: that of most nodes]",
+    help="Platform to load, if the archive has several. [default: the platform of most nodes]",
 )
 @_quiet
 @click.pass_obj

@@ -288,7 +288,8 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
 @click.option(
     "--routes",
     type=click.Choice(["allow", "deny"]),
-    help="Whether the node serves routes. A denied one is sent none of their private keys, and drops those that it has.",
+    help="Whether the node serves routes. A denied node receives none of their private keys, "
+    "and deletes those that it has.",
 )
 @click.option("--role", type=EnumChoice(NodeRole), help="Role of the node: worker or manager.")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the drain of a node that has volumes.")

@@ -28,7 +28,7 @@ _FILE = click.Path(dir_okay=False, path_type=Path)
 @click.command("ca", epilog=example("covey route ca > root.pem"))
 @click.pass_obj
 def ca(host: Host) -> None:
-    """Show the root certificate that signs for routes without ACME.
+    """Show the root certificate of routes that do not use ACME.
 
     Clients that trust it accept those routes: curl --cacert root.pem. It is not the root of the nodes.
     """

@@ -34,7 +34,7 @@ _HEADERS = {
 
 @click.group(cls=DockerCompatGroup)
 def route() -> None:
-    """Show routes, and manage their certificates. Services get routes by --route."""
+    """Show routes, and manage their certificates. Add routes to services with --route."""
 
 
 for _command in (acme, ca, logs, renew):

@@ -25,7 +25,7 @@ from covey.wording.route_requests import request_text
 @click.command(epilog=example("covey route logs", "covey route logs --errors --no-follow shop.example.com"))
 @click.argument("name", metavar="[HOST]", default="")
 @click.option(
-    "--errors", is_flag=True, help="Only requests that failed at the proxy, or got a status from 500 on."
+    "--errors", is_flag=True, help="Only requests that failed at the proxy, or got a status of 500 or higher."
 )
 @click.option("--node", "node_names", multiple=True, metavar="NODE", help="Only this node; may be repeated.")
 @click.option(

@@ -81,7 +81,7 @@ def _schedule_of(detail: ServiceDetail) -> Schedule:
     name = detail.service.name
     if (schedule := detail.revision.spec.schedule) is None:
         raise FailedPrecondition(
-            f"service {name} has no schedule; a job gets one by `covey service update --schedule`, `covey service ps "
-            f"{name}` lists its tasks, and `covey service stop {name}` stops them"
+            f"service {name} has no schedule; add one to a job with `covey service update --schedule`, "
+            f"`covey service ps {name}` lists its tasks, and `covey service stop {name}` stops them"
         )
     return schedule

@@ -120,7 +120,7 @@ def deploy(
     """
     if detach and restores:
         raise click.UsageError(
-            "--detach and --rollback-on-failure cannot be combined: a failure shows only later"
+            "--detach and --rollback-on-failure cannot be combined: a failure can only be detected by waiting"
         )
     read = read_stack(host, files, name, GrantChanges(allow, revoke, prune), takes_over=take_over)
     if with_registry_auth:

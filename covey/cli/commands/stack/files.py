@@ -39,7 +39,7 @@ def warnings_before_errors() -> Iterator[None]:
 )
 @compose_files
 def config(files: tuple[str, ...]) -> None:
-    """Print stack files as one, with everything filled in that they take from elsewhere.
+    """Print stack files merged into one, with variables and includes resolved.
 
     Nothing is sent to the cluster.
     """

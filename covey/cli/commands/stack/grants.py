@@ -24,8 +24,8 @@ allow_option = click.option(
     "--allow",
     type=click.Choice(GRANTS),
     multiple=True,
-    help="Let the files use this access to nodes: the keys network_mode, devices, privileged, pid or ipc. The stack "
-    "remembers it.",
+    help="Allow the stack this kind of host access: the keys network_mode, devices, "
+    "privileged, pid or ipc. The stack remembers it.",
 )
 _revoke = click.option(
     "--revoke",

@@ -95,7 +95,7 @@ def warn_of_written_folders(loaded: LoadedStack, specs: StackSpecs) -> None:
     """Warn that the tasks of a stack do not stay with the folders that they write to."""
     print_warnings(
         f"service {spec.name} writes to {listed([each.source for each in mounts])} of its node, and its next task may "
-        "get another node, as in Swarm; use a named volume or a constraint, or add `:ro` if it only reads"
+        "run on another node, as in Swarm; use a named volume or a constraint, or add `:ro` if it only reads"
         for spec in specs.services
         if (mounts := written_folders(loaded, spec)) and not spec.task.placement.constraints
     )

@@ -17,7 +17,7 @@ from covey.errors import InvalidArgument
 @click.argument("process", type=click.Choice(["manager", "coveyd", "agent"]), default="manager")
 @click.pass_obj
 def dial_stdio(host: Host, process: str) -> None:
-    """Join standard input and output with the socket of a process on this host.
+    """Connect standard input and output to the socket of a process on this host.
 
     `covey -H ssh://HOST` runs this on HOST.
     """

@@ -58,7 +58,7 @@ def install(unit_dir: Path, force: bool) -> int:
     if not debian_package.is_in_use():
         _write_unit(unit, unit_text(_coveyd()), force=force)
     elif unit.exists():
-        echo(f"{unit} hides the unit of the Debian package; remove it to use that")
+        echo(f"{unit} overrides the unit of the Debian package; remove it to use the packaged one")
     else:
         echo(f"{_UNIT} comes with the Debian package")
     script = deploy_file("install.sh")

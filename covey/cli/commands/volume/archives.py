@@ -290,4 +290,4 @@ def _switch_text(waiting: Sequence[str], slots: Collection[str], name: str, node
     if waiting:
         service = waiting[0].rpartition(".")[0]
         return f"{listed(waiting)} is still waiting; `covey service why {service}` shows why; {switch}"
-    return f"the data of {listed(sorted(slots))} is still the copy on another node; {switch}"
+    return f"the active data of {listed(sorted(slots))} is still the copy on another node; {switch}"

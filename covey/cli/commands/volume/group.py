@@ -161,9 +161,9 @@ def ls(
 ) -> None:
     """List the volumes, and the tasks that use them.
 
-    STATUS says which slots return to a copy, and that a copy is old or being moved. The table and JSON also have the
-    volumes that the managers remember of nodes that are down. LAST BACKUP is the age of the last good scheduled one.
-    SET ASIDE are the files that restores have replaced, which `covey volume revert` brings back.
+    STATUS says which replicas use a copy, and whether a copy is old or being moved. The table and JSON also have the
+    volumes that the managers remember of nodes that are down. LAST BACKUP is the age of the last successful scheduled
+    one. SET ASIDE are the files that restores have replaced, which `covey volume revert` brings back.
     """
 
     async def work() -> None:

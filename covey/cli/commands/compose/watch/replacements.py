@@ -63,7 +63,9 @@ class Replacements:
             finally:
                 await _end(process)
         if process.returncode:
-            print_error(f"the rebuild of {key} failed, so it keeps its image; the next change tries again")
+            print_error(
+                f"the rebuild of {key} failed, so it keeps its image; it is retried on the next change"
+            )
         return not process.returncode
 
     async def _update(self, key: str, *, is_built: bool, restarts: bool) -> None:

@@ -87,7 +87,9 @@ class TaskSync:
             if task.id not in self._versions and task.status.state >= TaskState.STARTING:
                 self._versions[task.id] = 0
                 if self._changes.version and self._has_looked and task.status.state is TaskState.RUNNING:
-                    print_warnings([f"{self._names[task.id]} has started before it had the changed files"])
+                    print_warnings(
+                        [f"{self._names[task.id]} has started before it received the changed files"]
+                    )
         self._has_looked = True
         return [each for each in running if each.id in self._versions]
 
