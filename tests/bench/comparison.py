@@ -24,6 +24,7 @@ class Row:
 _AHEAD, _CLOSE, _BEHIND = "Covey is ahead", "Covey is level: the ranges overlap", "Covey is behind"
 _ONE, _THREE, _MANAGERS = "test_one_node.py", "test_three_nodes.py", "test_managers.py"
 _SINGLE, _ROUTES, _BY_DOCKER = "test_single_containers.py", "test_route_speed.py", "`docker` on {}"
+_AGED, _RUN = "test_aged_node.py", "`docker run --rm IMAGE true`"
 ROWS = (
     Row(_ONE, r"create (\d+) tasks", r"start \1 containers on one node", is_headline=True),
     Row(
@@ -46,7 +47,10 @@ ROWS = (
     Row(
         _MANAGERS, "services created per second, one client", r"\g<0>", more_is_better=True, is_headline=True
     ),
-    Row(_SINGLE, "`docker run --rm IMAGE true`", r"\g<0>", is_headline=True),
+    Row(_AGED, _RUN, r"CPU time of \g<0>, beside 50 exited containers", "{}, small", is_headline=True),
+    Row(_AGED, _RUN, r"CPU time of \g<0>, beside 500 exited containers", "{}, large"),
+    Row(_AGED, "Traefik's poll", r"CPU time of \g<0> of 300 services", "{}, large"),
+    Row(_SINGLE, _RUN, r"\g<0> on an empty node"),
     Row(_SINGLE, "`docker stop`", r"\g<0>"),
     Row(_SINGLE, "`docker start`", r"\g<0>"),
     Row(_SINGLE, "`docker compose up --detach`", "`docker compose up` of five services"),

@@ -26,6 +26,14 @@ SECTIONS = {
         "Single containers",
         "[Where their time goes](../explanation/costs.md#single-containers).",
     ),
+    "test_aged_node.py": (
+        "An aged node",
+        "Other work on the machine inflates CPU times, and not evenly: if the load average of a run is above the number "
+        "of cores, rely only on large differences. Each command runs once before it is measured. "
+        "[What still grows](../explanation/costs.md#an-aged-node).",
+    ),
+    "test_build_speed.py": ("Building a changed line", ""),
+    "test_runtimes.py": ("runc and crun", ""),
     "test_three_nodes.py": (
         "Three nodes",
         "Covey stops a task only after all nodes have stopped sending it connections "

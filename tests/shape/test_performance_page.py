@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from tests.bench import comparison, pages
-from tests.bench.figures import COVEY, DOCKER, NOMAD, SKIPPED, Benchmark, Run
+from tests.bench.figures import COVEY, DOCKER, NOMAD, NOT_RUN, SKIPPED, Benchmark, Run
 
 README = "# Covey\n\n## Figures\n\nold\n\n## Documentation\n"
 LEVEL = "level: the ranges overlap"
@@ -104,7 +104,8 @@ def test_each_row_of_the_readme_is_found_in_the_published_run() -> None:
 def test_what_failed_or_did_not_run_is_named_and_the_rest_stays() -> None:
     run = complete_run()
     run.benchmarks[0].problem = "it failed (TimeoutError)"
-    run.benchmarks[2] = Benchmark(run.benchmarks[2].file, "test_later")
+    of_file(run, "test_three_nodes.py").test = "test_later"
+    of_file(run, "test_three_nodes.py").problem = NOT_RUN
     absent = run.benchmarks.pop()
     page = pages.performance_page(run, "")
     assert "**Incomplete**: `test_start` in `tests/bench/test_one_node.py`: it failed (TimeoutError)." in page
