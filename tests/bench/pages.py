@@ -29,7 +29,8 @@ SECTIONS = {
     "test_aged_node.py": (
         "An aged node",
         "Other work on the machine inflates CPU times, and not evenly: if the load average of a run is above the number "
-        "of cores, rely only on large differences. Each command runs once before it is measured. "
+        "of cores, rely only on large differences. Each command runs once before it is measured. Docker's starts "
+        "and stops grow mostly with the host's connections and descriptors. "
         "[What still grows](../explanation/costs.md#an-aged-node).",
     ),
     "test_build_speed.py": ("Building a changed line", ""),
