@@ -150,7 +150,7 @@ class ClusterBlobs:
             while not is_connected():  # noqa: ASYNC110  the session has no event for it
                 await asyncio.sleep(1)
             try:
-                if self._holds_some or await asyncio.to_thread(self._store.list):
+                if self._holds_some or len(await asyncio.to_thread(self._store.list)):
                     await self.check()
             except Unsupported:
                 self._holds_some = False  # managers of an older release keep no images

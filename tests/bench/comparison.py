@@ -47,8 +47,14 @@ ROWS = (
     Row(
         _MANAGERS, "services created per second, one client", r"\g<0>", more_is_better=True, is_headline=True
     ),
-    Row(_AGED, _RUN, r"CPU time of \g<0>, beside 50 exited containers", "{}, small", is_headline=True),
-    Row(_AGED, _RUN, r"CPU time of \g<0>, beside 500 exited containers", "{}, large"),
+    Row(
+        _AGED,
+        _RUN,
+        r"CPU time of \g<0>, beside 50 exited containers and 4,000 connections",
+        "{}, small",
+        is_headline=True,
+    ),
+    Row(_AGED, _RUN, r"CPU time of \g<0>, beside 500 exited containers and 40,000 connections", "{}, large"),
     Row(_AGED, "Traefik's poll", r"CPU time of \g<0> of 300 services", "{}, large"),
     Row(_SINGLE, _RUN, r"\g<0> on an empty node"),
     Row(_SINGLE, "`docker stop`", r"\g<0>"),
