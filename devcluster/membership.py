@@ -10,10 +10,11 @@ from covey.client.cluster import connect
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.unix_socket import is_served
 from covey.io.waiting import Poll
 from covey.model.states import NodeRole
 
-from . import queries
+from . import members, queries
 from .cluster_config import DevClusterConfig
 from .paths import ClusterPaths, address_of
 
@@ -57,6 +58,8 @@ def wait_until_back(paths: ClusterPaths, node: str) -> None:
     info = asyncio.run(_retried(started, f"the coveyd of {node}"))
     if info.node_id and not info.locked:
         wait_until_ready(paths, [node])
+        socket = paths.docker_socket(node)
+        members.wait_until(lambda: is_served(socket), f"the Docker socket {socket}", _ready_timeout_s)
 
 
 def _host(paths: ClusterPaths, node: str) -> Host:

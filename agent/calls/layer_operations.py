@@ -75,6 +75,6 @@ class LayerOperations:
         return any((each.id, each.state, each.paused) == wanted for each in await self._node.runtime.list())
 
     async def _set_paused(self, task_id: str, *, paused: bool) -> None:
-        await self._node.runtime.set_paused(task_id, paused=paused)
+        await self._node.runtime.set_paused(task_id, paused=paused, temporary=True)
         self._node.tell_tasks(PauseChanged(task_id, paused))
         self._node.events.tell(task_id, "pause" if paused else "unpause")

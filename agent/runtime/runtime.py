@@ -420,8 +420,8 @@ class Runtime(Protocol):
         """Send `signal` to the container's first process, which ends a pause. Does nothing if it has ended."""
         ...
 
-    async def set_paused(self, container_id: str, *, paused: bool) -> None:
-        """Freeze the processes of a running container, or let them go on."""
+    async def set_paused(self, container_id: str, *, paused: bool, temporary: bool = False) -> None:
+        """Freeze the processes of a running container, or resume them. The next agent ends a `temporary` pause."""
         ...
 
     async def update(self, container_id: str, limits: Resources | None, files: Mapping[str, str]) -> None:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey.docker_json.images import familiar_name
+from covey.docker_json.images import familiar_name, repo_digests
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.images.archives.reading import ArchivedImage, SourcedLayer, assemble_image
 from covey.images.archives.writing import archive_stream
@@ -100,7 +100,11 @@ class KnownImages:
         if found_by == image_name(name):
             return
         if isinstance(found, PulledImage):
-            await load_image(self._channel, self._content(found), [name])
+            content = self._content(found)
+            await load_image(self._channel, content, [name])
+            for each in repo_digests(found.image):  # so that the digest outlasts the node's copy
+                if parse(each).name == parse(name).name:
+                    await self._cluster.record_push(content.image.id, each)
         else:
             await self._cluster.tag(found.image.id, name)
 

@@ -71,6 +71,15 @@ def is_pinned_name(text: str) -> bool:
     return split_registry(text.partition("@")[0])[0] in ("", "localhost")
 
 
+def has_repo_digest(image: ClusterImage, text: str) -> bool:
+    """Tell whether `text` names an image by a registry's digest that differs from the cluster's."""
+    try:
+        reference = parse(text)
+    except InvalidArgument:
+        return False
+    return reference.pull_name in image.repo_digests and reference.digest != image.id
+
+
 def find_image(images: Iterable[ClusterImage], wanted: str) -> tuple[ClusterImage, str]:
     """Return the image that somebody means, and the name by which it was found; that is empty if a digest was given.
 

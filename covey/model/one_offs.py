@@ -272,4 +272,5 @@ def why_ended(task: Task) -> str:
         return "" if task_reason(status) == TaskReason.EXITED else status.err
     if status.state is TaskState.SHUTDOWN and not status.err:
         return "it was stopped, or its node was drained, lost or restarted"
-    return status.err or status.message
+    # The runtime knows a container by the id of its task, and users by that of its service.
+    return status.err.replace(f"container {task.id}", f"container {task.service_id}") or status.message

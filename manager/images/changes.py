@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
-from covey.model.cluster_images import RemovedNames, cluster_image_of, image_name
+from covey.model.cluster_images import RemovedNames, cluster_image_of, has_repo_digest, image_name
 from covey.model.names import listed
 from covey.model.objects import ClusterImage, Meta, Node
 from covey.model.platforms import made_for
@@ -16,7 +16,7 @@ from covey.model.specs import ServiceSpec
 from manager.store.draft import Draft
 from manager.store.view import BY_IMAGE, View
 
-from .catalog import find_listed, is_in_use, is_listed, services_with
+from .catalog import find_listed, is_in_use, is_listed, listed_images, services_with
 from .holders import HolderChoice
 
 
@@ -145,7 +145,12 @@ def record_push(draft: Draft, digest: str, repo_digest: str) -> None:
 
 
 def untag_image(draft: Draft, wanted: str, *, force: bool = False, if_unused: bool = False) -> RemovedNames:
-    """Remove the name `wanted` or, if that is a digest, all names of the image."""
+    """Remove the name `wanted` or, if that is the image's own digest, all its names. A registry's digest is a name."""
+    if "@" in wanted and (pushed := [each for each in listed_images(draft) if has_repo_digest(each, wanted)]):
+        name = parse(wanted).pull_name
+        for image in pushed:
+            draft.put(replace(image, repo_digests=tuple(each for each in image.repo_digests if each != name)))
+        return RemovedNames((name,), pushed[0].id, services_with(draft, pushed[0]), pushed[0].names)
     image, name = find_listed(draft, wanted)
     services = services_with(draft, image)
     if if_unused and (image.names or services):

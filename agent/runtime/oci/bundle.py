@@ -119,6 +119,11 @@ class Bundle(Struct, frozen=True, gc=False):
         return self.directory / "record.json"
 
     @property
+    def temporary_pause(self) -> Path:
+        """Exists if the container's last pause was the agent's own, and not a user's."""
+        return self.directory / "temporary-pause"
+
+    @property
     def log(self) -> Path:
         """The container's stdout and stderr, written by conmon."""
         return self.directory / "log"

@@ -290,10 +290,10 @@ class OciRuntime:
                 pidfd_send_signal(handle.pidfd, signal)
             thaw(handle, self._host)
 
-    async def set_paused(self, container_id: str, *, paused: bool) -> None:
+    async def set_paused(self, container_id: str, *, paused: bool, temporary: bool = False) -> None:
         """See `Runtime.set_paused`."""
         if paused:
-            await freeze(self._get(container_id), self._host)
+            await freeze(self._get(container_id), self._host, temporary=temporary)
         else:
             thaw(self._get(container_id), self._host)
 
@@ -534,6 +534,8 @@ class OciRuntime:
         cgroup = cgroups.location(record.cgroup)
         handle.is_paused = handle.pidfd >= 0 and cgroups.is_frozen(self._host.trees, cgroup)
         try:
+            if bundle.temporary_pause.exists():
+                thaw(handle, self._host)
             if not handle.is_paused:
                 await self._executor.sweep(bundle, cgroup)
         except (Unavailable, OSError) as error:  # tried again before the next command

@@ -4,7 +4,7 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from typing import TypeVar
 
@@ -138,6 +138,18 @@ async def release_name(request: LocalRequest, pulled: Reference, image_id: str) 
     return f"The cluster's image that was called {name} is kept as {other}"
 
 
+def with_query_tag(reference: str, query: Mapping[str, str]) -> str:
+    """Apply a request's parameter `tag`, which replaces the tag of a reference or, if it is one, its digest."""
+    if not (tag := query.get("tag")):
+        return reference
+    name, at, digest = reference.partition("@")
+    if ":" in tag:
+        return f"{name}@{tag}"
+    if ":" in name.rpartition("/")[2]:
+        name = name.rpartition(":")[0]
+    return f"{name}:{tag}{at}{digest}"
+
+
 async def _require_manager(request: LocalRequest) -> None:
     if problem := await why_no_manager(request.host):
         raise Unavailable(problem)
@@ -227,18 +239,18 @@ async def _save(request: LocalRequest) -> web.StreamResponse:
 
 
 async def _tag(request: LocalRequest) -> web.StreamResponse:
-    name, tag = request.query.get("repo", ""), request.query.get("tag", "")
+    name = with_query_tag(request.query.get("repo", ""), request.query)
     async with manager_of(request) as channel:
-        await (await known_images(request, channel)).tag(request.wanted[0], f"{name}:{tag}" if tag else name)
+        await (await known_images(request, channel)).tag(request.wanted[0], name)
     return web.Response(status=201, headers=HEADERS)
 
 
 async def _push(request: LocalRequest) -> web.StreamResponse:
     """Push one tag or, as with Docker, all tags of a repository if none is named."""
-    name, tag = request.wanted[0], request.query.get("tag", "")
+    name = with_query_tag(request.wanted[0], request.query)
     async with manager_of(request) as channel:
         known = await known_images(request, channel)
-        names = [known.push_name(each) for each in known.tags_of(f"{name}:{tag}" if tag else name)]
+        names = [known.push_name(each) for each in known.tags_of(name)]
         return await stream_answer(request.http, "application/json", _push_lines(request, known, names))
 
 

@@ -30,7 +30,7 @@ from covey.wire.channel import Channel
 from ..docker_request import is_set
 from ..errors import NotServed
 from ..http_answers import HEADERS, json_answer, json_line
-from .cluster_images import archive_body, known_images, manager_of
+from .cluster_images import archive_body, known_images, manager_of, with_query_tag
 from .image_config import JsonObject, committed_settings, with_changes, with_layer
 from .local_request import LocalRequest, LocalRoute
 
@@ -44,6 +44,13 @@ async def _commit(request: LocalRequest) -> web.StreamResponse:
     async with manager_of(request) as channel:
         raw, layers = await (await known_images(request, channel)).parts(inspected.Image)
         base, own = msgspec.json.decode(raw), msgspec.json.decode(msgspec.json.encode(inspected.Config))
+        if not container.revision.spec.one_off.as_docker:  # inspect also shows what the node has added
+            declared = (
+                *((base.get("config") or {}).get("Env") or ()),
+                *container.revision.spec.task.container.env,
+            )
+            variables = {each.partition("=")[0] for each in declared}
+            own["Env"] = [each for each in own["Env"] if each.partition("=")[0] in variables]
         settings = committed_settings(base.get("config") or {}, own, await request.body(), _changes(request))
         step = {
             "author": query.get("author", ""),
@@ -70,10 +77,7 @@ async def import_image(request: LocalRequest) -> web.StreamResponse:
 
 
 def _names(query: Mapping[str, str]) -> list[str]:
-    name, tag = query.get("repo", ""), query.get("tag", "")
-    if tag and ":" in name.rpartition("/")[2] and "@" not in name:
-        name = name.rpartition(":")[0]
-    return [image_name(f"{name}:{tag}" if tag else name)] if name else []
+    return [image_name(with_query_tag(query["repo"], query))] if query.get("repo") else []
 
 
 def _changes(request: LocalRequest) -> list[str]:

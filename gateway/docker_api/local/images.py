@@ -10,6 +10,7 @@ import asyncio
 import logging
 import time
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
 
@@ -27,7 +28,7 @@ from covey.docker_json.nodes import machine
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.io.architecture import architecture
-from covey.model.cluster_images import ClusterImage, ListedImage, as_tags, find_image
+from covey.model.cluster_images import ClusterImage, ListedImage, as_tags, find_image, has_repo_digest
 from covey.model.quantity import duration_ns
 from covey.model.reference import Reference, parse
 from covey.v1 import specs_pb2
@@ -41,7 +42,15 @@ from ..compose_guard import check_image_removal, is_compose
 from ..docker_request import TRUE, is_set
 from ..filters import DockerFilters, check_values, labelled, parse_filters
 from ..http_answers import error_line, json_answer, json_line, stream_answer
-from .cluster_images import LIST_WAIT_S, image_list, kept_ids, kept_images, manager_of, release_name
+from .cluster_images import (
+    LIST_WAIT_S,
+    image_list,
+    kept_ids,
+    kept_images,
+    manager_of,
+    release_name,
+    with_query_tag,
+)
 from .commits import import_image
 from .local_request import LocalRequest, LocalRoute, id_of, is_one_off
 
@@ -188,10 +197,7 @@ async def _create(request: LocalRequest) -> web.StreamResponse:
     check_platform(request.query.get("platform", ""))
     if "fromSrc" in request.query and not request.query.get("fromImage"):
         return await import_image(request)
-    name, tag = request.query.get("fromImage", ""), request.query.get("tag", "")
-    if tag:
-        name += f"@{tag}" if ":" in tag else f":{tag}"
-    reference = parse(name)
+    reference = parse(with_query_tag(request.query.get("fromImage", ""), request.query))
     auth = registry_auth(request.http.headers.get("X-Registry-Auth", ""))
     wanted = PullImage(reference=str(reference))
     if auth is not None:
@@ -243,7 +249,7 @@ async def _remove(request: LocalRequest) -> web.StreamResponse:
         check_image_removal(tables, wanted, listed.image.id)
     try:
         if listed is None:
-            gone = await _remove_from_node(request, wanted, force=force)
+            gone = await _remove_reference(request, wanted, force=force)
         else:
             gone = await _remove_from_both(request, image, listed, force=force)
     except FailedPrecondition as error:
@@ -251,6 +257,27 @@ async def _remove(request: LocalRequest) -> web.StreamResponse:
     if not set(image.tags) <= set(gone):  # it stays under another name
         gone = [each for each in gone if each != f"sha256:{image.id}"]
     return json_answer(200, _removed_items(Removed(names=dict.fromkeys(gone))))
+
+
+async def _remove_reference(request: LocalRequest, wanted: str, *, force: bool) -> list[str]:
+    """Remove a name of this node's image, or a registry's digest, which the cluster may have recorded too."""
+    kept = await kept_images(request) if "@" in wanted else ()
+    if not any(has_repo_digest(each.image, wanted) for each in kept or ()):
+        return await _remove_from_node(request, wanted, force=force)
+    gone = list[str]()
+    with suppress(NotFound):  # this node has not pulled it
+        gone += await _remove_from_node(request, wanted, force=force)
+    async with manager_of(request) as channel:
+        await ClusterImages(channel).remove(wanted)
+    return [*_without_kept(gone, kept or ()), parse(wanted).pull_name]
+
+
+def _without_kept(removed: Sequence[str], kept: Sequence[ListedImage]) -> list[str]:
+    """Leave out the names and ids that the cluster still has: the node has only removed its unpacked copy."""
+    left = set[str]()
+    for image in (each.image for each in kept):
+        left.update((image.id, image.config.digest, *image.repo_digests), map(str, map(parse, image.names)))
+    return [each for each in removed if each not in left and each.partition("@")[2] not in left]
 
 
 async def _remove_from_node(request: LocalRequest, wanted: str, *, force: bool) -> list[str]:
@@ -305,7 +332,9 @@ async def _prune(request: LocalRequest) -> web.StreamResponse:
     )
     removed = await _removed(request, NodeCallRequest(remove_images=wanted))
     is_wanted = partial(_is_prunable, filters=filters, before_ns=now_ns - wanted.unused_ns)
-    if any(is_wanted(each.image) for each in await kept_images(request) or ()):
+    kept = await kept_images(request) or ()
+    removed.names[:] = _without_kept(removed.names, kept)
+    if any(is_wanted(each.image) for each in kept):
         async with manager_of(request) as channel:
             pruned = await prune_cluster_images(channel, is_wanted)
         removed.names[:] = list(dict.fromkeys((*removed.names, *pruned.names)))

@@ -19,7 +19,7 @@ from covey.docker_json.parse.one_off_wording import image_defaults, one_off_word
 from covey.docker_json.parse.one_offs import DockerContainerCreate, check_honoured, one_off_spec
 from covey.errors import AlreadyExists, InvalidArgument, NotFound
 from covey.feature_level import SINGLE_CONTAINERS, cluster_level
-from covey.model.cluster_images import as_tags, is_pinned_name
+from covey.model.cluster_images import as_tags, has_repo_digest, is_pinned_name
 from covey.model.compose_client import project_of
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.names import default_name
@@ -156,7 +156,8 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
         raise InvalidArgument("no image specified; name one in the field Image")
     images, tags = ClusterImages(cluster.channel), as_tags(text)
     of_node = (await image_list(request, tags)).images
-    found, listed = find_anywhere(of_node, await images.list(tags), text)
+    kept = await images.list(tags)
+    found, listed = find_anywhere(of_node, kept, text)
     pulled = next((each for each in of_node if _is_name(each, text)), None)
     warnings = tuple[str, ...]()
     if pulled is not None and not (is_pinned_name(text) or "@" in text):
@@ -167,12 +168,13 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
                 f"{text} matches both a pulled image and a cluster image; this container uses "
                 f"the cluster image. For the other, name the image {pulled.id[:12]}",
             )
+    if listed is None and pulled is None:
+        listed = next((each for each in kept if has_repo_digest(each.image, text)), None)
     if listed is None:
-        if pulled is None and _is_name(found, text):  # the digest of a push, which this node has not pulled
-            raise NotFound(f"No such image: {text}")
         return _FoundImage(*_pinned(pulled or found, text), image_defaults(found.configuration), warnings)
     image = listed.image
-    name = text if _is_name(found, text) else next(iter(image.names), "unnamed")
+    is_own_name = _is_name(found, text) and not has_repo_digest(image, text)  # nodes would pull that digest
+    name = text if is_own_name else next(iter(image.names), "unnamed")
     return _FoundImage(name, image.id, image_defaults(await images.configuration(image.id)), warnings)
 
 

@@ -13,7 +13,7 @@ from covey.model.one_offs import deciding_task, is_over, starts_once
 from covey.model.specs import ServiceSpec
 from covey.version_gate import require
 from manager.allocator.address_claims import claim_addresses
-from manager.control.services.changes import with_networks, with_wording
+from manager.control.services.changes import check_no_container_named, with_networks, with_wording
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 
@@ -46,6 +46,7 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
         raise Conflict(f"{service.name} was changed by somebody else in the meantime; repeat the command")
     before, tasks = revision.spec, draft.find(Task, BY_SERVICE, service.id)
     spec = with_networks(draft, changed_spec(before, wanted))
+    check_no_container_named(draft, spec.name, service.id)
     kinds = {predefined.kind_of(each.task.networks) for each in (before, spec)}
     if predefined.HOST in kinds and len(kinds) > 1:
         raise InvalidArgument(

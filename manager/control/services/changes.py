@@ -12,7 +12,14 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.container_lifecycle import check_request
 from covey.derived.stable_revision import current_revision, stable_revision
-from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound, ResourceExhausted
+from covey.errors import (
+    AlreadyExists,
+    Conflict,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    ResourceExhausted,
+)
 from covey.feature_level import DOCKER_WORDING, FIXED_ADDRESSES, SINGLE_CONTAINERS, cluster_level
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
@@ -21,6 +28,7 @@ from covey.model.addressing import is_ipv6
 from covey.model.autoscaling import scales_itself, with_kept_replicas
 from covey.model.canaries import until_trial_ends
 from covey.model.history import rollback_target
+from covey.model.names import node_name
 from covey.model.objects import Cluster, Network, Node, Revision, Service, Task, UpdateStatus
 from covey.model.one_offs import deciding_task, follows_docker, is_over, one_off_state
 from covey.model.routes import uses_ingress
@@ -56,7 +64,7 @@ from manager.orchestrator.revisions import (
 from manager.store.draft import Draft
 from manager.store.lookup import find_network
 from manager.store.route_logins import require_login
-from manager.store.view import BY_INGRESS, BY_SERVICE, View
+from manager.store.view import BY_INGRESS, BY_NAME, BY_SERVICE, View
 
 from .sidecars import check_pair
 
@@ -87,6 +95,7 @@ def put_service(
     docker_wording: str = "",
 ) -> Service:
     """Store a new service of any kind."""
+    check_no_container_named(draft, spec.name)
     check_feasible(draft, spec)
     claim_endpoint(draft, spec, None, together)
     require_login(draft, spec, None)
@@ -97,6 +106,23 @@ def put_service(
     draft.put(with_wording(draft, revision, docker_wording))
     draft.put(service)
     return service
+
+
+def check_no_container_named(view: View, name: str, own_id: str = "") -> None:
+    """Refuse the name of a single container. The store would too, but it would call the container a service."""
+    for other in view.find(Service, BY_NAME, BY_NAME.value(name)):
+        if (
+            other.id != own_id
+            and not other.pending_delete
+            and current_revision(view, other).spec.one_off is not None
+        ):
+            task = deciding_task(view.find(Task, BY_SERVICE, other.id))
+            node = view.get(Node, task.node_id) if task else None
+            where = f" on node {node_name(node)}" if node else ""
+            raise AlreadyExists(
+                f"container {other.name} already exists{where} (names ignore case); choose another name, or remove "
+                f"the container with `docker rm {other.name}` or `covey rm {other.name}`"
+            )
 
 
 def update_service(

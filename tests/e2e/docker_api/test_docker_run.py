@@ -241,3 +241,15 @@ def test_dockers_library(dev: DevCluster, api: Path) -> None:
     finally:
         client.close()
     assert not left(dev)
+
+
+def test_errors_name_containers_as_their_users_know_them(dev: DevCluster, api: Path) -> None:
+    (id,) = shown(api, "create", "--name=bad", dev.tools, "/nope")
+    assert f"container {id} " in docker(api, "start", "bad").stderr
+    shown(api, "create", "--name=other", dev.tools)
+    for command in (
+        ("create", "--name=BAD", dev.tools),
+        ("service", "create", "-d", "--name=bad", dev.tools),
+        ("rename", "other", "bad"),
+    ):
+        assert "container bad already exists on node m1" in docker(api, *command).stderr

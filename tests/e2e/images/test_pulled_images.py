@@ -3,6 +3,7 @@
 import signal
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Timer
 
@@ -11,7 +12,7 @@ import pytest
 from gateway.docker_api.local.cluster_images import LIST_WAIT_S
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.docker_api.docker_command import docker, shown
-from tests.support.docker_api.unix_http import get
+from tests.support.docker_api.unix_http import ask, get
 from tests.support.images.loaded_images import listed, load, remove_name
 
 pytestmark = pytest.mark.root
@@ -36,6 +37,62 @@ def test_a_container_is_committed_and_pushed(dev: DevCluster, api: Path) -> None
     (digest,) = (line.split()[-1] for line in shown(api, "push", name) if "digest: " in line)
     assert get(api, f"/images/{name}/json")["RepoDigests"] == [f"{name}@{digest}"]
     assert "is using image" in docker(api, "rmi", name).stderr
+
+    shown(api, "rm", "second")
+    assert shown(api, "run", "--name=third", "--pull=never", f"{name}@{digest}") == ["kept"]
+    shown(api, "rm", "third")
+    assert shown(api, "rmi", f"{name}@{digest}") == [f"Untagged: {name}@{digest}"]
+    assert get(api, f"/images/{name}/json")["RepoDigests"] == []
+    shown(api, "push", name)
+    dev.covey("image", "rm", f"{name}@{digest}")
+    image = get(api, f"/images/{name}/json")
+    assert image["RepoDigests"] == []
+    pruned = "".join(shown(api, "image", "prune", "-f"))
+    assert image["Id"] not in pruned
+    assert name not in pruned
+
+
+def test_a_commit_has_the_changes_of_the_user_and_not_of_the_node(dev: DevCluster, api: Path) -> None:
+    dev.covey(
+        "run", "--name=box", "--constraint=node.hostname==m1", "-e", "A=1", dev.tools, "chmod", "777", "/etc"
+    )
+    assert shown(api, "diff", "box") == ["C /etc"]
+    shown(api, "commit", "box", name := f"{dev.web}-changed")
+    of_image = (
+        get(api, f"/images/{get(api, '/containers/box/json')['Image']}/json")["Config"].get("Env") or ()
+    )
+    assert {*get(api, f"/images/{name}/json")["Config"]["Env"]} == {*of_image, "A=1"}
+    assert shown(api, "run", "--init", "--name=second", name, "ls", "-ld", "/etc")[0].startswith("drwxrwxrwx")
+    assert shown(api, "diff", "second") == []
+
+
+@pytest.mark.campaign
+def test_a_new_agent_ends_the_pause_of_a_commit_but_not_of_a_user(dev: DevCluster, api: Path) -> None:
+    def state(name: str) -> object:
+        return get(api, f"/containers/{name}/json")["State"]["Status"]
+
+    for name in ("box", "paused"):
+        shown(api, "run", "-d", f"--name={name}", dev.tools)
+    shown(api, "commit", "paused", f"{dev.web}-small")
+    shown(api, "pause", "paused")
+    shown(api, "exec", "box", "dd", "if=/dev/zero", "of=/big", "bs=1M", "count=1", "seek=2000")
+    with ThreadPoolExecutor() as pool:
+        commit = pool.submit(docker, api, "commit", "box", f"{dev.web}-big")
+        dev.until("the commit to pause the container", lambda: state("box") == "paused")
+        dev.kill("m1", "agent")
+        assert commit.result().returncode
+    dev.until_agents_answer()
+    assert (state("box"), state("paused")) == ("running", "paused")
+    shown(api, "exec", "box", "rm", "/big")
+    dev.until("the managers to learn of it", lambda: "box" in dev.covey("ps", "--filter", "status=running"))
+
+
+def test_the_tag_parameter_wins_and_a_new_tag_keeps_the_digest(dev: DevCluster, api: Path) -> None:
+    assert f"for {dev.web}:2".encode() in ask(api, f"/images/create?fromImage={dev.web}:1&tag=2", "POST")[1]
+    (digest,) = get(api, f"/images/{dev.web}:2/json")["RepoDigests"]
+    assert ask(api, f"/images/{dev.web}:2/tag?repo={dev.web}:1&tag=old", "POST")[0].status == 201
+    dev.covey("image", "rm", "--node=m1", f"{dev.web}:2")
+    assert get(api, f"/images/{dev.web}:old/json")["RepoDigests"] == [digest]
 
 
 def test_covey_saves_and_tags_what_a_worker_has_pulled(dev: DevCluster, api: Path, tmp_path: Path) -> None:

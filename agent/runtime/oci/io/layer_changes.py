@@ -37,7 +37,22 @@ def layer_changes(upper: Path, layers: Sequence[str]) -> list[FileChange]:
     only_for_mounts = {os.path.dirname(each) for each in _MOUNT_POINTS} - {
         os.path.dirname(c.path) for c in found
     }
-    return [each for each in found if each.path not in only_for_mounts or each.kind is ChangeKind.DELETED]
+    return [each for each in found if each.path not in only_for_mounts or _differs(each.path, upper, layers)]
+
+
+def _differs(path: str, upper: Path, layers: Sequence[str]) -> bool:
+    """Tell whether the parent of a mount point has another type, mode or owner than the OCI runtime left it with."""
+    below, expected = layers, (stat.S_IFDIR | 0o755, 0, 0)
+    for name in path[1:].split("/"):
+        below = _look_up(name, below) or ()
+    if below:
+        status = os.lstat(below[0])
+        expected = (status.st_mode, status.st_uid, status.st_gid)
+    try:
+        status = os.lstat(upper / path[1:])
+    except FileNotFoundError:  # the container has deleted it
+        return True
+    return (status.st_mode, status.st_uid, status.st_gid) != expected
 
 
 def has_written_files(upper: Path, mount_points: Collection[str]) -> bool:

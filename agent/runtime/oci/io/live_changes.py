@@ -28,9 +28,13 @@ async def set_limits(
         handle.unstarted = replace(handle.unstarted, resources=wanted)
 
 
-async def freeze(handle: ContainerHandle, host: HostInfo) -> None:
+async def freeze(handle: ContainerHandle, host: HostInfo, *, temporary: bool) -> None:
     """Freeze all processes of a container. If that takes too long, they go on."""
     cgroup, poll = cgroups.location(handle.record.cgroup), Poll(_FREEZE_CHECK_S, limits.one_off_pause_s)
+    if temporary:
+        handle.bundle.temporary_pause.touch()
+    else:
+        handle.bundle.temporary_pause.unlink(missing_ok=True)
     handle.is_paused = True
     try:
         cgroups.set_frozen(host.trees, cgroup, frozen=True)

@@ -35,7 +35,7 @@ from covey.docker_json.images import is_called
 from covey.errors import InvalidArgument, NotFound
 from covey.gotemplate import Template
 from covey.model import names as words
-from covey.model.cluster_images import ClusterImage, ListedImage, find_image
+from covey.model.cluster_images import ClusterImage, ListedImage, find_image, has_repo_digest
 from covey.model.quantity import duration_ns
 from covey.model.reference import parse
 from covey.v1.images_pb2 import Image, ListImages, PullImage, RemoveImages
@@ -204,10 +204,11 @@ def rm(host: Host, references: Sequence[str], force: bool, nodes: Sequence[str])
     for reference in references:
         if not nodes and run(partial(_remove_from_cluster, host, reference, force)):
             continue
+        untagged = not nodes and "@" in reference and run(partial(_remove_repo_digest, host, reference))
         request = NodeCallRequest(remove_images=RemoveImages(references=[reference], force=force))
         answers = run(lambda request=request: ask(host, nodes, request))  # type: ignore[misc]
         there = [each for each in answers if not isinstance(each.error, NotFound)]
-        if not there:
+        if not (there or untagged):
             raise NotFound(f"no node has an image {reference}; covey image ls lists them")
         for answer in there:
             if answer.error is not None:
@@ -217,6 +218,17 @@ def rm(host: Host, references: Sequence[str], force: bool, nodes: Sequence[str])
                 echo(f"{answer.name}: {name}")
     if failed:
         raise SomeFailedError
+
+
+async def _remove_repo_digest(host: Host, reference: str) -> bool:
+    """Remove a registry's digest from the cluster's images. Returns False if none has it."""
+    async with open_manager(host) as channel:
+        images = ClusterImages(channel)
+        if not any(has_repo_digest(each.image, reference) for each in await images.list()):
+            return False
+        await images.remove(reference)
+    echo(f"Untagged: {reference}")
+    return True
 
 
 async def _remove_from_cluster(host: Host, reference: str, force: bool) -> bool:
