@@ -84,6 +84,11 @@ class Bundle(Struct, frozen=True, gc=False):
         return self.directory / "kept"
 
     @property
+    def volumes_filled(self) -> Path:
+        """Exists once a container of the same owner has filled its empty volumes from the image."""
+        return self.kept / "volumes-filled"
+
+    @property
     def work(self) -> Path:
         """The working directory of overlayfs."""
         return self.directory / "work"

@@ -215,6 +215,8 @@ class Preparation:
             shared = _network_files(Bundle(bundle.directory.with_name(container.network_files_of)))
             out += [each for each in shared if each.destination not in taken]
         out += [self._mount(each, number, bundle) for number, each in enumerate(container.mounts)]
+        if container.mounts and bundle.kept.exists():
+            bundle.volumes_filled.touch()
         for file in container.files:
             _check_target(file.target, container, bundle.rootfs)
         return out + self._memory_files.write(container.id, container.files)
@@ -236,6 +238,8 @@ class Preparation:
         if mount.volume_options:
             data = self._volume_mounts.data(bundle.id, number, mount)
         elif mount.source:
+            if bundle.volumes_filled.exists() and self._volumes.named(mount.source).exists():
+                copy = False  # as in Docker, a restart does not bring back deleted files
             data = self._volumes.prepare(mount.source, bundle.rootfs, mount.target, copy=copy and not mounted)
         else:
             data = bundle.directory / "volumes" / str(number) / "data"

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.io.unix_socket import is_served
 from devcluster import cgroups, mounts
 from devcluster.paths import ClusterPaths
 from tests.support.clusters import crashes
@@ -53,6 +54,7 @@ def test_a_cluster_is_created_extended_and_removed(name: str) -> None:
     states = {row["name"]: row["state"] for row in json.loads(done("ls", "--name", name, "--format", "json"))}
     assert states["w2"] == "off"
     done("start", "w2", "--name", name)
+    assert is_served(paths.docker_socket("w2"))
     done("cut", "w1", "--name", name)
     done("heal", "w1", "--name", name)
     refused = dev("up", "--name", name, "--workers", "1")

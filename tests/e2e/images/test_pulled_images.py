@@ -128,3 +128,12 @@ def test_a_busy_manager_is_awaited_for_one_image(dev: DevCluster, api: Path) -> 
         assert get(api, "/images/late/json")["RepoTags"] == ["late:latest"]
     finally:
         resume.join()
+
+
+def test_a_restart_does_not_fill_an_emptied_volume_again(dev: DevCluster, api: Path) -> None:
+    shown(api, "run", "--name=base", dev.tools, "sh", "-c", "mkdir /a /b; touch /a/job /b/job")
+    shown(api, "commit", "base", name := f"{dev.web}-jobs")
+    arguments = ("-v", "queue:/a", "-v", "/b", name, "sh", "-c", "find /a /b -type f; rm -f /a/job /b/job")
+    assert shown(api, "run", "--name=box", *arguments) == ["/a/job", "/b/job"]
+    assert shown(api, "start", "-a", "box") == []
+    assert shown(api, "run", "--name=new", *arguments) == ["/a/job", "/b/job"]
