@@ -5,7 +5,7 @@ import time
 import pytest
 
 from tests.bench.figures import QUICK, REPEATS, Benchmark
-from tests.support.hosts.systemd_hosts import WEB, Host, new_hosts, prepare
+from tests.support.hosts.systemd_hosts import APT, WEB, Host, new_hosts, prepare
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 
@@ -24,7 +24,7 @@ def test_starts(table: Benchmark) -> None:
     )
     with new_hosts() as hosts:
         (host,) = hosts.cluster(prepare())
-        host.run("covey network create bench")
+        host.run(f"{APT} install --no-install-recommends crun; covey network create bench")
         options = (
             "--network bench --update-monitor 1ms --stop-signal KILL --no-healthcheck --entrypoint sleep"
         )

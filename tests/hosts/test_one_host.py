@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.hosts.machine_state import machine_state
-from tests.support.hosts.systemd_hosts import TOOLS, WEB, Host, Hosts
+from tests.support.hosts.systemd_hosts import APT, TOOLS, WEB, Host, Hosts
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 ADDRESS = "192.0.2.1"
@@ -33,10 +33,11 @@ def host(hosts: Hosts, package: Path) -> Host:
 
 @pytest.mark.parametrize("runtime", ["runc", "crun"])
 def test_a_runtime_runs_containers(host: Host, runtime: str) -> None:
-    """`node add` installs both, and the agent prefers crun."""
-    host.run(f"dpkg-divert --local --rename {'--add' if runtime == 'runc' else '--remove'} /usr/bin/crun")
-    host.reboot()
-    host.until("covey node ls | grep Ready")
+    """The package brings runc. Once crun is installed, the agent prefers it."""
+    if runtime == "crun":
+        host.run(f"{APT} install --no-install-recommends crun")
+        host.reboot()
+        host.until("covey node ls | grep Ready")
     host.run(f"printf %s marked-value | covey secret create {runtime} -")
     options = f"--init --health-cmd true --health-interval 1s --secret source={runtime},env=A"
     host.run(f"covey service create --name probe {options} {TOOLS} idle")

@@ -82,16 +82,13 @@ new_units() {
 }
 """
 # apt writes to a file, so that it finishes if the connection is lost. Routes and backups need what is recommended.
-# A host without an OCI runtime gets both. The package does not recommend crun, or an upgrade would change the runtime.
 _INSTALL = f"""{_PATIENTLY}{_NEW_UNITS}
 cat >"$folder/covey.deb" && chmod -R a+rX "$folder" || exit
 echo "$1  $folder/covey.deb" | sha256sum --check --status || {{ echo "the copy is not complete" >&2; exit 1; }}
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 options="--install-recommends -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
-runtimes=
-command -v runc >/dev/null || command -v crun >/dev/null || runtimes="runc crun"
 known_units >"$folder/units"
-patiently "$folder/log" apt-get -qy --no-remove $options install $runtimes "$folder/covey.deb"
+patiently "$folder/log" apt-get -qy --no-remove $options install "$folder/covey.deb"
 code=$?
 unused=$(new_units)
 if [ -n "$unused" ] && ! systemctl disable --quiet --now $unused >>"$folder/log" 2>&1; then
