@@ -49,8 +49,12 @@ class ClusterImages:
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
 
-    async def list(self, tags: Sequence[str] = ()) -> tuple[ListedImage, ...]:
-        """List the images that have a name or are referred to. With `tags`, managers may leave out all others."""
+    async def list(self) -> tuple[ListedImage, ...]:
+        """List the images that have a name or are referred to."""
+        return await self.list_tagged(())
+
+    async def list_tagged(self, tags: Sequence[str]) -> tuple[ListedImage, ...]:
+        """As `list`, but if there are `tags`, managers may leave out the images without them."""
         answers = await self._list(pb.ListClusterImagesRequest(tags=tags))
         return tuple(from_message(each.image, ListedImage) for each in answers)
 

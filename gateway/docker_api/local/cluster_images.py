@@ -80,7 +80,7 @@ async def kept_images(
     request: LocalRequest, tags: Sequence[str] = (), *, wait_s: float = LIST_WAIT_S
 ) -> Sequence[ListedImage] | None:
     """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's."""
-    return await _ask_managers(request, lambda channel: ClusterImages(channel).list(tags), wait_s)
+    return await _ask_managers(request, lambda channel: ClusterImages(channel).list_tagged(tags), wait_s)
 
 
 async def kept_ids(request: LocalRequest) -> set[str]:

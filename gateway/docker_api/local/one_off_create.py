@@ -156,7 +156,7 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
         raise InvalidArgument("no image specified; name one in the field Image")
     images, tags = ClusterImages(cluster.channel), as_tags(text)
     of_node = (await image_list(request, tags)).images
-    kept = await images.list(tags)
+    kept = await images.list_tagged(tags)
     found, listed = find_anywhere(of_node, kept, text)
     pulled = next((each for each in of_node if _is_name(each, text)), None)
     warnings = tuple[str, ...]()

@@ -61,10 +61,8 @@ def _member(path: str, kind: type, name: str, member: object) -> Iterator[str]:
     if isinstance(member, classmethod | staticmethod):
         yield from _call(f"{path}.{name}", getattr(kind, name))
     elif inspect.isfunction(member):
-        parameters = [each for each in inspect.signature(member).parameters.values() if each.name != "self"]
-        yield from (f"python {path}.{name}({each.name})" for each in parameters)
-        if all(each.default is not each.empty for each in parameters):
-            yield f"python {path}.{name}()"
+        parameters = [each for each in inspect.signature(member).parameters if each != "self"]
+        yield from (f"python {path}.{name}({parameter})" for parameter in parameters or [""])
         yield from _call(f"{path}.{name}", member)
 
 
