@@ -49,7 +49,9 @@ def test_files(dev: DevCluster, task: TaskLine, tmp_path: Path) -> None:
         ("/no/such/", "there is no folder"),
     ):
         assert words in dev.refused("cp", str(big), f"box:{place}")
-    assert "there is no box:/small/big" in dev.refused("cp", "box:/small/big", str(tmp_path)), "no half file"
+    assert "box:/small/big does not exist" in dev.refused("cp", "box:/small/big", str(tmp_path)), (
+        "no half file"
+    )
     dev.covey("cp", "box:/small", str(tmp_path))
     assert not list((tmp_path / "small").iterdir())
 

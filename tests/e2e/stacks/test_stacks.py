@@ -125,7 +125,7 @@ def test_updates_prunes_and_failures(dev: DevCluster, shop: StackFolder) -> None
         "Unchanged",
     ):
         assert line in plan
-    assert "--prune removes" in shop.run("diff")
+    assert "use --prune to remove them" in shop.run("diff")
     assert "Removed service shop_old" in shop.run("deploy", "--prune", "--rollback-on-failure")
     dev.until("version 2", lambda: "version=2" in dev.curl("m1", 8080))
     before = shop.stored()

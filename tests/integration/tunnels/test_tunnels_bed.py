@@ -103,7 +103,7 @@ def test_the_sockets_of_wireguard_go_have_large_buffers(tunnels: TunnelBed) -> N
     run_in(first.path, "ip", "link", "set", first.devices[0], "down")  # the next sockets are others
     wait_until("larger buffers on the new sockets", lambda: room(first) == wanted)
     meets(tunnels)
-    assert "no room" not in first.logged()
+    assert "buffers cannot be enlarged" not in first.logged()
 
 
 def test_a_process_that_ends_is_started_again(tunnels: TunnelBed) -> None:
