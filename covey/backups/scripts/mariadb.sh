@@ -1,4 +1,4 @@
-# A dump has all databases but `mysql` and `sys`, then added tables of `mysql`, and the users. It leaves out the users that
+# A dump has the users, all databases but `mysql` and `sys`, and added tables of `mysql`. It leaves out the users that
 # the entry point makes for each data directory: the password of `healthcheck` is in a file there, and root's is in the
 # task's variables.
 
@@ -111,7 +111,6 @@ dump_users() {
     directory=$(sql -e 'SELECT @@datadir')
     [ ! -e "$directory/.my-healthcheck.cnf" ] || own="$own OR User = 'healthcheck'"
     echo 'USE mysql;'
-    dump_added_tables
     sql -e "SELECT CONCAT('DROP USER IF EXISTS ', QUOTE(User), '@', QUOTE(Host), ';') FROM mysql.user
             WHERE is_role = 'N' AND NOT ($own)"
     rows='--no-create-info --skip-triggers --skip-add-locks --skip-disable-keys --replace --complete-insert'
@@ -157,8 +156,11 @@ dump() {
     set -- "$(printf '%s\n' "$ignored" -- "$databases")" run_dumper "$@" $history --add-drop-database --routines --events --triggers
     warn_of_tables 'the rows of tables with external data are not saved' "engine IN ('CONNECT', 'FEDERATED', 'S3', 'SPIDER')"
     if [ "$user" = root ]; then
+        echo '-- MariaDB dump with accounts' # the first line identifies the kind of a dump
+        dump_users # a view can only be created once the definers of its functions exist
         with_lines "$@" --hex-blob
-        dump_users
+        dump_users # again, as replacing a routine changes its grants
+        dump_added_tables
         warn_of_system_databases
     else
         refuse_what_others_defined

@@ -48,7 +48,7 @@ connect() {
     password=$(variable POSTGRES_PASSWORD PGPASSWORD)
     export PGUSER="${user:-postgres}" PGPASSWORD="$password" PGDATABASE=postgres PGCONNECT_TIMEOUT=10
     export PGOPTIONS='-c lc_messages=C -c client_min_messages=warning -c default_transaction_read_only=off
-        -c statement_timeout=0 -c lock_timeout=0'
+        -c statement_timeout=0 -c lock_timeout=0 -c role=none'
     refusals=0
     within "$ready_s" is_ready || fail $NOT_READY "$said"
 }

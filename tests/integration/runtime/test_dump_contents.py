@@ -23,6 +23,7 @@ CREATE SCHEMA own; ALTER ROLE reader SET search_path = own, public; SET search_p
 CREATE FUNCTION own.twice(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * $1';
 CREATE FUNCTION price(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT twice($1)';
 CREATE TABLE prices (n int, gross int GENERATED ALWAYS AS (price(n)) STORED); INSERT INTO prices VALUES (21);
+GRANT pg_read_all_data TO reader; ALTER DATABASE blog SET role = reader;
 """
 # The rows of every catalog and table. Catalogs that describe only the physical state are left out.
 CENSUS = r"""SELECT format('SELECT %L, count(*) FROM %s', relname, oid::regclass) FROM pg_class
@@ -261,13 +262,16 @@ def test_mariadb_restores_rows_despite_sequences_checks_and_invalid_views(bed: C
             CREATE TABLE a (i int DEFAULT nextval(near), j int DEFAULT nextval(z.far)); INSERT INTO a VALUES (), ();
             CREATE TABLE checked (i int CHECK (i <> 5), old int); SET check_constraint_checks = 0;
             INSERT INTO checked SELECT seq, 0 FROM seq_1_to_1000;
+            CREATE USER dev; GRANT ALL ON shop.* TO dev; CREATE DEFINER = dev FUNCTION f() RETURNS int RETURN 7;
+            CREATE VIEW calling AS SELECT f();
             CREATE DEFINER = gone VIEW orphan AS SELECT i FROM checked;
             CREATE VIEW stale AS SELECT old FROM checked; ALTER TABLE checked DROP old;""")
         (db.data / "server-key.pem").touch()
         dump = await db.dump()
         assert named(db) == [f"{MARIADB.data}/server-key.pem", "shop.stale"]
-        await db.ask("DROP TABLE a, checked; DROP DATABASE z")
+        await db.ask("DROP TABLE a, checked; DROP DATABASE z; DROP USER dev")
         assert await db.load(dump) == []
+        assert await db.ask("SELECT * FROM calling") == "7\n"
         rows = await db.ask("INSERT INTO a VALUES (); SELECT * FROM a; SELECT count(*) FROM checked")
         assert rows == "1\t70\n2\t71\n3\t72\n1000\n"
 
