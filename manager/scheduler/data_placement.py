@@ -47,6 +47,10 @@ from .task_group import DataNodes, TaskGroup
 from .volume_partners import VolumePartners
 
 _NO_DATA = SlotData((), ())
+_ALL_TAKEN = (
+    "no suitable node: on each available node, its volume holds another replica's database; hint: make its node "
+    "available again, add a node, or reduce the replicas"
+)
 
 
 class DataPlacer:
@@ -86,7 +90,7 @@ class DataPlacer:
                 self._place_bound(task, data)
             elif self._waits_for_move(task, self._volumes.moving(task)):
                 continue
-            elif data.excluded:
+            elif data.excluded or (task.missing_data and self._volumes.taken_nodes(task)):
                 self._place_elsewhere(task, data, "it cannot run on the node that has its earlier data")
             elif text := self._volumes.unknown_data_text:
                 self._writer.explain(task, text)
@@ -179,8 +183,13 @@ class DataPlacer:
 
     def _place_elsewhere(self, task: Task, data: SlotData, why: str) -> None:
         taken = self._volumes.taken_nodes(task)
-        choices = (*(ids - taken for ids in self._fallback_nodes(task, data)), taken)
-        if not any(self._try(task, data, ids, why) for ids in choices):
+        if any(self._try(task, data, ids - taken, why) for ids in self._fallback_nodes(task, data)):
+            return
+        # Commands warn when they put two servers on the same files. Nothing would warn when a node fails.
+        has_lost_node = task.missing_data is not None or bool(self._volumes.claimed(task))
+        if has_lost_node and any(self._rejection(id) is None for id in taken):
+            self._writer.explain(task, _ALL_TAKEN)
+        elif not self._try(task, data, taken, why):
             self._explain_no_node(task)
 
     def _waits_for_move(self, task: Task, moving: VolumeLocation | None) -> bool:

@@ -7,11 +7,12 @@ from covey.errors import InvalidArgument
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import Mount, ServiceMode, ServiceSpec, SpreadPreference
-from covey.model.states import NodeState, ServiceModeKind, TaskState, UpdateState
+from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState, UpdateState
 from covey.parse.labelled_options import VOLUME_SHARING, follow_labels
 from covey.validation.backups import backup_doubts
 from manager.control.services.volume_notes import sharing_notes, volume_warnings
 from manager.control.volumes.empty_start import start_empty
+from manager.volumes.claims import forget_node
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
 from tests.support.planners.scenario import FRESH, spec_with
 
@@ -322,3 +323,26 @@ def test_sharing_is_not_advised_where_it_would_break_the_stack(app: ServiceSpec,
     cluster.create(other)
     (warning,) = volume_warnings(cluster.tables, app, None)
     assert "--volume-sharing shared" not in warning
+
+
+@pytest.mark.parametrize("loss", ["down", "drained", "removed"])
+def test_a_database_that_loses_its_node_does_not_start_on_the_files_of_another_replica(loss: str) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy("db", "replicas=3 image=postgres")
+    if loss == "drained":
+        cluster.set_node("a", availability=Availability.DRAIN)
+    else:
+        cluster.set_node("a", NodeState.DOWN)
+    cluster.wait(200)
+    if loss == "removed":
+        cluster.write(lambda draft: forget_node(draft, "a", "a"))
+        cluster.wait(10)
+    assert cluster.where(id) == ["b", "c"]
+    (pending,) = (each for each in cluster.live(id) if not each.node_id)
+    assert "another replica's database" in pending.status.err
+    cluster.update(id, lambda same: same, force=True)
+    cluster.wait(200)
+    assert cluster.where(id) == ["b", "c"]
+    cluster.set_node("a", NodeState.READY, availability=Availability.ACTIVE)
+    cluster.wait(60)
+    assert cluster.where(id) == ["a", "b", "c"]
