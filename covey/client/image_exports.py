@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey.docker_json.images import familiar_name, repo_digests
 from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.images.archives.reading import ArchivedImage, SourcedLayer, assemble_image
 from covey.images.archives.writing import archive_stream
+from covey.images.node_names import familiar_name, repo_digests
 from covey.model.cluster_images import ClusterImage, ImageHolder, ListedImage, find_image, image_name
 from covey.model.reference import DOCKER_HUB, parse
 from covey.model.specs import RegistryAuth

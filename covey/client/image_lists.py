@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
-from covey.docker_json.images import repo_digests
 from covey.errors import InvalidArgument, NotFound
+from covey.images.node_names import repo_digests
 from covey.model.cluster_images import ClusterImage, ListedImage, find_image
 from covey.model.reference import parse
 from covey.v1.images_pb2 import Image

@@ -68,7 +68,9 @@ def _usable_isolation(service: ComposeService, path: Path, problems: Problems) -
         if service.networks or ROUTE.parse(service.route or service.deploy.labels.get(ROUTE.label, "")):
             at, other = (*path, "network_mode"), "networks" if service.networks else "routes"
             problems.warn(
-                problems.place_of(at), at, f"none has no effect, as the service has {other}; leave one out"
+                problems.place_of(at),
+                at,
+                f"the value none has no effect, as the service has {other}; leave one out",
             )
             return replace(service, network_mode="")
     if service.ports:

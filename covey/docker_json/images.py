@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from covey.model.reference import DOCKER_HUB
+from covey.images.node_names import familiar_name, repo_digests
 from covey.v1.images_pb2 import Image
 
 from .common import DockerPart, always, date
@@ -97,15 +97,6 @@ class _ImageConfiguration(msgspec.Struct, frozen=True):
     history: list[_BuildStep] | None = None
 
 
-def familiar_name(name: str) -> str:
-    """Return the name of an image as people write it, without Docker Hub's own parts."""
-    return name.removeprefix(f"{DOCKER_HUB}/").removeprefix("library/") if _is_of_hub(name) else name
-
-
-def _is_of_hub(name: str) -> bool:
-    return name.startswith(f"{DOCKER_HUB}/")
-
-
 def is_called(names: Iterable[str], pattern: str) -> bool:
     """Return whether an image has a name that fits a pattern of the filter `reference`, with or without its tag."""
     wanted = familiar_name(pattern)
@@ -120,11 +111,6 @@ def _matches(name: str, pattern: str) -> bool:
     """Match as Go's `path.Match` does: no wildcard matches a slash, and only ^ negates a class."""
     parts, patterns = name.split("/"), pattern.replace("[!", "[ !").replace("[^", "[!").split("/")
     return len(parts) == len(patterns) and all(map(fnmatchcase, parts, patterns))
-
-
-def repo_digests(image: Image) -> list[str]:
-    """Return the names by digest under which registries have an image."""
-    return [each for each in image.digests if each not in image.cluster_digests]
 
 
 def with_matching_names(image: Image, patterns: Sequence[str]) -> Image:

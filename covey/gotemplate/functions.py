@@ -142,7 +142,7 @@ def _ordered(compare: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
         _comparable(first, second)
         if _kind(first) in (bool, type(None)) or _kind(second) is type(None):
             raise GoTemplateFault(
-                f"{described(first)} and {described(second)} have no order; use two strings or two numbers"
+                f"{described(first)} and {described(second)} cannot be compared; use two strings or two numbers"
             )
         return compare(first, second)
 

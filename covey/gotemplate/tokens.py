@@ -76,7 +76,9 @@ def tokens(text: str, *, backslashes: bool, digit_fields: bool = False) -> Itera
         at = comment.end() if comment else opening.end()
         while (closing := _CLOSE.match(text, at)) is None:
             if comment:
-                raise LexerFault("comment", "a comment is an action of its own; write {{/* ... */}}", start)
+                raise LexerFault(
+                    "comment", "a template comment needs its own braces; write {{/* ... */}}", start
+                )
             token = _token(text, at, start, digit_fields=digit_fields)
             yield token
             at = token.end

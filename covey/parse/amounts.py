@@ -48,5 +48,5 @@ def tail(text: str) -> int:
     if text == "all":
         return -1
     if not text.isdecimal() or len(text) > 18:
-        raise InvalidArgument(f"{text[:40]!r} is not a number of lines: write one, or all")
+        raise InvalidArgument(f"{text[:40]!r} is not a number of lines: use a number or 'all'")
     return int(text)

@@ -45,7 +45,9 @@ def check_in_network(view: View, wanted: NetworkAttachmentSpec, network: Network
 def _fault(view: View, network: Network, address: str, number: int) -> str:
     name = network.spec.name
     if network.id in predefined.NAMES:
-        return f"cannot be fixed on network {name}; use a network of your own, created with --subnet"
+        return (
+            f"cannot be a static address on network {name}; use a network of your own, created with --subnet"
+        )
     subnets = _known_subnets(view, network)
     cidrs = [each.cidr for each in subnets if is_ipv6(each.cidr) == is_ipv6(address)]
     if not any(ip_address(address) in ip_network(each) for each in cidrs):

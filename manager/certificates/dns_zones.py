@@ -130,7 +130,7 @@ def _seconds(keys: dict[str, str], key: str, default: int, most: int) -> int:
 def _check_provider(provider: str, options: dict[str, str]) -> None:
     if not re.fullmatch(r"[a-z0-9]{1,20}", provider) or provider in _UNFIT_PROVIDERS:
         raise InvalidArgument(
-            f"give it a provider: {RFC_2136}, {CNAME}, or one of dns-lexicon except {', '.join(_UNFIT_PROVIDERS)}"
+            f"give it a provider: {RFC_2136}, {CNAME}, or a dns-lexicon provider except {', '.join(_UNFIT_PROVIDERS)}"
         )
     if not all(options.values()):
         raise InvalidArgument("a key has no value; give it one, or leave it out")

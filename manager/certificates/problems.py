@@ -94,7 +94,7 @@ _KNOWN = {
     DNS_NOT_SERVED: (
         DNS_NOT_SERVED,
         "the record has not reached all name servers in time",
-        "in the secret of --dns, raise the zone's timeout, or give the name_servers that the CA asks",
+        "in the secret of --dns, raise the zone's timeout, or give the name_servers that the CA queries",
     ),
     DNS_NOT_SEEN: (
         DNS_NOT_SEEN,

@@ -252,7 +252,7 @@ def _jobs(view: View) -> Iterator[str]:
     for revision_id, tasks in live.items():
         revision = view.get(Revision, revision_id)
         if revision is not None and tasks > (most := extent(revision.spec.mode)[1]):
-            yield f"{tasks} tasks of job {revision.spec.name} are meant to run, and {most} at a time may"
+            yield f"{tasks} tasks of job {revision.spec.name} are meant to run, but the limit is {most} at a time"
 
 
 def _stopped(view: View) -> Iterator[str]:

@@ -7,8 +7,9 @@ from typing import Any
 
 from covey.client.all_nodes import NodeAnswer
 from covey.client.image_lists import as_node_image
-from covey.docker_json.images import DockerImage, familiar_name, image_details, repo_digests
+from covey.docker_json.images import DockerImage, image_details
 from covey.gotemplate import Fields
+from covey.images.node_names import familiar_name, repo_digests
 from covey.model.cluster_images import ListedImage
 from covey.model.quantity import data_size
 from covey.v1.images_pb2 import DiskUsage, Image

@@ -27,6 +27,7 @@ from covey.docker_json.node_containers import DockerListedContainer
 from covey.docker_json.nodes import machine
 from covey.docker_json.parse.registry import registry_auth
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.images.node_names import familiar_name
 from covey.io.architecture import architecture
 from covey.model.cluster_images import ClusterImage, ListedImage, as_tags, find_image, has_repo_digest
 from covey.model.quantity import duration_ns
@@ -294,7 +295,7 @@ async def _remove_from_both(
     if len(tags) > 1 and not force:
         raise FailedPrecondition(
             f"conflict: image {wanted} has several names: "
-            f"{', '.join(sorted(map(shown.familiar_name, tags)))}; use one of them, or --force"
+            f"{', '.join(sorted(map(familiar_name, tags)))}; use one of them, or --force"
         )
     if tags == set(image.tags) and not force:
         await _check_unused(request, image)
@@ -360,7 +361,7 @@ async def _removed(request: LocalRequest, wanted: NodeCallRequest) -> Removed:
 
 def _removed_items(removed: Removed) -> list[dict[str, str]]:
     return [
-        {"Deleted": each} if each.startswith("sha256:") else {"Untagged": shown.familiar_name(each)}
+        {"Deleted": each} if each.startswith("sha256:") else {"Untagged": familiar_name(each)}
         for each in removed.names
     ]
 

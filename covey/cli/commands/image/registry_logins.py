@@ -38,7 +38,8 @@ def login(
     """Log the whole cluster in to a registry.
 
     All nodes use the login to pull images, and managers to find them, for services without credentials of their own
-    (--with-registry-auth). Logging in again replaces the password, but no task. For Docker Hub, REGISTRY is docker.io.
+    (--with-registry-auth). Logging in again replaces the password, and restarts no task.
+    For Docker Hub, REGISTRY is docker.io.
 
     Without REGISTRY, list the registries with their users.
     """

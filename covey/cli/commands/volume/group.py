@@ -371,7 +371,8 @@ def _sure(name: str, copies: Sequence[NodeVolume]) -> bool:
 def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequence[str]) -> None:
     """Remove the anonymous volumes that no task uses, with their files, and print what was removed.
 
-    A volume stays while a service names it, also one that is stopped or has no replicas. So do a volume that is being
+    A volume stays while a service names it, even if that service is stopped or has no replicas.
+    Also kept are a volume that is being
     moved, and the older copy that a service has left behind. `covey volume rm` removes those.
     """
     if not force:
