@@ -17,6 +17,7 @@ from covey.model.names import listed, node_name
 from covey.model.quantity import plural
 from covey.model.released_texts import OLD_COPY
 from covey.model.volumes import ANONYMOUS_LABEL, options_fault
+from covey.trash.entries import OLD_COPY_CAUSE
 from covey.v1 import volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, VolumeList, VolumeUser
@@ -215,7 +216,8 @@ class VolumeOperations:
             raise FailedPrecondition(
                 f"volume {name} is in use by {_named(users)}; force its removal, or remove the service first"
             )
-        return await self._volumes.remove(name, uses, cause)
+        is_old = kept_volumes(self._node, [name]).get(name) == OLD_COPY
+        return await self._volumes.remove(name, uses, OLD_COPY_CAUSE if is_old else cause)
 
     async def back_up(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Send a volume's files."""

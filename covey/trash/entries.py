@@ -6,6 +6,9 @@ from pathlib import Path
 
 from msgspec import Struct
 
+OLD_COPY_CAUSE = "remove-old-copy"
+"""The cause of a volume that was removed after its service had switched to a copy on another node."""
+
 
 class TrashKind(StrEnum):
     """What an entry was. When space is short, the kinds are deleted in this order."""

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from covey.gotemplate import Fields
 from covey.model.quantity import age, data_size
-from covey.trash.entries import TrashKind
+from covey.trash.entries import OLD_COPY_CAUSE, TrashKind
 from covey.v1.trash_pb2 import TrashEntry
 
 from . import text
@@ -73,6 +73,9 @@ def undo_notes(entries: Sequence[TrashEntry]) -> list[str]:
     ]
     if not (kept := [each for each in entries if not each.deleted_because]):
         return notes
+    # A restored copy counts as current, so a service could start on an old one.
+    current = {each.name for each in kept if each.cause != OLD_COPY_CAUSE}
+    kept = [each for each in kept if each.cause != OLD_COPY_CAUSE or each.name not in current]
     # A project's named volumes matter most, and can be restored at once.
     first = [each for each in kept if each.kind == TrashKind.VOLUME] or kept
     into = "" if first[0].kind == TrashKind.VOLUME else " --into VOLUME"

@@ -16,6 +16,7 @@ from covey.cli.show.templates import ListTemplate
 from covey.client.host import Host
 from covey.client.node_calls import call_node
 from covey.client.volumes import ask_nodes
+from covey.derived.copy_state import CopyState, copy_state
 from covey.errors import (
     CoveyError,
     FailedPrecondition,
@@ -29,7 +30,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.quantity import counted
 from covey.model.volumes import is_volume_name
-from covey.trash.entries import TrashKind
+from covey.trash.entries import OLD_COPY_CAUSE, TrashKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.trash_pb2 import ListTrash, RemoveTrash, RestoreTrash, TrashEntry
 from covey.version_gate import node_refusal, require_nodes
@@ -221,6 +222,18 @@ async def _restore(chosen: ChosenNodes, item: TrashItem, name: str) -> None:
     except Unavailable as error:
         raise _OutcomeUnknownError(str(error)) from error
     await tell_outcome(chosen, copies, node, response.volumes, force=False)
+    print_warnings(_copy_warnings(item, name, copies.locations or ()))
+
+
+def _copy_warnings(item: TrashItem, name: str, before: Sequence[VolumeLocation]) -> list[str]:
+    """Warn if a service could start on the wrong copy of a restored volume."""
+    if item.cause == OLD_COPY_CAUSE and name == item.name:
+        problem = f"volume {name} on {item.node} was an old copy, and a new service may now start on it"
+    elif any(e.node_id != item.node_id and copy_state(e) is CopyState.CURRENT for e in before):
+        problem = f"volume {name} also has data on another node, and a new service may start on that copy"
+    else:
+        return []
+    return [f"{problem}; to choose a copy: covey volume use {name} --node NODE"]
 
 
 async def _wait_until_reported(

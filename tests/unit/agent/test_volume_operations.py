@@ -4,6 +4,7 @@ import asyncio
 import shutil
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, cast
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
@@ -18,6 +19,7 @@ from covey.client.volumes import volume_from
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.objects import Node
 from covey.model.one_offs import as_one_off
+from covey.model.released_texts import OLD_COPY
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.v1.backups_pb2 import LoadBackup, Repository
@@ -311,3 +313,13 @@ def test_a_restore_can_tell_beforehand_that_the_trash_is_off() -> None:
     node.runtime.trash.policy = TrashPolicy(retention_ns=0)
     (warning,) = not_kept_warnings(volume_from(node.create("data")), Node())
     assert "turned off; this cannot be undone" in warning
+
+
+def test_the_trash_learns_that_a_copy_was_old(monkeypatch: pytest.MonkeyPatch) -> None:
+    node, remove = VolumesOfNode(), AsyncMock(return_value=None)
+    monkeypatch.setattr(node.runtime.volumes, "remove", remove)
+    monkeypatch.setattr("agent.calls.volume_operations.kept_volumes", Mock(return_value={"old": OLD_COPY}))
+    for name in ("old", "new"):
+        node.create(name)
+        node.call(NodeCallRequest(remove_volumes=RemoveVolumes(names=[name])))
+    assert [each.args[2] for each in remove.call_args_list] == ["remove-old-copy", "remove"]

@@ -11,7 +11,7 @@ from covey.cli.commands.volume import group
 from covey.cli.undo import trashed_volumes
 from covey.client.volumes import NodeAnswers
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
-from covey.model.objects import Node
+from covey.model.objects import Node, VolumeLocation
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.trash_pb2 import TrashEntry
 from covey.v1.volumes_pb2 import Removed, Volume, VolumeList
@@ -78,3 +78,18 @@ def test_a_short_disk_loses_its_largest_volume_first(monkeypatch: pytest.MonkeyP
     listing = NodeAnswers([(Node(), NodeCallResponse(volumes=volumes))], [])
     monkeypatch.setattr(group, "find_volumes", AsyncMock(return_value=listing))
     assert asyncio.run(group.removal_order(Mock(), ["db", "logs"], listing))[0] == ("logs" if short else "db")
+
+
+def test_the_undo_leaves_out_the_old_copy_of_a_moved_volume() -> None:
+    old = TrashEntry(id="old", kind="volume", name="data", cause="remove-old-copy")
+    new = TrashEntry(id="new", kind="volume", name="data", cause="remove")
+    assert undo_notes([old, new]) == undo_notes([new])
+    assert undo_notes([old])[0].endswith("restore old")
+
+
+def test_a_restore_warns_if_a_service_could_start_on_the_wrong_copy() -> None:
+    stale = TrashItem("id", "w1", "n1", "volume", "data", cause="remove-old-copy")
+    assert "was an old copy" in trash._copy_warnings(stale, "data", [])[0]
+    assert "another node" in trash._copy_warnings(NEW, "data", [VolumeLocation(node_id="n2", used=True)])[0]
+    harmless = [VolumeLocation(node_id="n1", used=True), VolumeLocation(node_id="n2", superseded=True)]
+    assert trash._copy_warnings(stale, "inspected", harmless) == []
