@@ -115,7 +115,6 @@ CONTAINER_LIMITS = _feature(
     Resources, "swap_bytes", "--cpu-shares, --cpuset-cpus and --memory-swap", FeatureScope.NODE
 )
 LOG_DETAILS = Feature(6, "a log option of json-file or local other than max-size and max-file")
-SIDECARS = _feature(Task, "owner_id", "a task in the network of another")
 CONTAINER_NAMES = Feature(5, "a name that no service can have, such as one with dots")
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")

@@ -49,9 +49,7 @@ class RotationServer:
         return [bind(ControlService.rotate_root, self._rotate)]
 
     async def _rotate(self, request: pb.RotateRootRequest, caller: Caller) -> pb.RotateRootResponse:
-        require(
-            self._store, ROOT_ROTATION._replace(scope=FeatureScope.MANAGERS)
-        )  # `rotation` checks the nodes
+        require(self._store, ROOT_ROTATION._replace(scope=FeatureScope.MANAGERS))  # a cancel needs no nodes
         if caller.serial:
             raise FailedPrecondition(
                 f"a new root would invalidate the client certificate {caller.certificate}, which made this "

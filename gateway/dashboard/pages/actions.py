@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from covey.client import actions
 from covey.client.cluster import ClusterClient
 from covey.client.views import Plan, ServiceDetail
-from covey.errors import Conflict, FailedPrecondition, InvalidArgument, Refused
+from covey.errors import Conflict, InvalidArgument, Refused
 from covey.feature_level import PROBLEMS
 from covey.model.difference import FieldChange
 from covey.model.history import rollback_target
@@ -25,6 +25,7 @@ from covey.model.names import node_name
 from covey.model.objects import Node, Revision
 from covey.model.specs import NodeSpec
 from covey.model.states import Availability, ServiceModeKind
+from covey.version_gate import refusal
 from covey.wording.history import FORCE
 from covey.wording.plan import describe_node_plan, node_plan_harms, task_lines
 from covey.wording.text import ago, enum_text
@@ -101,9 +102,7 @@ def _target_text(target: Revision | None, now_ns: int) -> str:
 async def _plan_stop_or_start(visit: Visit, detail: ServiceDetail, *, stopped: bool) -> Plan:
     if visit.status.feature_level < PROBLEMS.level:  # the same release has brought these plans
         command = f"covey service {visit.match['action']} {detail.service.name}"
-        raise FailedPrecondition(
-            f"this manager runs an earlier release, and cannot plan that; use `{command}`"
-        )
+        raise refusal(PROBLEMS._replace(name="this action", instead=f"use `{command}`"))
     return await actions.plan_stop_or_start(visit.client(), detail, stopped=stopped)
 
 

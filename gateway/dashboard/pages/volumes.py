@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 from covey.client.backups import BackupClient
 from covey.derived.copy_state import OLD, CopyState, copy_state
-from covey.errors import FailedPrecondition
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.backups import series_by_copy
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.states import NodeState
+from covey.version_gate import refusal
 from covey.wording.backups import last_backup_text
 from covey.wording.volume_copies import claimants
 
@@ -32,9 +32,7 @@ class ShownCopy(NamedTuple):
 async def volumes(visit: Visit) -> Html:
     """List what the managers know, which includes nodes that are down. Nodes are asked only for `sizes`."""
     if any(each.feature_level < VOLUME_LOCATIONS.level for each in visit.tables.cluster.values()):
-        raise FailedPrecondition(
-            "volume locations are shown once all managers run this release; `covey volume ls` asks the nodes"
-        )
+        raise refusal(VOLUME_LOCATIONS._replace(name="this page", instead="use `covey volume ls`"))
     locations = await visit.client().list_volume_locations(node_id=visit.query.get("node", ""))
     if visit.query.get("sizes") and not visit.memory.get("measured"):
         visit.memory["measured"], ids = True, {each.node_id for each in locations}

@@ -74,7 +74,7 @@ def test_plans_name_what_they_do_and_events_tell_of_it() -> None:
             assert ("create" in plan, "force" in plan, "is complete" in plan) == (True, False, False)
 
         until_shown(dashboard, "services/web", "2 of 2 up to date")
-        assert "runs an earlier release" in dashboard.request("services/web/stop")[1]
+        assert "once all managers run" in dashboard.request("services/web/stop")[1]
         cluster.status.feature_level = FEATURE_LEVEL
         wait_until("the new status", lambda: 'id="confirm"' in dashboard.request("services/web/stop")[1])
         plan = confirm(dashboard, "services/web/stop")
