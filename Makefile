@@ -14,7 +14,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 .PHONY: help setup demo-setup demo test check bench campaign faults overload clients client-programs newest deb hosts vm soak fuzz sim \
-	apps everything nightly proto docs site screenshots clean lock gates python fuzzer
+	apps month everything nightly proto docs site screenshots clean lock gates python fuzzer
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -83,6 +83,9 @@ vm: setup  ## what only Debian's kernel can show, in a virtual machine (as root)
 soak: setup  ## a month's work in an hour, after which nothing may still grow (as root); COVEY_SOAK_MINUTES=n COVEY_E2E_SEED=n
 	@$(LONG) $(PYTEST) -s --tb=short $(call tests,soak)
 
+month: setup  ## the sample applications on three hosts: an upgrade, then random events (as root); COVEY_MONTH_MINUTES=n COVEY_E2E_SEED=n
+	@$(LONG) $(PYTEST) -s --tb=short $(call tests,month)
+
 fuzz: fuzzer  ## fuzz our parsers, ten minutes each and two more for their cost (as root); COVEY_FUZZ_SECONDS=n
 	@$(PYTEST) -s --tb=short $(call tests,fuzz)
 
@@ -97,7 +100,7 @@ sim: python  ## tens of thousands of simulated runs; COVEY_SIM_RUNS=n COVEY_SIM_
 everything: setup client-programs  ## all tests but nightly, vm and bench (as root, on an idle machine); resumes; MINUTES=n limits a call
 	@$(LONG_RUN) everything
 
-nightly: setup client-programs fuzzer  ## faults, fuzz, soak, overload, 3,000 seeds of sim and the tests that download packages (as root)
+nightly: setup client-programs fuzzer  ## faults, fuzz, soak, month, overload, 3,000 seeds of sim and the tests that download packages (as root)
 	@$(LONG_RUN) nightly
 
 proto: python  ## generate covey/v1 from proto/covey/v1

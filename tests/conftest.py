@@ -20,6 +20,7 @@ _OBJECTS_BETWEEN_COLLECTIONS = 50_000
 # `--hypothesis-profile default` tries new examples.
 settings.register_profile("covey", settings.get_profile("ci"), max_examples=campaign.examples(100))
 settings.load_profile("covey")
+pytest.register_assert_rewrite("tests.apps", "tests.month")
 
 
 def pytest_configure(config: pytest.Config) -> None:

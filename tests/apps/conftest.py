@@ -8,15 +8,14 @@ import pytest
 from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
-from tests.support.clusters.dev_cluster import DevCluster, remove_cluster
-
-pytest.register_assert_rewrite("tests.apps.sample", "tests.apps.shop")
+from tests.apps.app_cluster import DevAppCluster
+from tests.support.clusters.dev_cluster import remove_cluster
 
 
 @pytest.fixture
-def dev() -> Iterator[DevCluster]:
+def dev() -> Iterator[DevAppCluster]:
     """One manager and two workers."""
-    made = DevCluster(ClusterPaths(f"a{os.getpid()}"), DevClusterConfig(managers=1, workers=2))
+    made = DevAppCluster(ClusterPaths(f"a{os.getpid()}"), DevClusterConfig(managers=1, workers=2))
     try:
         cluster.up(made.paths, made.config, lambda _step: None)
         made.until_agents_answer()

@@ -11,7 +11,7 @@ from pathlib import Path
 from devcluster.images import oci_layout
 from devcluster.images.oci_layout import Image
 from tests.apps import debian_packages
-from tests.support.clusters.dev_cluster import DevCluster
+from tests.apps.app_cluster import AppCluster
 from tests.support.data import mariadb_image, postgres_image, redis_image
 
 _PATH = "PATH=/usr/local/bin:/usr/sbin:/usr/bin"
@@ -147,7 +147,7 @@ STAND_INS = {
 }
 
 
-def load(dev: DevCluster, name: str, image: Image) -> None:
+def load(dev: AppCluster, name: str, image: Image) -> None:
     with tempfile.TemporaryDirectory() as folder:
         oci_layout.write(image, Path(folder), compression=0)
         dev.covey("image", "load", "-i", folder, "--tag", name, timeout_s=600)

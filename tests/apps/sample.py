@@ -1,12 +1,10 @@
 """A copy of a sample's folder, the commands that a team runs in it, and the requests of its visitors."""
 
 import http.client
-import os
 import random
 import re
 import secrets
 import shutil
-import socket
 import ssl
 import threading
 import time
@@ -17,12 +15,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from covey.io import netns
-from devcluster import cluster
-from devcluster.paths import CHECKOUT, OUTSIDE, address_of
+from devcluster.paths import CHECKOUT
 from tests.apps import images
-from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.commands import warm_covey
+from tests.apps.app_cluster import AppCluster
 
 SAMPLES = CHECKOUT / "deploy" / "stacks"
 _FORM = "application/x-www-form-urlencoded"
@@ -31,9 +26,9 @@ _FORM = "application/x-www-form-urlencoded"
 class Sample:
     """Has stand-ins for all official images that the file names, and a random value for each of its secrets."""
 
-    def __init__(self, dev: DevCluster, file: Path, folder: Path, host: str) -> None:
+    def __init__(self, dev: AppCluster, file: Path, folder: Path, host: str) -> None:
         self.dev, self.folder, self.host = dev, folder, host
-        self.variables = os.environ | cluster.exports(dev.paths, "m1") | {"NO_COLOR": "1"}
+        self.variables = dev.variables() | {"NO_COLOR": "1"}
         shutil.copytree(file.parent, folder, ignore=shutil.ignore_patterns("secrets", ".env"))
         (folder / "secrets").mkdir(mode=0o700)
         for name in re.findall(r"file: (secrets/\w+)", file.read_text()):
@@ -46,7 +41,7 @@ class Sample:
     def covey(self, *arguments: str, exit_code: int = 0) -> str:
         """Run a command, and print and return all its output."""
         print(f"\n{time.strftime('%X')} $ covey {' '.join(arguments)}", flush=True)
-        done = warm_covey.run(arguments, self.variables, 1000, self.folder)
+        done = self.dev.attempt(arguments, self.variables, self.folder)
         output = done.stdout + done.stderr
         print(output, end="", flush=True)
         assert done.returncode == exit_code, f"{output}\n{self.dev.log_tails()}"
@@ -58,11 +53,11 @@ class Sample:
         (self.folder / file).write_text(text.replace(old, new))
 
     def request(self, path: str, body: bytes | None = None, content_type: str = _FORM) -> bytes:
-        """GET or POST once, from outside the cluster, through the route on m1. Raises unless the status is 200."""
-        plain = netns.socket_inside(self.dev.paths.netns(OUTSIDE), socket.AF_INET, socket.SOCK_STREAM)
-        with plain, closing(http.client.HTTPConnection(self.host)) as connection:
-            plain.settimeout(120)
-            plain.connect((address_of("m1"), 443))
+        """GET or POST once, from outside the cluster, through its route. Raises unless the status is 200."""
+        with (
+            self.dev.connect(443, 120) as plain,
+            closing(http.client.HTTPConnection(self.host)) as connection,
+        ):
             connection.sock = self._tls.wrap_socket(plain, server_hostname=self.host)
             connection.request("GET" if body is None else "POST", path, body, {"Content-Type": content_type})
             with connection.getresponse() as response:
@@ -73,7 +68,7 @@ class Sample:
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:
-        return ssl.create_default_context(cadata=self.dev.covey("route", "ca"))
+        return ssl.create_default_context(cadata=self.dev.root_certificate())
 
 
 def warnings_in(output: str) -> list[str]:

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from devcluster.images import oci_layout
 from tests.apps import images
+from tests.apps.app_cluster import AppCluster
 from tests.apps.sample import SAMPLES, Sample, Traffic, traffic, warnings_in
-from tests.support.clusters.dev_cluster import DevCluster
 
 SLOW_S = 30
 _MIGRATION = """from django.db import migrations
@@ -70,11 +70,14 @@ LATE_CRASH = _before(  # gunicorn ends when a worker exits with 3
 BROKEN_PAGE = Mistake(
     "healthy, but orders fail", "app/shop/urls.py", '["item"]', '["sku"]', "KeyError: 'sku'"
 )
+GET_TRAFFIC = (LATE_CRASH, BROKEN_PAGE)
+CHANGE_NO_TASK = (FAILED_MIGRATION, WRONG_HOST)
 
 
 class Shop(Sample):
-    def __init__(self, dev: DevCluster, folder: Path) -> None:
-        super().__init__(dev, SAMPLES / "django" / "stack.yml", folder / "shop", "shop.localhost")
+    def __init__(self, dev: AppCluster, folder: Path) -> None:
+        super().__init__(dev, SAMPLES / "django" / "stack.yml", folder / "shop", f"shop.{dev.domain}")
+        self.variables["SHOP_HOST"] = self.host
         self.version = 1
         self.orders = list[str]()
         self.replicas = list[str]()  # which one took each order
@@ -82,7 +85,7 @@ class Shop(Sample):
         self._newest_migration = "0001_initial"
         self.set_login("shop_1")
         settings = folder / "restic.env"
-        settings.write_text(f"RESTIC_REPOSITORY={folder}/backups\nRESTIC_PASSWORD={secrets.token_hex()}\n")
+        settings.write_text(f"RESTIC_PASSWORD={secrets.token_hex()}\n{dev.backup_storage(folder)}")
         self.covey("secret", "create", "backups", str(settings))
         self.covey("backup", "destination", "backups")
 
@@ -109,6 +112,17 @@ class Shop(Sample):
         with self._making(mistake):
             self.load_image()
             return self.deploy(exit_code=0 if mistake is BROKEN_PAGE else 1)
+
+    def fail_and_recover(self, mistake: Mistake) -> str:
+        """Return the output that must tell the cause: the deploy's, or the logs if Covey cannot notice the mistake."""
+        output = self.release(mistake)
+        if mistake is BROKEN_PAGE:
+            output = self.covey("service", "logs", "--tail", "10", "shop_web")
+        elif mistake not in CHANGE_NO_TASK:
+            assert "covey stack rollback shop" in output
+        if mistake not in CHANGE_NO_TASK:
+            self.covey("stack", "rollback", "shop")
+        return output
 
     @contextmanager
     def _making(self, mistake: Mistake) -> Iterator[None]:
@@ -154,21 +168,27 @@ class Shop(Sample):
     def versions(self, service: str) -> set[int]:
         """What the running containers of a service have in their files."""
         read = ("grep", "^VERSION", "shop/settings.py")
-        tasks = self.dev.running(f"shop_{service}")
-        return {int(self.dev.covey("exec", task.id, *read).split('"')[1]) for task in tasks}
+        tasks = self.dev.covey(
+            "service", "ps", "-q", "--filter=desired-state=running", f"shop_{service}"
+        ).split()
+        return {int(self.dev.covey("exec", task, *read).split('"')[1]) for task in tasks}
 
     def check_serves(self, version: int) -> None:
         assert self.versions("web") == self.versions("worker") == {version}
         assert json.loads(self.request("/"))["version"] == str(version)
 
     def check_data(self) -> None:
-        """Each acknowledged order is stored once, its job has run, and each upload is served as it was sent."""
+        self.check_stored()
+        self.until_invoiced(self.orders)
+
+    def until_invoiced(self, orders: list[str]) -> None:
+        waiting = "SELECT item FROM shop_order WHERE NOT invoiced"
+        self.dev.until_none("orders without an invoice", lambda: set(orders) & set(self.sql(waiting)))
+
+    def check_stored(self) -> None:
+        """Each acknowledged order is stored once, and each upload is served as it was sent."""
         rows = self.sql("SELECT item FROM shop_order")
         assert len(rows) == len(set(rows))
         assert not set(self.orders) - set(rows)
-        waiting = "SELECT item FROM shop_order WHERE NOT invoiced"
-        self.dev.until_none("orders without an invoice", lambda: set(self.orders) & set(self.sql(waiting)))
         assert not [url for url, data in self.uploads.items() if self.request(url) != data]
-        print(
-            f"all {len(self.orders)} orders, their jobs and {len(self.uploads)} uploads are there", flush=True
-        )
+        print(f"all {len(self.orders)} orders and {len(self.uploads)} uploads are there", flush=True)

@@ -1,57 +1,17 @@
 """A team's week with the WordPress sample, by `covey compose`."""
 
-import secrets
-import xmlrpc.client
 from pathlib import Path
-from typing import Any
-from urllib.parse import urlencode, urlsplit
 
 import pytest
 
-from tests.apps.sample import SAMPLES, Sample, traffic, warnings_in
-from tests.support.clusters.dev_cluster import DevCluster
+from tests.apps.app_cluster import DevAppCluster
+from tests.apps.blog import Blog
+from tests.apps.sample import traffic
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
 
-class Blog(Sample):
-    def __init__(
-        self, dev: DevCluster, folder: Path, file: Path = SAMPLES / "wordpress" / "compose.yaml"
-    ) -> None:
-        super().__init__(dev, file, folder / "blog", "blog.localhost")
-        self.password = secrets.token_hex()
-        self.posts = dict[str, str]()
-        self.uploads = dict[str, bytes]()
-
-    def up(self) -> None:
-        assert warnings_in(self.covey("compose", "up", "-d")) == []
-        self.dev.until("WordPress to answer", lambda: self.request("/wp-admin/install.php"))
-
-    def install(self) -> None:
-        form = {"weblog_title": "Blog", "user_name": "admin", "admin_email": "admin@example.com"}
-        form |= {"admin_password": self.password, "admin_password2": self.password}
-        assert b"Success!" in self.request("/wp-admin/install.php?step=2", urlencode(form).encode())
-
-    def post(self) -> None:
-        title = f"post{secrets.token_hex(8)}"
-        self.posts[self._call("wp.newPost", post_title=title, post_status="publish")] = title
-
-    def upload(self) -> None:
-        data = secrets.token_hex(5_000).encode()
-        stored = self._call("wp.uploadFile", name=f"{secrets.token_hex(8)}.txt", type="text/plain", bits=data)
-        self.uploads[urlsplit(stored["url"]).path] = data
-
-    def _call(self, method: str, **fields: Any) -> Any:
-        body = xmlrpc.client.dumps((1, "admin", self.password, fields), method).encode()
-        return xmlrpc.client.loads(self.request("/xmlrpc.php", body, "text/xml").decode())[0][0]
-
-    def check_data(self) -> None:
-        assert not [id for id, title in self.posts.items() if title.encode() not in self.request(f"/?p={id}")]
-        assert not [path for path, data in self.uploads.items() if self.request(path) != data]
-        print(f"all {len(self.posts)} posts and {len(self.uploads)} uploads are there")
-
-
-def test_a_week_of_the_blog(dev: DevCluster, tmp_path: Path) -> None:
+def test_a_week_of_the_blog(dev: DevAppCluster, tmp_path: Path) -> None:
     blog = Blog(dev, tmp_path)
     blog.up()
     blog.install()
@@ -75,7 +35,7 @@ def test_a_week_of_the_blog(dev: DevCluster, tmp_path: Path) -> None:
     blog.check_data()
 
 
-def test_the_blog_returns_from_the_trash(dev: DevCluster, tmp_path: Path) -> None:
+def test_the_blog_returns_from_the_trash(dev: DevAppCluster, tmp_path: Path) -> None:
     blog = Blog(dev, tmp_path)
     blog.up()
     blog.install()

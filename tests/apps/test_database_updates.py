@@ -7,7 +7,7 @@ import pytest
 
 from devcluster import cluster
 from tests.apps import images
-from tests.support.clusters.dev_cluster import DevCluster
+from tests.apps.app_cluster import DevAppCluster
 from tests.support.commands import warm_covey
 from tests.support.data import mariadb_image
 
@@ -31,7 +31,7 @@ _VARIABLES = ("-ePOSTGRES_PASSWORD=secret", "-eMARIADB_ROOT_PASSWORD=secret", "-
 
 
 @pytest.mark.parametrize("server", SERVERS)
-def test_no_acknowledged_row_is_lost(dev: DevCluster, server: str) -> None:
+def test_no_acknowledged_row_is_lost(dev: DevAppCluster, server: str) -> None:
     image, data, check, sql = SERVERS[server]
     images.load(dev, image, images.STAND_INS[image]())
     dev.covey("network", "create", "back")

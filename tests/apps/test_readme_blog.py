@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
+from tests.apps.app_cluster import DevAppCluster
+from tests.apps.blog import Blog
 from tests.apps.sample import warnings_in
-from tests.apps.test_blog_week import Blog
-from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.commands.pages import BLOCK, ROOT
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
 
-def test_the_blog_of_the_readme(dev: DevCluster, tmp_path: Path) -> None:
+def test_the_blog_of_the_readme(dev: DevAppCluster, tmp_path: Path) -> None:
     readme, file = (ROOT / "README.md").read_text(), tmp_path / "readme" / "blog.yml"
     (stack,) = re.findall(r"^```yaml\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)
     (script,) = (each["text"] for each in BLOCK.finditer(readme) if "stack deploy" in each["text"])

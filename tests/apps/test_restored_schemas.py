@@ -11,9 +11,9 @@ import pytest
 from devcluster import nodes
 from devcluster.images import oci_layout
 from tests.apps import debian_packages, images
+from tests.apps.app_cluster import DevAppCluster
+from tests.apps.blog import Blog
 from tests.apps.sample import traffic, warnings_in
-from tests.apps.test_blog_week import Blog
-from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data import postgres_image
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
@@ -79,7 +79,7 @@ def postgres() -> oci_layout.Image:
     return oci_layout.Image((*plain.layers, own), plain.config)
 
 
-def contents(dev: DevCluster) -> Counter[str]:
+def contents(dev: DevAppCluster) -> Counter[str]:
     """The schemas, rows, roles and settings of both servers, a line each."""
     texts = (
         dev.covey("exec", name, "sh", "-c", command, timeout_s=300) for name, command in CONTENTS.items()
@@ -87,7 +87,7 @@ def contents(dev: DevCluster) -> Counter[str]:
     return Counter("".join(texts).splitlines())
 
 
-def test_schemas_rows_and_settings_come_back_on_another_node(dev: DevCluster, tmp_path: Path) -> None:
+def test_schemas_rows_and_settings_come_back_on_another_node(dev: DevAppCluster, tmp_path: Path) -> None:
     def django(code: str, *options: str) -> str:
         return dev.covey("exec", *options, "blog_django", "python", "-c", DJANGO + code, timeout_s=300)
 

@@ -5,20 +5,20 @@ from pathlib import Path
 
 import pytest
 
+from tests.apps.app_cluster import DevAppCluster
 from tests.apps.shop import (
     BAD_NGINX,
     BAD_WORKER,
     BROKEN_PAGE,
     FAILED_MIGRATION,
+    GET_TRAFFIC,
     LATE_CRASH,
     MISSING_MODULE,
     TOO_LARGE,
     UNHEALTHY,
     WRONG_HOST,
-    Mistake,
     Shop,
 )
-from tests.support.clusters.dev_cluster import DevCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(5400)]
 
@@ -30,11 +30,9 @@ RELEASES = (
     *(GOOD, FAILED_MIGRATION, GOOD, GOOD, GOOD),
 )
 WITH_SLOW_WORK = (5, 15)
-GET_TRAFFIC = (LATE_CRASH, BROKEN_PAGE)
-CHANGE_NO_TASK = (FAILED_MIGRATION, WRONG_HOST)
 
 
-def test_twenty_releases(dev: DevCluster, tmp_path: Path) -> None:
+def test_twenty_releases(dev: DevAppCluster, tmp_path: Path) -> None:
     shop = Shop(dev, tmp_path)
     shop.load_image()
     shop.deploy()
@@ -48,7 +46,7 @@ def test_twenty_releases(dev: DevCluster, tmp_path: Path) -> None:
                 if "health check fails" in shop.release():
                     misleading.append(title)
                 good = shop.version
-            elif not re.search(mistake.cause, fail_and_recover(shop, mistake)):
+            elif not re.search(mistake.cause, shop.fail_and_recover(mistake)):
                 misleading.append(title)
         shop.check_serves(good)
         assert visits.lost or mistake is not BROKEN_PAGE, "lost requests are noticed"
@@ -56,15 +54,3 @@ def test_twenty_releases(dev: DevCluster, tmp_path: Path) -> None:
     print("", *report, sep="\n")
     shop.check_data()
     assert not misleading
-
-
-def fail_and_recover(shop: Shop, mistake: Mistake) -> str:
-    """Return the output that must tell the cause: the deploy's, or the logs if Covey cannot notice the mistake."""
-    output = shop.release(mistake)
-    if mistake is BROKEN_PAGE:
-        output = shop.covey("service", "logs", "--tail", "10", "shop_web")
-    elif mistake not in CHANGE_NO_TASK:
-        assert "covey stack rollback shop" in output
-    if mistake not in CHANGE_NO_TASK:
-        shop.covey("stack", "rollback", "shop")
-    return output

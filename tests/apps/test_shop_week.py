@@ -9,14 +9,14 @@ import pytest
 
 from devcluster import nodes
 from tests.apps import images
+from tests.apps.app_cluster import DevAppCluster
 from tests.apps.shop import FAILED_MIGRATION, MISSING_MODULE, Shop
-from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.images.buildah import private_buildah
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 
 
-def test_a_week_of_the_shop(dev: DevCluster, tmp_path: Path) -> None:
+def test_a_week_of_the_shop(dev: DevAppCluster, tmp_path: Path) -> None:
     shop = Shop(dev, tmp_path)
     build_and_open(shop, tmp_path / "buildah")
     for day in (scale, restore, lose_power, release_during_slow_work, change_the_password, fail_twice):

@@ -79,6 +79,7 @@ def nightly(seed: int) -> Plan:
             Part("sim", command=["make", "--assume-old=python", "sim"], queue=BACKGROUND),
             Part("overload", ["e2e"], "overload", ALONE, options=["-s"]),
             Part("soak", ["soak"], queue=ALONE, options=["-s"]),
+            Part("month", ["month"], queue=ALONE, options=["-s"]),
         ],
         workers=[[SERIAL], [SHARED], [BACKGROUND]],
         variables={"COVEY_SIM_FIRST": str(seed * _SIM_SEEDS_MAX), "COVEY_SIM_RUNS": "3000"},

@@ -20,7 +20,7 @@ from tests.everything.results import FAILED, NOT_RUN, File
 
 # Only the plan chooses tests and their lengths, not the variables of whoever starts the run.
 _NOT_INHERITED = (
-    *(f"COVEY_{each}_" for each in ("E2E", "FAULTS", "FUZZ", "SIM", "SOAK", "SAVE")),
+    *(f"COVEY_{each}_" for each in ("E2E", "FAULTS", "FUZZ", "SIM", "SOAK", "MONTH", "SAVE")),
     *("PYTEST_ADDOPTS", "MAKEFLAGS"),
 )
 

@@ -8,45 +8,19 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.commands.pages import BLOCK, ROOT
+from tests.support.hosts.readme_cluster import readme_cluster
 from tests.support.hosts.served_tasks import CURL, https, no_request_lost, port, until_all_serve
-from tests.support.hosts.systemd_hosts import OUTSIDE, TOOLS, UNTIL_S, WEB, Hosts
-from tests.support.routes.pebble import Pebble, run_pebble, running
+from tests.support.hosts.systemd_hosts import TOOLS, UNTIL_S, Hosts
+from tests.support.routes.pebble import running
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 REBOOTS = int(os.environ.get("COVEY_HOSTS_REBOOTS", "2"))
 
 
-def readme_commands(ca: Pebble) -> str:
-    (script,) = (
-        each["text"] for each in BLOCK.finditer((ROOT / "README.md").read_text()) if "--init" in each[0]
-    )
-    ours = {
-        "https://acme-v02.api.letsencrypt.org/directory": f"{ca.directory} --ca-file {ca.ca_file}",
-        "app.example.com": "app.test",
-        "nginx": WEB,
-    }
-    for example, value in ours.items():
-        assert example in script
-        script = script.replace(example, value)
-    return script
-
-
 @pytest.fixture(scope="module", autouse=True)
 def cluster(hosts: Hosts, package: Path) -> Iterator[None]:
     """Run the README's commands. Once all hosts serve HTTPS, publish a port too."""
-    hosts.up(1, 2, 3)
-    (hosts.folder / "dist").symlink_to(package.parent)
-    with run_pebble(
-        hosts.folder / "ca",
-        f"{OUTSIDE}:9400",
-        f"{OUTSIDE}:53",
-        prefix=hosts.outside.prefix,
-        managementListenAddress=f"{OUTSIDE}:9401",
-    ) as ca:
-        hosts.outside.until(f"{CURL} --cacert {ca.ca_file} -o issuer.pem https://{OUTSIDE}:9401/roots/0")
-        hosts.outside.run(f"unset COVEY_HOST\n{readme_commands(ca)}")
-        until_all_serve(hosts, 3, https)
+    with readme_cluster(hosts, package):
         hosts.outside.run("covey service update --publish-add 8080:80 web")
         until_recovered(hosts)
         yield

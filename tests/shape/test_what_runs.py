@@ -64,5 +64,5 @@ def test_a_longer_form_has_the_mark_by_which_it_is_run() -> None:
 
 
 def test_the_tests_that_make_test_leaves_out_have_their_fixtures() -> None:
-    folders = ("e2e", "clients", "hosts", "vm", "soak", "bench")
+    folders = ("e2e", "clients", "hosts", "vm", "soak", "month", "bench")
     dry_run("--setup-plan", *(f"tests/{each}" for each in folders), campaign=True)

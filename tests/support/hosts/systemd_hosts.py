@@ -106,6 +106,7 @@ class Hosts:
     def __init__(self) -> None:
         name = f"{leftovers.prefix()}-{next(_numbers)}"
         self.folder = ROOT / "build/hosts/sets" / name
+        self.namespace = Path(f"/run/netns/{name}-hosts")  # the network of `outside`
         self._script = ["env", f"COVEY_HOSTS_NAME={name}", str(SCRIPTS / "hosts.sh")]
         self._hosts = dict[int, Host]()
         environment = ["env", "-C", str(self.folder), "COVEY_HOST=ssh://root@192.0.2.1"]

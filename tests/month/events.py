@@ -1,0 +1,120 @@
+"""The ordinary events of a month. Each uses the commands that the manual gives for it."""
+
+import re
+
+from tests.apps import shop as releases
+from tests.month.team import Team
+from tests.support.hosts.systemd_hosts import APT
+
+_MISTAKES = (
+    *(releases.FAILED_MIGRATION, releases.WRONG_HOST, releases.BAD_NGINX, releases.MISSING_MODULE),
+    *(releases.UNHEALTHY, releases.BAD_WORKER, releases.LATE_CRASH),
+)
+_PACKAGES = (
+    "libssl3t64 haproxy runc conmon nftables wireguard-go systemd udev openssh-server python3.13-minimal"
+)
+_PROXY = "pgrep -u haproxy -f /run/covey/proxy"
+
+
+def good_release(team: Team) -> None:
+    with team.visitors():
+        team.shop.release()
+        team.good_version = team.shop.version
+
+
+def bad_release(team: Team) -> None:
+    mistake = team.chance.choice(_MISTAKES)
+    print(mistake.name)
+    with team.visitors(*[team.shop] * (mistake in releases.GET_TRAFFIC)):
+        assert re.search(mistake.cause, team.shop.fail_and_recover(mistake))
+
+
+def rollback(team: Team) -> None:
+    """A release works, but is taken back."""
+    with team.visitors():
+        team.shop.release()
+        team.shop.check_serves(team.shop.version)
+        team.covey("stack", "rollback", "shop")
+
+
+def scaling(team: Team) -> None:
+    with team.visitors():
+        for counts in ((3, 4), (1, 2)):
+            web, worker, wordpress = team.chance.choices(counts, k=3)
+            team.covey("service", "scale", f"shop_web={web}", f"shop_worker={worker}")
+            team.blog.covey("compose", "scale", f"wordpress={wordpress}")
+            team.until_every_host_serves()
+
+
+def drain_and_reboot(team: Team) -> None:
+    """An application is down while a host with its data is. etcd has its data on all."""
+    cluster = team.cluster
+    host = team.chance.choice(cluster.nodes)
+    with_data = {team.shop: ("shop_db", "shop_redis", "shop_web"), team.blog: ("blog_db", "blog_wordpress")}
+    interrupted = [app for app, services in with_data.items() if host.name in cluster.nodes_of(*services)]
+    with team.visitors(*interrupted), cluster.through(*cluster.others(host)):
+        team.covey("node", "update", "--availability", "drain", "--drain-deadline", "10m", host.name)
+        cluster.until("the drain to end", lambda: "Draining" not in cluster.covey("node", "ls"))
+        host.reboot()
+        team.covey("node", "update", "--availability", "active", host.name)
+        team.until_every_host_serves()
+
+
+def package_updates(team: Team) -> None:
+    """apt replaces what Covey runs on. No container restarts, but the host's proxy does."""
+    cluster = team.cluster
+    host = team.chance.choice(cluster.nodes)
+    print(host.name)
+    proxy, tasks = host.run(_PROXY), cluster.running_tasks()
+    with team.visitors(), cluster.through(*cluster.others(host)):
+        host.run(f"{APT} install --reinstall {_PACKAGES}")
+        host.until(f"test ! -e /proc/{proxy}")
+        team.until_every_host_serves()
+    assert cluster.running_tasks() == tasks
+
+
+def power_cut(team: Team) -> None:
+    """Of all hosts, or of one until the others have noticed."""
+    cluster = team.cluster
+    cut = team.chance.sample(cluster.nodes, team.chance.choice((1, 3)))
+    print(*(each.name for each in cut))
+    numbers, others = [each.number for each in cut], cluster.others(*cut)
+    with team.visitors(team.shop, team.blog, team.etcd), cluster.through(*others or cut):
+        cluster.hosts.cut(*numbers)
+        if others:
+            cluster.until("the node to be down", lambda: " Down " in cluster.covey("node", "ls"))
+            team.etcd.until_written()
+        cluster.hosts.up(*numbers)
+
+
+def removed_volumes(team: Team) -> None:
+    """The blog is removed with its volumes, which come back from the trash."""
+    blog = team.blog
+    with team.visitors(blog):
+        said = blog.covey("compose", "down", "-v", "--yes")
+        assert "blog_" not in blog.covey("volume", "ls")
+        blog.covey(*said.rpartition("to get them back: covey ")[2].split())
+        blog.up()
+
+
+def restore(team: Team) -> None:
+    """The shop's orders and uploads are deleted by mistake. Only those newer than the backups may be lost."""
+    shop = team.shop
+    with team.visitors():
+        saved = list(shop.orders), dict(shop.uploads)
+        team.covey("backup", "run", "shop_db")
+        team.covey("backup", "run", "shop_web")
+    with team.visitors(shop):
+        shop.sql("DELETE FROM shop_order")
+        team.covey("exec", team.cluster.running_tasks("shop_web").pop(), "sh", "-c", "rm /srv/uploads/*")
+        team.covey("service", "stop", "shop_nginx", "shop_web", "shop_worker", "shop_db")
+        shop.orders, shop.uploads = saved
+        team.covey("backup", "restore", "--force", "shop_db")
+        team.covey("backup", "restore", "--force", "shop_web.1")
+        team.covey("service", "start", "shop_worker", "shop_web", "shop_nginx")
+
+
+EVENTS = (
+    *(good_release, bad_release, rollback, scaling, drain_and_reboot),
+    *(package_updates, power_cut, removed_volumes, restore),
+)

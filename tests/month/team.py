@@ -1,0 +1,73 @@
+"""A team's three applications on one cluster: their visitors, and what must hold after each event."""
+
+import random
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from tests.apps.blog import Blog
+from tests.apps.sample import Sample, traffic
+from tests.apps.shop import Shop
+from tests.apps.stores import Etcd
+from tests.month.host_cluster import HostCluster
+from tests.support.hosts.served_tasks import https, until_serves
+
+
+class Team:
+    def __init__(self, cluster: HostCluster, folder: Path, seed: int) -> None:
+        self.cluster, self.chance = cluster, random.Random(seed)
+        self.shop, self.blog = Shop(cluster, folder), Blog(cluster, folder)
+        self.etcd = Etcd(cluster, "etcd", folder, "etcd", 2379)
+        self.covey = self.shop.covey
+        self.good_version = self.shop.version
+        self.requests = Counter[str]()
+        # These hosts have no cgroup controllers.
+        self.shop.edit("stack.yml", "      resources: {limits: {memory: 256M}}\n", "")
+
+    @contextmanager
+    def visitors(self, *interrupted: Sample) -> Iterator[None]:
+        """Write to all applications until they have recovered from a block, and then check all data.
+
+        Only those that are `interrupted` may fail requests.
+        """
+        shop, blog, etcd = self.shop, self.blog, self.etcd
+        periods_s = {
+            shop: {shop.order: 0.5, shop.upload: 5},
+            blog: {blog.post: 5, blog.upload: 5},
+            etcd: {etcd.write: 0.5},
+        }
+        earlier = len(shop.orders)
+        with ExitStack() as stack:
+            visits = {
+                app: stack.enter_context(traffic(periods, may_lose=app in interrupted))
+                for app, periods in periods_s.items()
+            }
+            yield
+            self.until_every_host_serves()
+        for app, each in visits.items():
+            self.requests["during outages" if app in interrupted else "that must not fail"] += len(each.sent)
+            self.requests["failed"] += len(each.lost)
+        shop.check_serves(self.good_version)
+        shop.check_stored()
+        # The shop does not retry a job that has failed for lack of its database.
+        shop.until_invoiced([shop.order()] if shop in interrupted else shop.orders[earlier:])
+        blog.check_data()
+        etcd.check_data()
+
+    def until_every_host_serves(self) -> None:
+        def serves() -> bool:
+            for _ in range(3):  # for each replica
+                self.shop.order()
+                self.etcd.write()
+            self.blog.post()
+            return True
+
+        cluster, began_s = self.cluster, time.monotonic()
+        cluster.until_none("unsettled services or managers", cluster.unsettled)
+        for host in cluster.nodes:
+            until_serves(cluster.hosts, https(host), 3)  # the README's service
+            with cluster.through(host):
+                cluster.until(f"{host.name} to serve all applications", serves)
+        print(f"every host served after {time.monotonic() - began_s:.0f} s", flush=True)

@@ -1,0 +1,104 @@
+"""A month of a small team on hosts with systemd: the last release, an upgrade, and ordinary events in a random order."""
+
+import os
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+import yaml
+
+from covey.cli.hosts.package_file import read_package
+from tests.month.events import EVENTS
+from tests.month.host_cluster import HostCluster
+from tests.month.team import Team
+from tests.support.hosts.readme_cluster import readme_cluster
+from tests.support.hosts.systemd_hosts import Hosts, build_package
+from tests.support.releases.released import LATEST, ROOT, Release
+from tests.support.runs.campaign import SEED
+
+EVENTS_S = 60 * float(os.environ.get("COVEY_MONTH_MINUTES", "45"))
+NEW_KEYS = ("x-volume-sharing", "x-drain-time", "x-unhealthy-action")  # since the last release
+pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 5400)]
+
+
+def test_a_month(hosts: Hosts, package: Path, tmp_path: Path) -> None:
+    release = Release(tmp_path / "release")
+    with readme_cluster(hosts, build_package(LATEST), release.folder):
+        team = Team(HostCluster(hosts, release.folder), tmp_path, SEED)
+        open_on_the_last_release(team)
+        upgrade(team, package)
+        play_events(team)
+        team.cluster.until(
+            "a clean audit", lambda: "No problems on 3" in team.cluster.covey("system", "audit")
+        )
+
+
+@contextmanager
+def for_the_last_release(file: Path, *users_of_uploads: str) -> Iterator[None]:
+    """Leave the new keys out of a stack file, and pin some services to one node."""
+    stack = yaml.safe_load(text := file.read_text())
+    for name, service in stack["services"].items():
+        for key in NEW_KEYS:
+            service.pop(key, None)
+        if name in users_of_uploads:
+            service.setdefault("deploy", {})["placement"] = {"constraints": ["node.labels.uploads == true"]}
+    file.write_text(yaml.safe_dump(stack))
+    yield
+    file.write_text(text)
+
+
+def deploy_all(team: Team) -> None:
+    team.etcd.covey("stack", "deploy", "-c", "stack.yml", "etcd")
+    team.shop.deploy()
+    team.blog.up()
+
+
+def open_on_the_last_release(team: Team) -> None:
+    team.covey("node", "update", "--label-add", "uploads=true", team.chance.choice(team.cluster.nodes).name)
+    team.covey("network", "create", "backend")
+    team.shop.load_image()
+    with (
+        for_the_last_release(team.shop.folder / "stack.yml", "nginx", "web"),
+        for_the_last_release(team.blog.folder / "compose.yaml", "nginx", "wordpress"),
+        for_the_last_release(team.etcd.folder / "stack.yml"),
+    ):
+        deploy_all(team)
+    team.blog.install()
+    team.until_every_host_serves()
+    team.shop.upload()
+    for service in ("shop_db", "shop_web"):
+        team.covey("backup", "run", service)
+
+
+def upgrade(team: Team, package: Path) -> None:
+    """No request fails, and no task restarts. Afterwards, the team deploys today's files, which pin nothing."""
+    cluster = team.cluster
+    tasks, cluster.code = cluster.running_tasks(), ROOT
+    with team.visitors():
+        team.covey(
+            "cluster",
+            "upgrade",
+            "--package",
+            str(package),
+            *(f"root@{each.address}" for each in cluster.nodes),
+        )
+    versions = cluster.covey("node", "ls", "--format={{.EngineVersion}}").split()
+    assert versions == [read_package(str(package)).covey_version] * 3
+    assert cluster.running_tasks() == tasks
+    with team.visitors():
+        deploy_all(team)
+
+
+def play_events(team: Team) -> None:
+    """Each round has every event once. The first round is completed, even if the time is up."""
+    end_s, played, coming = time.monotonic() + EVENTS_S, Counter[str](), []
+    while len(played) < len(EVENTS) or time.monotonic() < end_s:
+        coming = coming or team.chance.sample(EVENTS, len(EVENTS))
+        event = coming.pop()
+        played[event.__name__] += 1
+        print(f"\n=== {time.strftime('%X')} event {played.total()}: {event.__name__}", flush=True)
+        event(team)
+    print(f"\nevents: {dict(played)}\nrequests: {dict(team.requests)}")
