@@ -15,7 +15,7 @@ from devcluster.cluster_config import DevClusterConfig
 from tests.bench.bench_cluster import dev_cluster
 from tests.bench.docker_packages import client, current
 from tests.bench.docker_swarm import docker_swarm
-from tests.bench.figures import COVEY
+from tests.bench.figures import DOCKER
 from tests.bench.swarm import Json, Swarm, covey_swarm
 from tests.bench.timing import TIMEOUT_S
 from tests.support.images.image_archives import old_docker, runnable, written
@@ -45,6 +45,8 @@ def aged_nodes(size: int, folder: Path) -> Iterator[Sequence[Swarm]]:
     """Covey's node and Docker's. They are removed afterwards."""
     with dev_cluster(CLUSTER) as paths, docker_swarm(CLUSTER, current()) as docker:
         both = covey_swarm(paths, CLUSTER), docker
+        for swarm in both:
+            swarm.prepare()
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(age, size=size, folder=folder), both))
         yield both
@@ -72,7 +74,6 @@ def covey_command(swarm: Swarm) -> list[str]:
 
 def age(swarm: Swarm, size: int, folder: Path) -> None:
     (folder := folder / f"{swarm.paths.name}-{size}").mkdir()
-    swarm.prepare()
     for number in range(size):
         _add_stack(swarm, f"stack{number}", folder)
         _add_containers(swarm, f"stack{number}", folder)
@@ -91,7 +92,7 @@ def _add_stack(swarm: Swarm, stack: str, folder: Path) -> None:
         for n in range(SERVICES - IMAGES)
     }
     (file := folder / "stack.json").write_text(json.dumps({"version": "3.9", "services": services}))
-    command = covey_command(swarm) if swarm.name == COVEY else client(swarm.socket_of("m1"), folder)
+    command = covey_command(swarm) if swarm.name != DOCKER else client(swarm.socket_of("m1"), folder)
     swarm.run(*command, "stack", "deploy", "--detach", "--resolve-image=never", "-c", str(file), stack)
 
 
@@ -104,7 +105,7 @@ def _add_containers(swarm: Swarm, stack: str, folder: Path) -> None:
         name = f"{stack}-job{image.partition(':')[2]}"
         single = {"Image": image, "Entrypoint": _TRUE, "HostConfig": {"NetworkMode": "none"}}
         container = swarm.request("POST", "/containers/create", single)["Id"]
-        if swarm.name == COVEY:
+        if swarm.name != DOCKER:
             swarm.request("POST", f"/containers/{container}/start")
             swarm.request("POST", "/services/create", _job(name, image))
             wait_until(f"the end of {name}", partial(_is_complete, swarm, name), TIMEOUT_S)

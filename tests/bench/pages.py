@@ -56,10 +56,7 @@ SECTIONS = {
         "asked through its own API, in the same run but after the others. Its hosts have no route out, and its cloud "
         "fingerprinters, update check, and use of Consul and Vault are off.",
     ),
-    "test_last_release.py": (
-        "Compared with the last release",
-        "A silent worker is marked down later than in 0.4.0, so that a [short outage](#short-outages) moves no tasks.",
-    ),
+    "test_last_release.py": ("Compared with the last release", ""),
     "test_requests_lost.py": (
         "Requests lost",
         "**An overloaded machine can lose requests.** A task waits only for a limited time until all nodes have stopped "

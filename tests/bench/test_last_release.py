@@ -6,19 +6,23 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from pathlib import Path
 from subprocess import check_output
 
 import pytest
 
 from devcluster import nodes
 from devcluster.cluster_config import DevClusterConfig
+from tests.bench import aged_node
+from tests.bench import test_aged_node as aged
 from tests.bench.bench_cluster import dev_cluster
 from tests.bench.figures import QUICK, Benchmark
 from tests.bench.swarm import REST_S, Swarm, cores_at_rest, covey_swarm, in_turn, wait_idle
 from tests.bench.test_command_speed import cpu_ms
-from tests.bench.test_managers import ask_a_follower
+from tests.bench.test_managers import ask_a_follower, writes_per_s
 from tests.bench.test_one_node import MANY
 from tests.bench.test_placing_speed import SIZES
+from tests.bench.test_three_nodes import FEW, replaced_after_s
 from tests.support.releases.released import ROOT, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
@@ -76,25 +80,41 @@ def test_one_node(release: Release, table: Benchmark) -> None:
             swarm.remove(service)
 
 
-def test_failover(release: Release, table: Benchmark) -> None:
-    table.workload = (
-        "Three managers and a worker, with a task each. The worker loses power, and then the leader."
-    )
-    config = DevClusterConfig(managers=3, workers=1)
-    with both(release, config) as swarms:
+def test_worker_loses_power(release: Release, table: Benchmark) -> None:
+    table.workload = f"One manager, two workers and {FEW} tasks. A worker loses power."
+    with both(release, DevClusterConfig(managers=1, workers=2)) as swarms:
         for swarm in in_turn(swarms, RUNS):
-            service, _ = swarm.create(len(config.nodes))
-            lost = swarm.tasks_on("w1", service)
-            assert lost, f"{swarm.name} has no task on the worker"
+            table.add("until its tasks run elsewhere", swarm.name, "s", replaced_after_s(swarm, swarms))
+
+
+def test_managers(release: Release, table: Benchmark) -> None:
+    table.workload = "The workloads of [three managers](#three-managers)."
+    with both(release, DevClusterConfig(managers=3, workers=0)) as swarms:
+        for swarm in in_turn(swarms, RUNS):
+            ask_a_follower(swarm)
+            swarm.request("POST", "/services/create", swarm.spec(0))  # the first one takes longer
             wait_idle(swarms)
-            with swarm.power_loss("w1") as cut_s:
-                running_s = swarm.wait_running(service, len(config.nodes), besides=lost)
-            table.add("the worker, until its task runs elsewhere", swarm.name, "s", running_s - cut_s)
-            wait_idle(swarms)
+            table.add("services created per second, one client", swarm.name, "", writes_per_s(swarm, 1))
+        for swarm in in_turn(swarms, RUNS):
             with swarm.power_loss(ask_a_follower(swarm)) as cut_s:
                 accepted_s = asyncio.run(swarm.first_accepted_write())
-            table.add("the leader, until a change is accepted", swarm.name, "s", accepted_s - cut_s)
-            swarm.reset()
+            table.add(
+                "the leader loses power, until a change is accepted", swarm.name, "s", accepted_s - cut_s
+            )
+
+
+def test_aged_node(release: Release, table: Benchmark, tmp_path: Path) -> None:
+    table.workload = "The node's CPU time, on the small [aged node](#an-aged-node)."
+    with both(release, aged_node.CLUSTER) as swarms:
+        for swarm in swarms:
+            aged_node.age(swarm, 1, tmp_path)
+        runs = [(swarm, dict(aged.everyday_work(swarm, tmp_path))[aged.RUN]) for swarm in swarms]
+        with aged_node.busy_hosts(swarms, 1):
+            for _, run in runs:
+                run()  # the first one imports modules
+            for swarm, run in runs * RUNS:
+                wait_idle(swarms)
+                table.add(aged.RUN, swarm.name, "ms", aged.cpu_ms(swarm, run))
 
 
 def test_planning(release: Release, table: Benchmark) -> None:

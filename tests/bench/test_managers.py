@@ -32,12 +32,14 @@ def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:
         swarm.request("POST", "/services/create", swarm.spec(0))  # the first one takes longer
         wait_idle(swarms)
         for clients, row in ((1, "one client"), (20, "20 clients")):
-            specs, began_s = [swarm.spec(0) for _ in range(WRITES)], time.monotonic()
-            with ThreadPoolExecutor(clients) as pool:
-                list(pool.map(partial(swarm.request, "POST", "/services/create"), specs))
-            table.add(
-                f"services created per second, {row}", swarm.name, "", WRITES / (time.monotonic() - began_s)
-            )
+            table.add(f"services created per second, {row}", swarm.name, "", writes_per_s(swarm, clients))
+
+
+def writes_per_s(swarm: Swarm, clients: int) -> float:
+    specs, began_s = [swarm.spec(0) for _ in range(WRITES)], time.monotonic()
+    with ThreadPoolExecutor(clients) as pool:
+        list(pool.map(partial(swarm.request, "POST", "/services/create"), specs))
+    return WRITES / (time.monotonic() - began_s)
 
 
 def test_leader_is_lost(swarms: Sequence[Swarm], table: Benchmark) -> None:

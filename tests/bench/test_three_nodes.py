@@ -118,9 +118,13 @@ def test_worker_loses_power(swarms: Sequence[Swarm], table: Benchmark) -> None:
     )
     row = "until all its tasks run on other nodes"
     for swarm in in_turn(swarms, REPEATS):
-        service, _ = swarm.create(FEW)
-        lost = swarm.tasks_on(WORKER, service)
-        assert len(lost) == FEW // 3, f"{swarm.name} has {len(lost)} tasks on {WORKER}"
-        wait_idle(swarms)
-        with swarm.power_loss(WORKER) as cut_s:
-            table.add(row, swarm.name, "s", swarm.wait_running(service, FEW, besides=lost) - cut_s)
+        table.add(row, swarm.name, "s", replaced_after_s(swarm, swarms))
+
+
+def replaced_after_s(swarm: Swarm, swarms: Sequence[Swarm]) -> float:
+    service, _ = swarm.create(FEW)
+    lost = swarm.tasks_on(WORKER, service)
+    assert len(lost) == FEW // 3, f"{swarm.name} has {len(lost)} tasks on {WORKER}"
+    wait_idle(swarms)
+    with swarm.power_loss(WORKER) as cut_s:
+        return swarm.wait_running(service, FEW, besides=lost) - cut_s
