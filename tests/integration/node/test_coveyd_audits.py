@@ -13,6 +13,7 @@ from covey.cli.app import REFUSED, UNREACHABLE, USAGE, run_command
 from covey.v1 import node_pb2
 from covey.wire.services import NodeDaemonService
 from tests.support.hosts.coveyd_host import Host
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
 NOT_EVERYBODY = 2
@@ -79,7 +80,12 @@ def test_while_the_agent_keeps_failing(host: Host, said: Said) -> None:
     host.does("agent", "crash")
     host.init()
     host.until(lambda: not host.process("agent").running and host.process("agent").restarts > 1)
-    code, words = said(host)
+
+    def between_starts() -> tuple[int, str] | None:
+        before, answer, after = host.process("agent"), said(host), host.process("agent")
+        return None if before.running or after.running or before.restarts != after.restarts else answer
+
+    code, words = wait_until("an audit between two starts of the agent", between_starts)
     assert code == NOT_EVERYBODY
     assert "No response: n1: its agent is not running (exited with code 3)" in words
     assert "restarts it automatically" in words
