@@ -195,11 +195,15 @@ class Explanation(Part, frozen=True):
 
 
 class Progress(Part, frozen=True):
-    """A service and all its tasks at one moment. `down_nodes` has the names of the nodes that are down, by id."""
+    """A service and all its tasks at one moment. `down_nodes` has the names of the nodes that are down, by id.
+
+    `unplanned`: the leader has yet to create the tasks of a global service or job.
+    """
 
     detail: ServiceDetail = ServiceDetail()
     tasks: tuple[Task, ...] = ()
     down_nodes: dict[str, str] = field(default_factory=dict[str, str])
+    unplanned: bool = False
 
 
 class AuditedNode(Part, frozen=True):

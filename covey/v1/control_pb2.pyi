@@ -1041,7 +1041,7 @@ class WatchServiceRequest(_message.Message):
     def __init__(self, service_id: _Optional[str] = ...) -> None: ...
 
 class WatchServiceResponse(_message.Message):
-    __slots__ = ("detail", "tasks", "down_nodes")
+    __slots__ = ("detail", "tasks", "down_nodes", "unplanned")
     class DownNodesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1052,10 +1052,12 @@ class WatchServiceResponse(_message.Message):
     DETAIL_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
     DOWN_NODES_FIELD_NUMBER: _ClassVar[int]
+    UNPLANNED_FIELD_NUMBER: _ClassVar[int]
     detail: ServiceDetail
     tasks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Task]
     down_nodes: _containers.ScalarMap[str, str]
-    def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    unplanned: bool
+    def __init__(self, detail: _Optional[_Union[ServiceDetail, _Mapping]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., down_nodes: _Optional[_Mapping[str, str]] = ..., unplanned: _Optional[bool] = ...) -> None: ...
 
 class DeployStackRequest(_message.Message):
     __slots__ = ("name", "networks", "files", "services", "resolve_images", "prune", "plan", "by_compose", "take_over", "continues", "feature_level")

@@ -541,7 +541,7 @@ def _reconcile_node(ctx: ServiceContext, node_id: str) -> bool:
     if ctx.slots:
         healthy = node is not None and eviction.is_evictable(node) and not is_ranked_last(node)
         return healthy and all(_slot_stays(ctx, slot) for slot in ctx.slots.values())
-    if ctx.is_global and node is not None and can_run(node, ctx):
+    if ctx.is_global and node is not None and can_run(node, ctx.revision):
         if ctx.plan.exhausted:
             return False
         ctx.create(Slot(SlotKey(node_id=node_id)), ctx.revision, TaskState.RUNNING)

@@ -145,10 +145,6 @@ class ServiceContext:
         """Tell whether a node satisfies the constraints of the current revision."""
         return meets_constraints(self.revision, node)
 
-    def fits(self, node: Node) -> bool:
-        """Tell whether a node satisfies the constraints, and the image is made for its platform."""
-        return fits(self.revision, node)
-
     def last_task(self, slot: Slot) -> Task | None:
         """Return the task to which the restart policy applies: the newest; of a job, preferably one of this iteration."""
         if not self.is_job:

@@ -38,7 +38,7 @@ def _is_stalled(ctx: ServiceContext, task: Task) -> bool:
     if not ctx.is_global:
         return False  # another node takes over
     node = ctx.plan.node(task.node_id)
-    return node is None or ctx.plan.is_down(node.id) or (state.terminal and not can_run(node, ctx))
+    return node is None or ctx.plan.is_down(node.id) or (state.terminal and not can_run(node, ctx.revision))
 
 
 def has_settled(ctx: ServiceContext, stalled: Sequence[Task]) -> bool:

@@ -14,7 +14,7 @@ from covey.model.volumes import writes_files
 from manager.volumes.claims import claimed_slots
 
 from .plan_context import PlanContext
-from .service_context import ServiceContext
+from .service_context import ServiceContext, fits
 from .slots import Slot
 
 
@@ -41,7 +41,7 @@ def _adjust_global(ctx: ServiceContext) -> list[Slot]:
         if slot.key.node_id not in nodes and all(task.status.state.terminal for task in slot.tasks):
             ctx.remove_slot(slot)
     for node in nodes.values():
-        if can_run(node, ctx):
+        if can_run(node, ctx.revision):
             key = SlotKey(node_id=node.id)
             slot = ctx.slots.get(key) or Slot(key)
             ctx.slots[key] = slot
@@ -49,10 +49,10 @@ def _adjust_global(ctx: ServiceContext) -> list[Slot]:
     return filled
 
 
-def can_run(node: Node, ctx: ServiceContext) -> bool:
+def can_run(node: Node, revision: Revision) -> bool:
     """Tell whether a node can have a new task of a global service now."""
     ready = node.status.state is NodeState.READY and node.spec.availability is Availability.ACTIVE
-    return ready and excluding(node) is None and ctx.fits(node)
+    return ready and excluding(node) is None and fits(revision, node)
 
 
 # --- replicated services ---

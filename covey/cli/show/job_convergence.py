@@ -27,7 +27,7 @@ def assess_job(progress: Progress) -> Convergence:
     return Convergence(
         slots,
         wanted,
-        done >= wanted,
+        done >= wanted and not progress.unplanned,
         _problem(detail, failed, active, wanted),
         summary=f"job progress: {done} out of {wanted} complete",
         final=not per_node,  # more nodes may be found for a global job

@@ -152,7 +152,7 @@ def _assess_tasks(progress: Progress, goal: ConvergeGoal, revision_before: int) 
     settled = not (rolls_out or old_tasks_running or problem or detail.awaited_data)
     # A global service may match no node at all. Then nothing is desired, and it has converged with no tasks.
     ok = sum(slot.ok for slot in slots)
-    complete = ok == desired and len(slots) <= max(desired, ok)
+    complete = ok == desired and len(slots) <= max(desired, ok) and not progress.unplanned
     restarted_ns = _last_restart_ns(progress) if revision_before else 0
     return Convergence(slots, desired, settled and complete, problem, restarted_at_ns=restarted_ns)
 

@@ -19,6 +19,7 @@ from covey.v1.objects_pb2 import Task as TaskMessage
 from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
 from manager.orchestrator.holds import awaited_promotions
+from manager.orchestrator.wanted_slots import can_run
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_SERVICE, BY_STATE, View
 from manager.timeline import with_start_of_traffic
@@ -61,6 +62,16 @@ def with_counts(
     counts = count_tasks(stable, tasks, {each.id: each for each in revisions})
     detail.running, detail.desired, detail.completed = counts
     return detail
+
+
+def is_unplanned(view: View, stable: Revision, tasks: Sequence[Task]) -> bool:
+    """Tell whether a global service, or this revision of a global job, has no task though a node could run one."""
+    kind = stable.spec.mode.kind
+    if not kind.everywhere or stable.spec.schedule is not None:
+        return False
+    if any(not kind.job or task.revision_id == stable.id for task in tasks):
+        return False
+    return any(can_run(node, stable) for node in view.all(Node))
 
 
 def down_nodes(view: View) -> dict[str, str]:

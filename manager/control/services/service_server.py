@@ -379,6 +379,7 @@ class ServiceServer:
             detail = await asyncio.to_thread(details.with_counts, *parts)
         details.add_data_notes(detail, self._store, service, revisions, tasks)
         response = pb.WatchServiceResponse(detail=detail, down_nodes=details.down_nodes(self._store))
+        response.unplanned = not service.stopped and details.is_unplanned(self._store, stable, tasks)
         for page in split_pages(tasks):
             begun_s = time.monotonic()
             response.tasks.extend([details.task_message(self._store, task) for task in page])

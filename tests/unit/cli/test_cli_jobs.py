@@ -1,5 +1,6 @@
 """Tests how the CLI waits for jobs, stops and rollbacks, and for tasks that keep failing."""
 
+import pytest
 from msgspec.structs import replace
 
 from covey import limits
@@ -102,6 +103,13 @@ def test_a_global_job_has_one_slot_per_node() -> None:
     assert not assess_service(moment(*two, mode=EVERYWHERE), ConvergeGoal.TASKS).converged
     done = assess_service(moment(two[0], mode=EVERYWHERE), ConvergeGoal.TASKS)
     assert (done.converged, done.final) == (True, False), "a node may just be found"
+
+
+@pytest.mark.parametrize("kind", [ServiceModeKind.GLOBAL, ServiceModeKind.GLOBAL_JOB])
+def test_no_tasks_are_a_success_only_if_no_node_is_to_get_one(kind: ServiceModeKind) -> None:
+    empty = moment(mode=ServiceMode(kind=kind, replicas=0))
+    assert assess_service(empty, ConvergeGoal.TASKS).converged
+    assert not assess_service(replace(empty, unplanned=True), ConvergeGoal.TASKS).converged
 
 
 def test_stopping_is_done_when_no_task_runs() -> None:

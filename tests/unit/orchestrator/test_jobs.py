@@ -14,6 +14,7 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
+from manager.control.services.details import is_unplanned
 from tests.support.planners.planner_cluster import PlannerCluster
 
 SECOND_NS = 1_000_000_000
@@ -86,6 +87,20 @@ def test_a_global_job_runs_once_on_every_node_also_on_those_that_come_later() ->
     cluster.update(service_id, lambda spec: spec)
     cluster.run(3)
     assert len(cluster.tasks(service_id)) == 6
+
+
+@pytest.mark.parametrize("nodes", [0, 2])
+def test_a_run_of_a_global_job_is_unplanned_until_it_has_tasks(nodes: int) -> None:
+    def unplanned() -> bool:
+        return is_unplanned(cluster.tables, cluster.revision(service_id), cluster.tasks(service_id))
+
+    cluster, service_id = begun(job(everywhere=True), nodes)
+    cluster.run(3)
+    assert not unplanned()
+    cluster.update(service_id, lambda spec: spec)
+    assert unplanned() == (nodes > 0)
+    cluster.plan()
+    assert not unplanned()
 
 
 def end(cluster: PlannerCluster, service_id: str, slot: int, state: TaskState = TaskState.FAILED) -> None:
