@@ -52,8 +52,8 @@ def for_the_last_release(file: Path, *users_of_uploads: str) -> Iterator[None]:
 
 def deploy_all(team: Team) -> None:
     team.etcd.covey("stack", "deploy", "-c", "stack.yml", "etcd")
-    team.shop.deploy()
-    team.blog.up()
+    team.shop.covey("stack", "deploy", "-c", "stack.yml", "shop")
+    team.blog.covey("compose", "up", "-d")
 
 
 def open_on_the_last_release(team: Team) -> None:
@@ -66,6 +66,7 @@ def open_on_the_last_release(team: Team) -> None:
         for_the_last_release(team.etcd.folder / "stack.yml"),
     ):
         deploy_all(team)
+    team.cluster.until("the blog's certificate", lambda: team.blog.request("/wp-admin/install.php"))
     team.blog.install()
     team.until_every_host_serves()
     team.shop.upload()
