@@ -96,7 +96,7 @@ class HostCluster:
         listed = self.covey("service", "ls", "--filter=mode=replicated", "--format={{.Replicas}} {{.Name}}")
         if found := [line for line in listed.splitlines() if len(set(line.split()[0].split("/"))) > 1]:
             return found
-        managers = json.loads(self.covey("cluster", "status", "--format=json"))["managers"]
+        managers = json.loads(self.covey("cluster", "status", "--format=json"))[0]["managers"]
         return [each["hostname"] for each in managers if each["reachability"] != "reachable"]
 
     def nodes_of(self, *services: str) -> set[str]:
