@@ -72,7 +72,8 @@ def linger_briefly(patch: pytest.MonkeyPatch) -> None:
 
 def drain_at_once(patch: pytest.MonkeyPatch) -> None:
     """A drained node's tasks stop before others can take over."""
-    patch.setattr(drain, "hand_over", SimpleNamespace(may_stop=lambda *args, last_waits: True))
+    hasty = vars(hand_over) | {"may_stop": lambda *args, last_waits: True}
+    patch.setattr(drain, "hand_over", SimpleNamespace(**hasty))
 
 
 def count_on_unreachable_tasks(patch: pytest.MonkeyPatch) -> None:
