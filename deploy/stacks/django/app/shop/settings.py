@@ -27,6 +27,7 @@ DATABASES = {
         "PASSWORD": DB_PASSWORD,
         "CONN_MAX_AGE": 60,
         "CONN_HEALTH_CHECKS": True,
+        "OPTIONS": {"keepalives_idle": 10, "keepalives_interval": 5},  # notices a host that has lost power
     }
 }
 
