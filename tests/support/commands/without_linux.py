@@ -69,6 +69,7 @@ def without_linux() -> Iterator[None]:
             patch.setattr(module, "_libc", None)
         # What the standard library has found out when it was imported.
         patch.setattr("platform._uname_cache", None)
+        patch.setattr("os.process_cpu_count", os.cpu_count, raising=False)
         patch.setattr("tempfile._O_TMPFILE_WORKS", False)
         patch.setattr("shutil._copyxattr", lambda *_, **__: None)
         patch.setattr("shutil._USE_CP_COPY_FILE_RANGE", False, raising=False)
