@@ -5,14 +5,16 @@ import json
 import secrets
 import time
 from base64 import b64decode, b64encode
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
 from tests.apps.app_cluster import AppCluster
-from tests.apps.sample import SAMPLES, Sample, warnings_in
+from tests.apps.sample import SAMPLES, Sample, Traffic, traffic, warnings_in
 
 _REQUEST_S = 20
+_HANDOVERS_MAX = 3  # each member stops once
 
 
 class Store(Sample):
@@ -51,6 +53,15 @@ class Store(Sample):
 
 
 class Etcd(Store):
+    @contextmanager
+    def writers(self, *, may_lose: bool) -> Iterator[Traffic]:
+        """A leader that stops hands over first, and drops the writes of that moment. An election would cost more."""
+        with traffic({self.write: 0.3}, may_lose=True) as writes:
+            yield writes
+        if not may_lose:
+            assert all("due to previous leader failure" in each for each in writes.lost), writes.lost
+            assert len(writes.lost) <= _HANDOVERS_MAX, writes.lost
+
     def put(self, key: str) -> None:
         self._call("put", key=key, value=key)
 

@@ -38,7 +38,7 @@ def writes(stores: Stores, what: str, *, keeps_quorum: bool = False) -> Iterator
     """Write before, during and after a block. Then all members must serve, and have each acknowledged write."""
     print(f"\n=== {what}")
     etcd, redis = stores
-    with traffic({redis.write: 0.3}, may_lose=True), traffic({etcd.write: 0.3}, may_lose=not keeps_quorum):
+    with traffic({redis.write: 0.3}, may_lose=True), etcd.writers(may_lose=not keeps_quorum):
         for each in stores:
             each.until_written()
         yield

@@ -4,7 +4,7 @@ import re
 
 from tests.apps import shop as releases
 from tests.month.team import Team
-from tests.support.hosts.systemd_hosts import APT
+from tests.support.hosts.systemd_hosts import APT, Host
 
 _MISTAKES = (
     *(releases.FAILED_MIGRATION, releases.WRONG_HOST, releases.BAD_NGINX, releases.MISSING_MODULE),
@@ -74,9 +74,13 @@ def package_updates(team: Team) -> None:
 
 
 def power_cut(team: Team) -> None:
-    """Of all hosts, or of one until the others have noticed."""
+    """Of one host until the others have noticed, and later of all."""
+    _cut(team, team.chance.choice(team.cluster.nodes))
+    _cut(team, *team.cluster.nodes)
+
+
+def _cut(team: Team, *cut: Host) -> None:
     cluster = team.cluster
-    cut = team.chance.sample(cluster.nodes, team.chance.choice((1, 3)))
     print(*(each.name for each in cut))
     numbers, others = [each.number for each in cut], cluster.others(*cut)
     with team.visitors(team.shop, team.blog, team.etcd), cluster.through(*others or cut):

@@ -33,22 +33,19 @@ class Team:
         Only those that are `interrupted` may fail requests.
         """
         shop, blog, etcd = self.shop, self.blog, self.etcd
-        periods_s = {
-            shop: {shop.order: 0.5, shop.upload: 5},
-            blog: {blog.post: 5, blog.upload: 5},
-            etcd: {etcd.write: 0.5},
+        clients = {
+            shop: traffic({shop.order: 0.5, shop.upload: 5}, may_lose=shop in interrupted),
+            blog: traffic({blog.post: 5, blog.upload: 5}, may_lose=blog in interrupted),
+            etcd: etcd.writers(may_lose=etcd in interrupted),
         }
         earlier = len(shop.orders)
         with ExitStack() as stack:
-            visits = {
-                app: stack.enter_context(traffic(periods, may_lose=app in interrupted))
-                for app, periods in periods_s.items()
-            }
+            visits = {app: stack.enter_context(each) for app, each in clients.items()}
             yield
             self.until_every_host_serves()
         for app, each in visits.items():
-            self.requests["during outages" if app in interrupted else "that must not fail"] += len(each.sent)
-            self.requests["failed"] += len(each.lost)
+            when = "during outages" if app in interrupted else "otherwise"
+            self.requests.update({f"sent {when}": len(each.sent), f"failed {when}": len(each.lost)})
         shop.check_serves(self.good_version)
         shop.check_stored()
         # The shop does not retry a job that has failed for lack of its database.
