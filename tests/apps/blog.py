@@ -6,6 +6,7 @@ import xmlrpc.client
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode, urlsplit
+from xml.parsers.expat import ExpatError
 
 from tests.apps.app_cluster import AppCluster
 from tests.apps.sample import SAMPLES, Sample, warnings_in
@@ -45,7 +46,7 @@ class Blog(Sample):
         body = xmlrpc.client.dumps((1, "admin", self.password, fields), method).encode()
         try:
             return xmlrpc.client.loads(self.request("/xmlrpc.php", body, "text/xml").decode())[0][0]
-        except xmlrpc.client.Fault as error:  # it comes with the status 200
+        except (xmlrpc.client.Fault, ExpatError) as error:  # without its database, it sends an empty 200
             raise http.client.HTTPException(error) from error
 
     def check_data(self) -> None:
