@@ -53,7 +53,7 @@ def drain_and_reboot(team: Team) -> None:
     with_data = {team.shop: ("shop_db", "shop_redis", "shop_web"), team.blog: ("blog_db", "blog_wordpress")}
     interrupted = [app for app, services in with_data.items() if host.name in cluster.nodes_of(*services)]
     with team.visitors(*interrupted), cluster.through(*cluster.others(host)):
-        team.covey("node", "update", "--availability", "drain", "--drain-deadline", "10m", host.name)
+        team.covey("node", "update", "--availability", "drain", host.name)
         cluster.until("the drain to end", lambda: "Draining" not in cluster.covey("node", "ls"))
         host.reboot()
         team.covey("node", "update", "--availability", "active", host.name)
