@@ -6,6 +6,7 @@ from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.ids import is_id
+from covey.model.jobs import is_outstanding
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import listed, place_name
 from covey.model.objects import Task
@@ -118,7 +119,7 @@ def _order(task: Task) -> tuple[bool, bool, bool, bool, int, int]:
     state = task.status.state
     return (
         state.terminal,
-        not task.desired_state.wants_up,
+        not is_outstanding(task),
         state is not TaskState.RUNNING,
         task.canary,
         task.slot,

@@ -4,6 +4,9 @@ from covey.model.objects import Service
 from covey.model.quantity import duration_text
 from covey.model.specs import ServiceMode
 
+from .objects import Task
+from .states import TaskState
+
 
 def extent(mode: ServiceMode) -> tuple[int, int]:
     """Return how many tasks of a replicated job must complete, and how many can run at a time."""
@@ -20,3 +23,8 @@ def has_timed_out(service: Service) -> bool:
 def time_limit_text(limit_ns: int) -> str:
     """Say, without a subject, that a job or a run has taken too long."""
     return f"exceeded its time limit of {duration_text(limit_ns)}"
+
+
+def is_outstanding(task: Task) -> bool:
+    """Tell whether a task is desired and has not completed. The completed tasks of a job's earlier runs stay desired."""
+    return task.desired_state.wants_up and task.status.state is not TaskState.COMPLETE

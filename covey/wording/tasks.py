@@ -7,7 +7,7 @@ from covey.client.views import ServiceDetail
 from covey.derived.limits_hit import limits_hit
 from covey.model.addressing import is_ipv6
 from covey.model.canaries import canaries_text
-from covey.model.jobs import extent, has_timed_out
+from covey.model.jobs import extent, has_timed_out, is_outstanding
 from covey.model.missing_data import awaited_data, counted_state, waiting_summary
 from covey.model.names import listed, place_name
 from covey.model.objects import Revision, Task
@@ -66,7 +66,7 @@ def newest_first(tasks: Iterable[Task], services: Mapping[str, ServiceName]) -> 
 
     ordered = sorted(tasks, key=lambda task: (task.meta.created_at_ns, task.id), reverse=True)
     # a task that should run comes before one that should end
-    ordered.sort(key=lambda task: task.desired_state)
+    ordered.sort(key=lambda task: task.desired_state if is_outstanding(task) else TaskState.SHUTDOWN)
     ordered.sort(key=place)
     return ordered
 

@@ -12,6 +12,7 @@ from covey.errors import InvalidArgument, NotFound
 from covey.model.autoscaling import scales_itself
 from covey.model.conditions import MOUNT_MISSING, first_texts, in_effect
 from covey.model.history import other_tasks
+from covey.model.jobs import is_outstanding
 from covey.model.missing_data import awaited_data, counted_state
 from covey.model.names import node_name, place_name
 from covey.model.objects import Node, Revision, Service, Task
@@ -188,7 +189,7 @@ def find_target(view: View, text: str) -> Service | Task:
     if named := view.find(Service, BY_NAME, text):
         return named[0]
     if placed := _tasks_in_slot(view, text):
-        return max(placed, key=lambda task: (task.desired_state.wants_up, task.meta.created_at_ns, task.id))
+        return max(placed, key=lambda task: (is_outstanding(task), task.meta.created_at_ns, task.id))
     found: list[Service | Task] = [item for item in view.all(Service) if text and item.id.startswith(text)]
     found += [item for item in view.all(Task) if text and item.id.startswith(text)]
     if len(found) > 1:

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
+from covey.cli import find_task
 from covey.model.objects import Node, Service, Task
 from covey.model.specs import ClusterSpec, RestartPolicy, ServiceMode, ServiceSpec
 from covey.model.states import (
@@ -14,6 +15,8 @@ from covey.model.states import (
     TaskState,
     UpdateState,
 )
+from covey.wording.tasks import newest_first
+from manager.control.diagnostics.explainer import find_target
 from manager.control.services.details import is_unplanned
 from tests.support.planners.planner_cluster import PlannerCluster
 
@@ -115,6 +118,17 @@ def test_what_failed_is_retried_and_what_completed_is_not(condition: RestartCond
     cluster.run(30)
     assert completed(cluster, service_id) == [0, 1]
     assert sorted(t.slot for t in cluster.tasks(service_id)) == [0, 1, 1, 1]
+
+
+def test_commands_prefer_a_failed_run_to_an_earlier_one_that_completed() -> None:
+    cluster, service_id = begun(job(total=1, condition=RestartCondition.NONE))
+    cluster.run(3)
+    cluster.fails = lambda task: TaskState.FAILED
+    cluster.update(service_id, lambda spec: spec)
+    cluster.run(3)
+    listed = newest_first(cluster.tasks(service_id), {})
+    assert [task.status.state for task in listed] == [TaskState.FAILED, TaskState.COMPLETE]
+    assert find_target(cluster.tables, "job.0") == min(listed, key=find_task._order) == listed[0]
 
 
 def test_a_spent_slot_leaves_the_job_visibly_unfinished() -> None:
