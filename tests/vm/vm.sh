@@ -116,7 +116,8 @@ up() {
     files >"$folder/checkout.tar"
     build_package
     accelerators=(-accel tcg,thread=multi)
-    if [[ -w /dev/kvm && $(uname -m) == x86_64 ]]; then
+    # Some virtual machines have /dev/kvm without the processor's support, and a guest never boots there.
+    if [[ -w /dev/kvm ]] && grep -qwE 'vmx|svm' /proc/cpuinfo; then
         accelerators=(-accel kvm "${accelerators[@]}") # QEMU takes the first that works, and says if KVM does not
         printf 'vm.sh: the host uses KVM\n'
     else
