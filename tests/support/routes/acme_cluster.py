@@ -144,6 +144,11 @@ def keys_on_disks(dev: DevCluster) -> tuple[list[object], bytearray]:
         with suppress(FileNotFoundError):
             if stat.S_ISREG((found := path.lstat()).st_mode) and found.st_size:  # namespaces are empty files
                 content += path.read_bytes()
-    return [
-        load_pem_private_key(bytes(each), None).public_key() for each in KEY_PEM.findall(content)
-    ], content
+    return public_keys_in(content), content
+
+
+def public_keys_in(content: bytearray) -> list[object]:
+    """Those of GnuTLS's self-tests are left out: the files of any build or container with curl have them."""
+    library = b"".join(path.read_bytes() for path in Path("/usr/lib").glob("*/libgnutls.so.*"))
+    found = {bytes(each) for each in KEY_PEM.findall(content)} - set(KEY_PEM.findall(library))
+    return [load_pem_private_key(each, None).public_key() for each in found]
