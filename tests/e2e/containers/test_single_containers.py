@@ -63,7 +63,7 @@ def test_files_log_and_anonymous_volumes_last_until_the_removal(
 
     (mount,) = inspect(api, "db")["Mounts"]
     shown(api, "rm", "-f", "db")
-    assert not (dev.paths.state("m1") / "kept" / id).exists()
+    dev.until_none("files", (dev.paths.state("m1") / "kept" / id).exists)  # `rm` does not wait for the disk
     events = events_so_far(api, f"--filter=container={id}", "--format={{.Action}}")
     assert [events.count(each) for each in ("create", "start", "destroy")] == [1, 2, 1]
     assert shown(api, "volume", "ls", "-q") == [mount["Name"]]
