@@ -3,6 +3,7 @@
 import shutil
 from pathlib import Path
 
+from tests.everything.checkout import JOURNALS
 from tests.support.repository import ROOT, files
 
 
@@ -12,4 +13,5 @@ def test_without_git_all_files_are_found_but_those_that_tools_made(tmp_path: Pat
         (tmp_path / name).touch()
     shutil.copy(ROOT / ".gitignore", tmp_path)
     assert "covey/errors.py" in files()
-    assert files(tmp_path) == files()
+    # During a release, journals may be committed although .gitignore names them.
+    assert list(files(tmp_path)) == [name for name in files() if not Path(name).is_relative_to(JOURNALS)]
