@@ -12,7 +12,7 @@ from pathlib import Path
 from covey.errors import Unavailable
 from tests.apps.app_cluster import COMMAND_S, connect_from
 from tests.support.hosts.systemd_hosts import Host, Hosts
-from tests.support.waiting import wait_until
+from tests.support.waiting import wait_until, wait_until_none
 
 RECOVERY_S = 400
 
@@ -83,9 +83,7 @@ class HostCluster:
         return wait_until(what, check, RECOVERY_S, self.log_tails)
 
     def until_none(self, what: str, find: Callable[[], object]) -> None:
-        wait_until(
-            f"no {what}", lambda: not find(), RECOVERY_S, lambda: f"found: {find()}\n{self.log_tails()}"
-        )
+        wait_until_none(what, find, RECOVERY_S, self.log_tails)
 
     def log_tails(self) -> str:
         tail = "journalctl -n 30 -o cat -u coveyd"

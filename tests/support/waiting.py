@@ -37,6 +37,20 @@ def wait_until(
         time.sleep(wait.next_pause_s())
 
 
+def wait_until_none(
+    what: str, find: Callable[[], object], timeout_s: float, details: Callable[[], str]
+) -> None:
+    """Wait until `find` returns nothing. A failure shows what it found last."""
+    found: object = None
+
+    def none() -> bool:
+        nonlocal found
+        found = find()
+        return not found
+
+    wait_until(f"no {what}", none, timeout_s, lambda: f"found: {found}\n{details()}")
+
+
 async def wait_until_async(
     what: str,
     check: Callable[[], T | Awaitable[T]],

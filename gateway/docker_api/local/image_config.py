@@ -33,7 +33,7 @@ _DURATIONS = {
 class _CommitBody(DockerContainerConfig, frozen=True):
     """What clients may set in the body of `POST /commit`."""
 
-    OnBuild: tuple[str, ...] | None = None  # type: ignore[assignment]
+    OnBuild: tuple[str, ...] | None = None  # type: ignore[assignment]  # in answers, it is always null
     Shell: tuple[str, ...] | None = None
 
 

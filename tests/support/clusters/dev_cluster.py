@@ -29,7 +29,7 @@ from manager.dispatcher.mass_silence import KEEPS_TASKS
 from tests.support.clusters import crashes, traces
 from tests.support.commands import warm_covey
 from tests.support.docker_api.unix_http import ask
-from tests.support.waiting import TIMEOUT_S, wait_until
+from tests.support.waiting import TIMEOUT_S, wait_until, wait_until_none
 
 Row = dict[str, object]
 ANSWER = re.compile(r"version=(\S+) task=(\S+) node=(\S+) client=(\S+)")
@@ -202,15 +202,7 @@ class DevCluster:
         return wait_until(what, check, timeout_s, self.log_tails)
 
     def until_none(self, what: str, find: Callable[[], object], timeout_s: float = TIMEOUT_S) -> None:
-        """Wait until `find` returns nothing. A failure shows what it found last."""
-        found: object = None
-
-        def none() -> bool:
-            nonlocal found
-            found = find()
-            return not found
-
-        wait_until(f"no {what}", none, timeout_s, lambda: f"found: {found}\n{self.log_tails()}")
+        wait_until_none(what, find, timeout_s, self.log_tails)
 
     def remains(self) -> list[str]:
         """The processes, mounts, files and links that tasks have on the nodes."""
