@@ -23,12 +23,12 @@ from tests.bench.test_managers import ask_a_follower, writes_per_s
 from tests.bench.test_one_node import MANY
 from tests.bench.test_placing_speed import SIZES
 from tests.bench.test_three_nodes import FEW, replaced_after_s
-from tests.support.releases.released import ROOT, Release
+from tests.support.releases.released import LATEST, REPORTED, ROOT, Release
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 RUNS = 1 if QUICK else 5
-NOW = "This commit"
+NOW, LAST = "This commit", REPORTED[LATEST].removesuffix(".dev0")
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +48,7 @@ def both(release: Release, config: DevClusterConfig) -> Iterator[tuple[Swarm, Sw
         now = replace(covey_swarm(stack.enter_context(dev_cluster(config)), config), name=NOW)
         with release.for_new_nodes():
             paths = stack.enter_context(dev_cluster(config, prefix="r"))
-        old = replace(covey_swarm(paths, config), name=release.version, boot=boot_released)
+        old = replace(covey_swarm(paths, config), name=LAST, boot=boot_released)
         for swarm in (now, old):
             swarm.reset()
             swarm.prepare()
@@ -121,7 +121,7 @@ def test_planning(release: Release, table: Benchmark) -> None:
     table.workload = "The leader's CPU time for [placing tasks](#placing-tasks) of services as deployed."
     count, tasks = SIZES[-1]
     code = f"from tests.bench.placing import placing_cpu_s; print(placing_cpu_s('real', {count}, {tasks}))"
-    for column, folder in [(NOW, ROOT), (release.version, release.folder)] * RUNS:
+    for column, folder in [(NOW, ROOT), (LAST, release.folder)] * RUNS:
         printed = check_output(
             [sys.executable, "-P", "-c", code], env=os.environ | {"PYTHONPATH": str(folder)}
         )
