@@ -96,7 +96,8 @@ class Shop(Sample):
         self.variables["RELEASE"] = str(self.version)
         output = self.covey("stack", "deploy", "-c", "stack.yml", "shop", exit_code=exit_code)
         if exit_code == 0:
-            assert warnings_in(output) == []
+            # If a task had to be killed, gunicorn's log tells how far its shutdown got.
+            assert warnings_in(output) == [], self.dev.covey("service", "logs", "-t", "--tail=20", "shop_web")
         return output
 
     def release(self, mistake: Mistake | None = None) -> str:
