@@ -8,6 +8,10 @@ from pathlib import Path
 # A line and its indented continuation. The last line of a traceback that Python itself prints is not indented.
 _RECORD = re.compile(r"Traceback.*\n(?: .*\n)+(?:.*\n)?|.*\n(?: .*\n)*")
 _FATAL = re.compile(r"Traceback \(most recent call last\)|^Fatal Python error")
+# Before release 0.4.0, a leader that was stopped during a write logged the refusal. Tests unpack it into these folders.
+_OLD_HANDOVER = re.compile(
+    r"never retrieved.*/released?/manager/\S+/leader_term\.py(?s:.*)errors\.NotLeader: "
+)
 _DAEMON = r"\b(?P<name>agent|dns|gateway|manager|coveyd) \((?P<pid>\d+)\)"
 _STARTED = re.compile(rf"started {_DAEMON}")
 _STOPPING = re.compile(rf"stopping {_DAEMON}")
@@ -50,7 +54,7 @@ class NodeLog:
         if error := _ERROR.match(record):
             self._errors[error[1]].append(record)
         if _FATAL.search(record):
-            return record
+            return "" if _OLD_HANDOVER.search(record) else record
         if started := _STARTED.search(record):
             crash = self._coveyd_ended() if started["name"] == "coveyd" else ""
             self._running[started["name"]] = started["pid"]

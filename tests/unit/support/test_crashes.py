@@ -10,6 +10,10 @@ from tests.unit.support.test_skips import run
 
 COVEYD = "2026-01-31T12:00:00.000Z coveyd  INFO    node.processes:"
 NO_PROCESS = 2**22 + 1
+UNRETRIEVED = (
+    "T manager ERROR   asyncio: Task exception was never retrieved: /{}/manager/leadership/leader_term.py\n"
+    "    Traceback (most recent call last):\n    covey.errors.{}: a"
+)
 TESTS = """
 import pathlib, pytest
 from tests.support.clusters import crashes
@@ -57,6 +61,9 @@ def test_last():
         (f"covey dev: sending SIGKILL to 77\n{COVEYD} dns (7) was killed by SIGKILL", "SIGKILL"),
         ("T agent   ERROR   a: b\n    Traceback (most recent call last):\n    KeyError: 1", "KeyError"),
         ("Traceback (most recent call last):\n  File 'a'\nImportError: b", "ImportError"),
+        (UNRETRIEVED.format("released", "NotLeader"), ""),
+        (UNRETRIEVED.format("released", "Bug"), "Bug"),
+        (UNRETRIEVED.format("checkout", "NotLeader"), "NotLeader"),
         (f"covey dev: started coveyd ({NO_PROCESS})\ncoveyd: bad settings", "bad settings"),
         (f"covey dev: started coveyd ({NO_PROCESS})\ncovey dev: sending SIGTERM to {NO_PROCESS}", ""),
         ("covey dev: started coveyd (7)\ncovey dev: started coveyd (SELF)", "coveyd (7) has exited"),
