@@ -9,6 +9,7 @@ from pathlib import Path
 from devcluster import members, nodes
 from devcluster.fabric import Fabric
 from tests.support.clusters.dev_cluster import DevCluster
+from tests.support.images.loaded_images import prune_untagged
 
 
 def run(*argv: str | Path) -> None:
@@ -65,8 +66,10 @@ def immutable(*paths: Path) -> Iterator[None]:
 
 @contextmanager
 def small_disk(dev: DevCluster, node: str, size: str, kind: str = "tmpfs") -> Iterator[Path]:
-    """A node whose state is on a small disk for a while. What it had pulled is left behind."""
+    """A node whose state is on a small disk for a while. Its images are left behind."""
     place, kept = dev.paths, dev.paths.home(node) / "kept"
+    dev.until_agents_answer()
+    prune_untagged(dev)  # those of earlier tests, which the cluster would copy to the small disk
     nodes.power_loss(place, node)
     Fabric(place).plug(node)
     members.start(place, node, ["sleep", "600"])  # so that boot finds a host that is on
@@ -74,7 +77,7 @@ def small_disk(dev: DevCluster, node: str, size: str, kind: str = "tmpfs") -> It
     place.state(node).mkdir()
     try:
         mount(place.state(node), size, kind)
-        heavy = shutil.ignore_patterns("images", "containers", "volumes")
+        heavy = shutil.ignore_patterns("images", "blobs", "builds", "containers", "volumes")
         shutil.copytree(kept, place.state(node), dirs_exist_ok=True, ignore=heavy)
         dev.power_on()
         yield place.state(node)
