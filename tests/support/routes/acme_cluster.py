@@ -135,7 +135,8 @@ def keys_on_disks(dev: DevCluster) -> tuple[list[object], bytearray]:
 
     Images are left out: those of other tests are large, and may have keys of their own.
     """
-    images = [dev.paths.state(node) / "images" for node in dev.config.nodes]
+    stores = ("images", "blobs", "builds")
+    images = [dev.paths.state(node) / store for node in dev.config.nodes for store in stores]
     paths = [
         path for node in dev.config.nodes for path in (*dev.paths.home(node).rglob("*"), dev.paths.log(node))
     ]
@@ -144,11 +145,6 @@ def keys_on_disks(dev: DevCluster) -> tuple[list[object], bytearray]:
         with suppress(FileNotFoundError):
             if stat.S_ISREG((found := path.lstat()).st_mode) and found.st_size:  # namespaces are empty files
                 content += path.read_bytes()
-    return public_keys_in(content), content
-
-
-def public_keys_in(content: bytearray) -> list[object]:
-    """Those of GnuTLS's self-tests are left out: the files of any build or container with curl have them."""
-    library = b"".join(path.read_bytes() for path in Path("/usr/lib").glob("*/libgnutls.so.*"))
-    found = {bytes(each) for each in KEY_PEM.findall(content)} - set(KEY_PEM.findall(library))
-    return [load_pem_private_key(each, None).public_key() for each in found]
+    return [
+        load_pem_private_key(bytes(each), None).public_key() for each in KEY_PEM.findall(content)
+    ], content
