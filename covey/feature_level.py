@@ -17,6 +17,7 @@ field, member of an enumeration, kind of object, or format of the log:
 * 5: release 0.5.0. Besides the fields with `since=5`: agents set aside what a restore replaces, know databases, and
   keep the files of one-off tasks.
 * 6: release 0.6.0.
+* 7: the release after it.
 """
 
 from collections.abc import Iterable, Sequence
@@ -53,7 +54,7 @@ from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
 
-FEATURE_LEVEL = 6
+FEATURE_LEVEL = 7
 """The level of this release."""
 
 KINDS_SINCE: dict[type[Struct], int] = {
