@@ -77,17 +77,11 @@ class ServiceCheck:
             return found
         if (schedule := self.stable.spec.schedule) is not None:
             runs = self._service.schedule.runs if self._service.schedule else ()
-            is_running = bool(runs) and runs[-1].state is RunState.RUNNING
-            if not is_running:
+            if not (runs and runs[-1].state is RunState.RUNNING):
                 return None if schedule.suspended else self._failed_run()
-            return (
-                self._awaits_data()
-                or self._failing()
-                or self._stuck()
-                or self._unhealthy()
-                or self._failed_run()
-            )
-        return self._awaits_data() or self._failing() or self._stuck() or self._restarting() or self._ended()
+        if found := self._awaits_data() or self._failing() or self._stuck() or self._unhealthy():
+            return found
+        return self._failed_run() if schedule is not None else self._restarting() or self._ended()
 
     def rolled_back(self) -> ClusterProblem | None:
         """Say for a while that the managers have rolled an update back. The service works, but not as was asked."""

@@ -12,7 +12,7 @@ from covey.model.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
 from covey.model.objects import JobRun, NodeCondition, ScheduleState
 from covey.model.problem import ClusterProblem, ProblemKind
 from covey.model.specs import Schedule
-from covey.model.states import Availability, NodeState, RunState, TaskState
+from covey.model.states import Availability, HealthState, NodeState, RunState, TaskState
 from tests.support.planners.data_cluster import DataCluster
 from tests.support.planners.problems import problems_of, summary
 from tests.support.planners.scenario import FRESH, spec_with
@@ -165,3 +165,24 @@ def test_the_reference_has_every_kind() -> None:
     assert set(re.findall(r"^\| `([a-z-]+)` ", page.partition("## Services")[2], re.MULTILINE)) == set(
         ProblemKind
     )
+
+
+def test_tasks_that_are_kept_unhealthy_are_a_problem_until_they_recover() -> None:
+    cluster = DataCluster()
+    web = create(cluster, "web", "replicas=2")
+    cluster.run(60)
+
+    def report(index: int, health: HealthState) -> None:
+        task = cluster.live(web)[index]
+        status = replace(task.status, health=health, kept_unhealthy=health is HealthState.UNHEALTHY)
+        cluster.write(lambda draft: draft.put(replace(task, status=status)))
+        cluster.run(1)
+
+    report(0, HealthState.UNHEALTHY)
+    assert summary(cluster) == ["service:web service-degraded warning"]
+    report(1, HealthState.UNHEALTHY)
+    assert summary(cluster) == ["service:web service-failing critical"]
+    assert "2 tasks are unhealthy, and kept running" in problems_of(cluster)[0].cause
+    report(0, HealthState.HEALTHY)
+    report(1, HealthState.HEALTHY)
+    assert not problems_of(cluster)
