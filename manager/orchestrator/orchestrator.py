@@ -473,6 +473,8 @@ def _run_service(ctx: ServiceContext) -> None:
     slots = adjust_slots(ctx)
     _note_restarted(ctx, slots)
     restart.fill_slots(ctx, slots)
+    if ctx.is_global:  # a node that gets no new task may have one already, beside the one that has ended
+        restart.fill_slots(ctx, [slot for slot in ctx.slots.values() if slot.live and slot.unhandled])
     if ctx.service.trial is None:
         ctx.tracker.trial_since_ms = None
         rollout.step(ctx, slots)

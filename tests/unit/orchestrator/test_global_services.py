@@ -56,6 +56,21 @@ def test_a_paused_node_keeps_its_task_whatever_it_is_labelled_and_gets_none() ->
     assert cluster.spread(service_id) == {"later": 1, "n1": 1}
 
 
+def test_a_task_that_fails_beside_its_successor_on_a_paused_node_is_not_meant_to_run_any_more() -> None:
+    cluster, service_id = begun()
+    old = next(task for task in cluster.live(service_id) if task.node_id == "n0")
+    cluster.silent.add("n0")
+    cluster.update(service_id, lambda spec: spec, force=True)
+    cluster.run(20)
+    assert [task.node_id for task in cluster.live(service_id)].count("n0") == 2
+    cluster.set_node("n0", availability=Availability.PAUSE)
+    cluster.report(old, TaskState.FAILED)
+    cluster.silent.clear()
+    cluster.run(5)
+    (wanted,) = (t for t in cluster.tasks(service_id) if t.node_id == "n0" and t.desired_state.wants_up)
+    assert wanted.status.state is TaskState.RUNNING
+
+
 @pytest.mark.parametrize("how", ["drain", "down", "removed"])
 def test_a_node_that_leaves_and_comes_back(how: str) -> None:
     cluster, service_id = begun()
