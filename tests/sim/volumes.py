@@ -4,7 +4,8 @@ Each container with a volume stands for a database server: when it starts, it co
 
 * No two servers have one directory. Start-first, which people ask for, may have two of one service there,
   unless the files are those of a known database.
-* The volume `SHARED` has uploads instead. All its writers find all of them, and the first serves before others start.
+* The volume `SHARED` has uploads instead. All its writers find all of them, and the first serves before others start,
+  unless it has turned unhealthy: its health check may need the others.
 * A server finds every row that its slot has committed. The only exception is a slot that has left its data: somebody
   must have allowed that, and a task on the new node must have said so. If that task never started, the slot has no
   new volume yet, and its first server may be on another node.
@@ -16,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from covey.model.missing_data import left_data
 from covey.model.objects import Node, Task
-from covey.model.states import TaskState
+from covey.model.states import HealthState, TaskState
 from covey.model.volumes import volume_name
 from manager.store.transaction import Commit
 from tests.sim.checkers import InvariantViolation
@@ -43,12 +44,14 @@ class VolumeChecker:
     announced: set[Copy] = field(default_factory=set)  # where a task said that it does without its data
     between_nodes: set[str] = field(default_factory=set)  # volumes that were left, and had no server since
     departures: int = 0
-    served: set[str] = field(default_factory=set)  # the services that have had a running task, by id
+    served: set[str] = field(default_factory=set)  # services with a task that ran or turned unhealthy, by id
 
     def on_commit(self, commit: Commit) -> None:
         for change in commit.changes:
             task = change.after
-            if isinstance(task, Task) and task.status.state is TaskState.RUNNING:
+            if isinstance(task, Task) and (
+                task.status.state is TaskState.RUNNING or task.status.health is HealthState.UNHEALTHY
+            ):
                 self.served.add(task.service_id)
             if isinstance(task, Task) and (left := left_data(task)) and change.before != task:
                 was_placed = isinstance(change.before, Task) and change.before.node_id
