@@ -89,6 +89,14 @@ COMMANDS = """
     service create --name dumped --replicas 0 --backup '@yearly shrink-guard=off' --backup-database postgres IMAGES/web:1
     cluster client-certificate --deploys blog --directory FILES/pipeline blog-ci
     run --name noted --constraint node.hostname==m1 IMAGES/tools:1 sh -c 'echo grüß > /note'
+    service create --name member --network shop --mount source=member-{{.Task.Slot}},target=/data --data-wait forever
+        --health-cmd true --health-interval 1s --unhealthy-action keep --constraint node.hostname==m1 IMAGES/tools:1
+    service create --name cache --mount source=cache,target=/cache --volume-sharing separate IMAGES/tools:1
+    run --name weighed --constraint node.hostname==m1 --cpu-shares 512 --cpuset-cpus 0 --log-opt tag=weighed
+        IMAGES/tools:1 true
+    run --rm --constraint node.hostname==m1 --volume trashed:/data IMAGES/tools:1 sh -c 'echo grüß > /data/note'
+    volume rm --node m1 trashed
+    stack deploy -c FILES/stack.yml -c FILES/second.yml blog
     secret create alerts FILES/alerts
     cluster update --notify alerts --notify-after 10s
     service create --detach --name homeless --constraint node.labels.none==1 IMAGES/web:1
@@ -111,11 +119,12 @@ secrets:
 volumes:
   pages:
 """,
+    "second.yml": "services: {front: {image: IMAGES/web:2, x-drain-time: 1s}}\n",
 }
 KEPT = (
     "state/node.json", "state/identity", "state/manager", "state/agent/t*", "state/containers/*/record.json",
     "state/volumes", "state/blobs", "state/interfaces.json", "run/node.json", "run/dns",
-    "state/kept/*/kept.json", "state/kept/*/upper/note",
+    "state/kept/*/kept.json", "state/kept/*/upper/note", "state/trash", "state/agent/volumes",
 )  # fmt: skip
 
 

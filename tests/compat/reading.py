@@ -20,6 +20,7 @@ from agent.tasks.io.database import Database
 from agent.tunnels.io import keys as tunnel_keys
 from covey.model import node_config
 from covey.model.objects import KINDS
+from covey.trash.folders import TrashFolders
 from manager.api.backup import open_archive
 from manager.raft.entry import EntryKind
 from manager.raft.io.sqlite_disk import SqliteDisk
@@ -44,6 +45,7 @@ async def everything(folder: Path) -> Values:
         "node": member,
         "containers": containers(state),
         "kept": await kept(state),
+        "trash": trash(state),
     }
 
 
@@ -119,6 +121,14 @@ async def kept(state: Path) -> Values:
     store = KeptStore(state / "kept", {}, FakeVolumes({}), Trash(state))
     await store.open()
     return _plain(store.containers)
+
+
+def trash(state: Path) -> Values:
+    """Return the note and the file names of each entry of the trash, by its id."""
+    return {
+        each.id: {"note": _plain(each.note), "files": sorted(path.name for path in each.files.iterdir())}
+        for each in TrashFolders(state).list()
+    }
 
 
 def volume(state: Path, name: str) -> Path:

@@ -20,7 +20,7 @@ from tests.support.releases.released import LATEST, ROOT, Release
 from tests.support.runs.campaign import SEED
 
 EVENTS_S = 60 * float(os.environ.get("COVEY_MONTH_MINUTES", "45"))
-NEW_KEYS = ("x-volume-sharing", "x-drain-time", "x-unhealthy-action")  # since the last release
+NEW_KEYS: tuple[str, ...] = ()  # the keys of stack files that were added since the last release
 pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 5400)]
 
 
@@ -37,14 +37,12 @@ def test_a_month(hosts: Hosts, package: Path, tmp_path: Path) -> None:
 
 
 @contextmanager
-def for_the_last_release(file: Path, *users_of_uploads: str) -> Iterator[None]:
-    """Leave the new keys out of a stack file, and pin some services to one node."""
+def for_the_last_release(file: Path) -> Iterator[None]:
+    """Leave the new keys out of a stack file."""
     stack = yaml.safe_load(text := file.read_text())
-    for name, service in stack["services"].items():
+    for service in stack["services"].values():
         for key in NEW_KEYS:
             service.pop(key, None)
-        if name in users_of_uploads:
-            service.setdefault("deploy", {})["placement"] = {"constraints": ["node.labels.uploads == true"]}
     file.write_text(yaml.safe_dump(stack))
     yield
     file.write_text(text)
@@ -57,12 +55,11 @@ def deploy_all(team: Team) -> None:
 
 
 def open_on_the_last_release(team: Team) -> None:
-    team.covey("node", "update", "--label-add", "uploads=true", team.chance.choice(team.cluster.nodes).name)
     team.covey("network", "create", "backend")
     team.shop.load_image()
     with (
-        for_the_last_release(team.shop.folder / "stack.yml", "nginx", "web"),
-        for_the_last_release(team.blog.folder / "compose.yaml", "nginx", "wordpress"),
+        for_the_last_release(team.shop.folder / "stack.yml"),
+        for_the_last_release(team.blog.folder / "compose.yaml"),
         for_the_last_release(team.etcd.folder / "stack.yml"),
     ):
         deploy_all(team)
@@ -75,7 +72,7 @@ def open_on_the_last_release(team: Team) -> None:
 
 
 def upgrade(team: Team, package: Path) -> None:
-    """No request fails, and no task restarts. Afterwards, the team deploys today's files, which pin nothing."""
+    """No request fails, and no task restarts. Afterwards, the team deploys today's files."""
     cluster = team.cluster
     tasks, cluster.code = cluster.running_tasks(), ROOT
     with team.visitors():

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from covey.feature_level import KINDS_SINCE
-from covey.model.states import ClientRole
+from covey.model.states import ClientRole, UnhealthyAction
 from tests.compat import reading
 
 STORED = Path(__file__).parents[1] / "compat" / "stored"
@@ -144,6 +144,23 @@ def test_the_fifth_release_stored_what_its_level_brought() -> None:
     (cluster,) = objects["Cluster"].values()
     assert cluster["feature_level"] == 5
     assert "blog" in [each.get("stack") for each in cluster["client_certificates"]]
+
+
+def test_the_sixth_release_stored_what_its_level_brought() -> None:
+    contents = json.loads((STORED / "51fd0811" / "contents.json").read_text())
+    objects = contents["objects"]
+    services = {each["name"]: each for each in objects["Service"].values()}
+    specs = {name: objects["Revision"][each["revision_id"]]["spec"] for name, each in services.items()}
+    assert specs["member"]["task"]["unhealthy_action"] == UnhealthyAction.KEEP
+    assert specs["cache"]["task"]["placement"]["volume_sharing"] == "separate"
+    assert specs["weighed"]["task"]["resources"]["limits"] == {"cpu_shares": 512, "cpuset_cpus": "0"}
+    assert services["blog_front"]["last_deploy"]["revision_before"]
+    (member,) = (each for each in objects["VolumeLocation"].values() if each["name"] == "member-1")
+    assert member["claims"][0]["addresses"]
+    trashed = {each["note"]["name"]: each["files"] for each in contents["trash"].values()}
+    assert trashed["trashed"] == ["note"]
+    (cluster,) = objects["Cluster"].values()
+    assert cluster["feature_level"] == 6
 
 
 def test_the_blobs_of_the_third_release_are_found(tmp_path: Path) -> None:

@@ -101,6 +101,8 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _run_single_containers(dev, release)
     if release.level >= 5:
         _run_a_sidecar_at_a_fixed_address(dev, release)
+    if release.level >= 6:
+        _remove_a_volume(dev, release)
     assert not any(_is_new(dev, release, node) for node in dev.config.nodes)
     containers = dev.processes("web") | dev.processes("client")
     host = Host(dev.paths.socket("m1"))
@@ -155,6 +157,8 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _close_the_ingress_network(dev)
     if release.level >= 5:
         _replace_the_owner_of_the_sidecar(dev)
+    if release.level >= 6:
+        _restore_the_volume(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -343,6 +347,21 @@ def _replace_the_owner_of_the_sidecar(dev: SeveralManagers) -> None:
     assert "version=1" in ask()
     dev.covey("service", "update", "--force", "owner")
     dev.until("the sidecar", lambda: "version=1" in ask())
+
+
+def _remove_a_volume(dev: SeveralManagers, release: Release) -> None:
+    """Leave a volume with a file in the trash of a worker, by the released command and agent."""
+    covey = partial(release.run, "-m", "covey.cli", COVEY_HOST=f"unix://{dev.paths.socket('m1')}")
+    covey("volume", "create", "--node", "w2", "trashed")
+    (dev.paths.state("w2") / "volumes/trashed/data/note").write_text("from the trash")
+    covey("volume", "rm", "trashed")
+
+
+def _restore_the_volume(dev: SeveralManagers) -> None:
+    dev.covey("trash", "restore", "trashed")
+    assert (
+        dev.covey("run", "--rm", "--volume=trashed:/data", dev.tools, "cat", "/data/note") == "from the trash"
+    )
 
 
 def _guard_a_route(dev: SeveralManagers, release: Release) -> None:
