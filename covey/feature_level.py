@@ -50,6 +50,7 @@ from covey.model.objects import (
 from covey.model.route_certificates import CERTIFICATE_LABEL, UNTIL_ACME
 from covey.model.routes import is_wildcard
 from covey.model.specs import ClusterSpec, EndpointSpec, Placement, Resources, ServiceSpec, StoredFileSpec
+from covey.model.volume_sharing import EXCLUSIVE
 from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
@@ -141,6 +142,7 @@ TRASH = Feature(6, "the trash", FeatureScope.NODE)
 EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files have vanished")
 LOST_VOLUMES = _feature(VolumeLocation, "lost", "the wait for volumes whose files have vanished")
 VOLUME_SHARING = _feature(Placement, "volume_sharing", "--volume-sharing")
+EXCLUSIVE_VOLUMES = Feature(7, "volume-sharing exclusive")  # agents act only on this mode
 CLUSTER_IMAGES = Feature(
     KINDS_SINCE[ClusterImage], "images that the cluster keeps", FeatureScope.MANAGERS | FeatureScope.NODE
 )
@@ -194,6 +196,8 @@ def needed_by_agents(value: Struct) -> Feature:
     least = EMPTY_ENTRYPOINT if lacks_entrypoint else BASELINE
     if _has_log_details(value):
         least = LOG_DETAILS
+    if isinstance(value, ServiceSpec) and value.task.placement.volume_sharing == EXCLUSIVE:
+        least = EXCLUSIVE_VOLUMES
     return _newest_option(value, fields_of(type(value), _is_new), least, for_agents=True)
 
 

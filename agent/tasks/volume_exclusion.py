@@ -13,7 +13,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from agent.runtime.node_volumes import is_named, volume_names
-from covey.backups.known_databases import OWN_VOLUMES, declared_mounts
+from covey.derived.database_servers import OWN_VOLUMES, database_server
 from covey.model.names import task_name
 from covey.model.objects import Revision, Task
 from covey.model.reasons import TaskReason
@@ -90,9 +90,9 @@ def reason_to_wait(
     """Say what a task has to wait for; None if it may start. It has been ready to start since `since_ms`."""
     mine, inspecting = record.volumes, None
     assert mine is not None, "only tasks with volumes ask"
-    declared = (
-        {mine.targets.get(each.target, each.source) for each in declared_mounts(spec)} if spec else set[str]()
-    )
+    server = spec and database_server(spec)
+    mounts = server.mounts if server and server.is_certain else ()
+    declared = {mine.targets[each.target] for each in mounts if each.target in mine.targets}
     for other in records:
         theirs, stops = other.volumes, other.goal >= Goal.STOP
         if other is record or theirs is None or not _may_run(other):

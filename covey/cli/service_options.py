@@ -132,8 +132,9 @@ SINGLE_OPTIONS = (
     SingleOption(
         "--volume-sharing",
         ParsedType("mode", VOLUME_SHARING.checked),
-        "How replicas use a local volume: shared (one copy, so all run on its node), separate (a copy on each node), or "
-        "auto (shared if another service mounts it too). [default: auto]",
+        "How replicas use a local volume: shared (one copy, so all run on its node), separate (a copy on each node), "
+        "exclusive (one server at a time, like a database), or auto (shared if another service mounts it too). "
+        "[default: auto]",
     ),
     SingleOption(
         "--endpoint-mode",

@@ -574,6 +574,20 @@ class LimitsHit(Part, frozen=True):
     grace_ms: int = 0
 
 
+class MountInspection(Part, frozen=True):
+    """What a node has seen in the writable mounts of a task, besides `TaskStatus.database`.
+
+    `database_targets` are the targets of the mounts that hold that database's files, and `unreadable_targets` those of
+    the mounts that the node may not read. The task `runs_server` if it runs that database's server program.
+    `other_server` is the name of a task that runs a server on the same files.
+    """
+
+    database_targets: tuple[str, ...] = ()
+    unreadable_targets: tuple[str, ...] = ()
+    runs_server: bool = False
+    other_server: str = ""
+
+
 class TaskStatus(Part, frozen=True):
     """The state of a task. `err` explains it, and `reason` is the code of that (`covey.model.reasons`).
 
@@ -596,7 +610,8 @@ class TaskStatus(Part, frozen=True):
     kept_unhealthy: Annotated[bool, Option(since=6)] = False
     """It is unhealthy, but is not being stopped for that: `--unhealthy-action keep`."""
     database: Annotated[str | None, Option(since=6)] = None
-    """The server whose files are in its writable volumes; empty if there is none, None until its node has looked."""
+    """The server whose files are in its writable mounts; empty if there is none, None until its node has looked."""
+    inspection: Annotated[MountInspection | None, Option(since=7)] = None
 
 
 class Timeline(Part, frozen=True):

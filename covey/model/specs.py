@@ -395,7 +395,7 @@ class Placement(Spec, frozen=True):
     """Where tasks may run, and where they should. `max_replicas_per_node` 0 means no limit.
 
     `data_wait_ns` is how long a task waits for the node that has its volume; None means the cluster's setting.
-    `volume_sharing` is `shared`, `separate` or empty (`covey.model.volume_sharing`).
+    `volume_sharing` is `shared`, `separate`, `exclusive` or empty (`covey.model.volume_sharing`).
     """
 
     constraints: Annotated[tuple[str, ...], Option(label="constraint")] = ()
@@ -406,7 +406,9 @@ class Placement(Spec, frozen=True):
     platforms: Annotated[tuple[Platform, ...], Option(label="platform")] = ()
     data_wait_ns: Annotated[int | None, Option(since=3, managers_only=True, bounds=_DATA_WAIT)] = None
     rules: Annotated[PlacementRules | None, Option(since=3, managers_only=True, label="place")] = None
-    volume_sharing: Annotated[str, Option(since=6, managers_only=True)] = ""
+    volume_sharing: Annotated[str, Option(since=6, members_since=(("exclusive", 7),), managers_only=True)] = (
+        ""
+    )
 
 
 class NetworkAttachmentSpec(Spec, frozen=True):

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from covey.model.routes import uses_ingress
 from covey.model.specs import ContainerSpec, Placement, PortConfig, RestartPolicy, ServiceSpec, TaskSpec
 from covey.model.states import PublishMode, PullPolicy
+from covey.model.volume_sharing import EXCLUSIVE
 
 
 def needs_new_tasks(old: ServiceSpec, new: ServiceSpec) -> bool:
@@ -12,7 +13,8 @@ def needs_new_tasks(old: ServiceSpec, new: ServiceSpec) -> bool:
 
     They need not be for what only managers use: the number of replicas, the service's labels, the rules of updates,
     rollbacks and restarts, the endpoint mode, the numbers of ingress ports, routes, aliases, and registry credentials.
-    Nor for placement: only the tasks whose nodes are excluded now are replaced, by the rollout.
+    Nor for placement: only the tasks whose nodes are excluded now are replaced, by the rollout. The exception is
+    `--volume-sharing exclusive`, which nodes enforce when a task starts.
     """
     if _container_part(old.task) != _container_part(new.task):
         return True
@@ -24,9 +26,8 @@ def _container_part(task: TaskSpec) -> TaskSpec:
         task.container, registry_auth=None, pull=PullPolicy.MISSING, image_from_cluster=False
     )
     networks = tuple(replace(each, aliases=()) for each in task.networks)
-    return replace(
-        task, container=container, networks=networks, placement=Placement(), restart=RestartPolicy()
-    )
+    placement = Placement(volume_sharing=EXCLUSIVE if task.placement.volume_sharing == EXCLUSIVE else "")
+    return replace(task, container=container, networks=networks, placement=placement, restart=RestartPolicy())
 
 
 def _endpoint_part(spec: ServiceSpec) -> tuple[bool, tuple[PortConfig, ...]]:

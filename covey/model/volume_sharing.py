@@ -8,13 +8,17 @@ from .specs import ServiceSpec
 from .states import PublishMode
 
 SHARED, SEPARATE = "shared", "separate"
+EXCLUSIVE = "exclusive"
+"""Declares a server that needs its files for itself, like the databases that Covey knows."""
 
 
 def volume_sharing(text: str) -> str:
     """Check the value of the option, and return it as it is stored; empty for `auto`."""
     word = text.strip().lower()
-    if word not in (SHARED, SEPARATE, "auto"):
-        raise InvalidArgument(f"{text!r} is not a volume sharing mode: use shared, separate or auto")
+    if word not in (SHARED, SEPARATE, EXCLUSIVE, "auto"):
+        raise InvalidArgument(
+            f"{text!r} is not a volume sharing mode: use shared, separate, exclusive or auto"
+        )
     return "" if word == "auto" else word
 
 

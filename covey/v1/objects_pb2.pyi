@@ -593,7 +593,7 @@ class Scaling(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., before: _Optional[int] = ..., after: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason", "image_volumes", "paused", "limits_hit", "database", "kept_unhealthy")
+    __slots__ = ("state", "message", "err", "at_ns", "exit_code", "pid", "health", "reason", "image_volumes", "paused", "limits_hit", "database", "kept_unhealthy", "inspection")
     STATE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     ERR_FIELD_NUMBER: _ClassVar[int]
@@ -607,6 +607,7 @@ class TaskStatus(_message.Message):
     LIMITS_HIT_FIELD_NUMBER: _ClassVar[int]
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     KEPT_UNHEALTHY_FIELD_NUMBER: _ClassVar[int]
+    INSPECTION_FIELD_NUMBER: _ClassVar[int]
     state: _types_pb2.TaskState
     message: str
     err: str
@@ -620,7 +621,20 @@ class TaskStatus(_message.Message):
     limits_hit: LimitsHit
     database: str
     kept_unhealthy: bool
-    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ..., database: _Optional[str] = ..., kept_unhealthy: _Optional[bool] = ...) -> None: ...
+    inspection: MountInspection
+    def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ..., database: _Optional[str] = ..., kept_unhealthy: _Optional[bool] = ..., inspection: _Optional[_Union[MountInspection, _Mapping]] = ...) -> None: ...
+
+class MountInspection(_message.Message):
+    __slots__ = ("database_targets", "unreadable_targets", "runs_server", "other_server")
+    DATABASE_TARGETS_FIELD_NUMBER: _ClassVar[int]
+    UNREADABLE_TARGETS_FIELD_NUMBER: _ClassVar[int]
+    RUNS_SERVER_FIELD_NUMBER: _ClassVar[int]
+    OTHER_SERVER_FIELD_NUMBER: _ClassVar[int]
+    database_targets: _containers.RepeatedScalarFieldContainer[str]
+    unreadable_targets: _containers.RepeatedScalarFieldContainer[str]
+    runs_server: bool
+    other_server: str
+    def __init__(self, database_targets: _Optional[_Iterable[str]] = ..., unreadable_targets: _Optional[_Iterable[str]] = ..., runs_server: _Optional[bool] = ..., other_server: _Optional[str] = ...) -> None: ...
 
 class LimitsHit(_message.Message):
     __slots__ = ("oom_kills", "oom_at_ns", "throttled", "drain_ms", "grace_ms")

@@ -4,7 +4,7 @@ import re
 
 from covey.backups.databases import database_setting
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
-from covey.backups.known_databases import declared_mounts
+from covey.derived.database_servers import database_server
 from covey.errors import InvalidArgument
 from covey.model.backups import has_dump, policy_text
 from covey.model.names import listed
@@ -90,7 +90,7 @@ def _check_dumped_volumes(spec: ServiceSpec, policy: BackupPolicy) -> None:
 def backup_doubts(spec: ServiceSpec) -> list[str]:
     """Say what the backups of a service do not do, although one might think so."""
     if (policy := spec.backup) is None:
-        if declared_mounts(spec):
+        if spec.backup_database and (server := database_server(spec)) and server.is_certain and server.mounts:
             return ["backup-database makes no backups without a schedule; add --backup"]
         label = "backup-database" if spec.backup_database else "backup-command"
         return [f"{label} has no effect without a schedule; add --backup"] if has_dump(spec) else []

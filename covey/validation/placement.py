@@ -9,7 +9,7 @@ from covey.model.constraint import Constraint
 from covey.model.placement_rules import full_names, rules_text
 from covey.model.specs import Placement, PlacementRules, ServiceSpec
 from covey.model.states import ServiceModeKind
-from covey.model.volume_sharing import SEPARATE, SHARED
+from covey.model.volume_sharing import EXCLUSIVE, SEPARATE, SHARED
 from covey.option import checking
 
 from .errors import check_name, check_unique, invalid, is_word
@@ -21,8 +21,10 @@ def check_placement(placement: Placement, kind: ServiceModeKind) -> None:
     """Check each setting by itself, and whether they contradict each other."""
     with checking("constraint"):
         _check_constraints(constraint.parse_all(placement.constraints))
-    if placement.volume_sharing not in ("", SHARED, SEPARATE):
-        raise invalid("volume-sharing", placement.volume_sharing, "is not known; use shared or separate")
+    if placement.volume_sharing not in ("", SHARED, SEPARATE, EXCLUSIVE):
+        raise invalid(
+            "volume-sharing", placement.volume_sharing, "is not known; use shared, separate or exclusive"
+        )
     if placement.volume_sharing == SHARED and kind.everywhere:
         problem = "does not apply to a global service, which uses each node's own copy; use separate"
         raise invalid("volume-sharing", SHARED, problem)

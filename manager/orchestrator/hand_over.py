@@ -10,12 +10,13 @@ the whole service is down for that time. The callers differ only in when they pr
 | `drain` | if another slot has a live task, which may serve soon. On a drained node, the drain's deadline ends the wait |
 | `task_moves` | always, because nothing forces the task to leave its node |
 
-A slot whose volume holds a database always stops first.
+A slot always stops first if its old or its new task is a database server, and both write files. Managers cannot tell
+whether those are the same: two names or paths may lead to one directory.
 """
 
 from collections.abc import Sequence
 
-from covey.backups.known_databases import database_in
+from covey.derived.database_servers import database_server, writable_mounts
 from covey.derived.serving import is_known_healthy
 from covey.model.objects import Task
 from covey.model.reasons import TaskReason
@@ -28,7 +29,12 @@ from .service_context import ServiceContext
 
 def starts_first(ctx: ServiceContext, tasks: Sequence[Task], order: UpdateOrder) -> bool:
     """Tell whether the new task of a slot may run beside the old one. `tasks` are the slot's live tasks."""
-    if order is not UpdateOrder.START_FIRST or database_in(ctx.revision.spec, tasks):
+    if order is not UpdateOrder.START_FIRST:
+        return False
+    specs = [ctx.plan.revision(id).spec for id in {ctx.revision.id, *(task.revision_id for task in tasks)}]
+    servers = (database_server(spec, tasks) for spec in specs)
+    writers = [spec for spec in specs if writable_mounts(spec)]
+    if len(writers) >= min(2, len(specs)) and any(each and each.mounts for each in servers):
         return False
     return all(task.status.reason != TaskReason.AWAITS_DATABASE for task in tasks)
 

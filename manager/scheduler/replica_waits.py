@@ -1,6 +1,6 @@
 """Finds the replica that another one has to wait for, because both would write to the same files."""
 
-from covey.backups.known_databases import declared_mounts
+from covey.derived.database_servers import database_server
 from covey.derived.serving import is_healthy
 from covey.derived.stable_revision import current_revision
 from covey.model.objects import Revision, Task, VolumeLocation
@@ -38,22 +38,23 @@ def starting_replica(group: TaskGroup, node_id: str) -> Task | None:
 
 
 def only_server(group: TaskGroup) -> Task | None:
-    """Return the task whose slot alone may run, if the service declares a database that is on a file server.
+    """Return the task whose slot alone may run, if the service is certainly a database that is on a file server.
 
     Agents keep two servers from a local volume, but cannot see those on other nodes.
     """
     if not group.revision.spec.task.container.mounts:
         return None
     view, spec = group.view, current_revision(group.view, group.service).spec
-    if spec.mode.kind is not ServiceModeKind.REPLICATED or not (mounts := declared_mounts(spec)):
+    tasks = view.find(Task, BY_SERVICE, group.service.id)
+    server = database_server(spec, tasks) if spec.mode.kind is ServiceModeKind.REPLICATED else None
+    if server is None or not (server.is_certain and server.mounts):
         return None
-    for mount in mounts:
+    for mount in server.mounts:
         kind, copies = mounted_type(mount.volume_options), view.find(VolumeLocation, BY_VOLUME, mount.source)
         is_remote = not is_in_memory(kind) and (is_shared(kind) or any(each.shared for each in copies))
         if not (is_remote and is_common(mount)) or any(
             "{{" in each for each in mount.volume_options.values()
         ):
             return None
-    tasks = view.find(Task, BY_SERVICE, group.service.id)
     live = (each for each in tasks if each.desired_state.wants_up and not each.status.state.terminal)
     return min(live, key=lambda each: (not each.node_id, each.canary, each.slot), default=None)

@@ -5,7 +5,7 @@ from collections.abc import Collection, Container, Iterable, Iterator
 from itertools import islice
 
 from covey import limits
-from covey.backups.known_databases import OWN_VOLUMES
+from covey.derived.database_servers import OWN_VOLUMES
 from covey.model.objects import Cluster, Node, Revision, Service, Task, VolumeLocation
 from covey.model.reasons import TaskReason
 from covey.model.states import TaskState

@@ -10,7 +10,7 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from covey.backups.known_databases import needs_own_files, reported_database
+from covey.derived.database_servers import DatabaseServer, Evidence, database_server
 from covey.derived.stable_revision import current_revision
 from covey.feature_level import VOLUME_SHARING, cluster_level
 from covey.model.constraint import parse_all
@@ -57,7 +57,7 @@ class VolumeSharing:
     @cached_property
     def obstacle(self) -> str:
         """Why the replicas cannot be gathered; empty if they can."""
-        if self.is_database:
+        if self.server:
             return "it is a database"
         if self.mode == SHARED:
             return ""
@@ -106,7 +106,7 @@ class VolumeSharing:
         if self.spec.mode.kind.everywhere:
             return len(self.allowed_nodes) > 1
         return most_replicas(self.spec) > 1 and bool(
-            spreading_rule(self.spec) or self._reason_to_spread or self.is_database
+            spreading_rule(self.spec) or self._reason_to_spread or self.server
         )
 
     @cached_property
@@ -120,24 +120,25 @@ class VolumeSharing:
         """Whether there are several replicas that each need their own data: members, or those of a database."""
         if self.spec.mode.kind.job or most_replicas(self.spec) < 2:
             return False
-        return has_members(self.spec) or self.is_database
+        return has_members(self.spec) or self.server is not None
 
     @cached_property
-    def is_database(self) -> bool:
-        """Whether the service is known to run a database server.
+    def server(self) -> DatabaseServer | None:
+        """The database server that the service runs, if it has files.
 
-        Files do not count once all replicas share one copy. Otherwise an uploaded file could split the volume.
+        Files alone do not count once all replicas share one copy. Otherwise an uploaded file could split the volume.
         """
-        if needs_own_files(self.spec):
-            return True
-        if not reported_database(self.tasks):
-            return False
+        server = database_server(self.spec, self.tasks)
+        if server is None or not server.mounts:
+            return None
+        if server.evidence > Evidence.FILES:
+            return server
         name = self.service.name
         claimed = (
             each for each in self._view.find(VolumeLocation, BY_SERVICE, name) if each.name in self.common
         )
         slots = {(each.node_id, c.slot) for each in claimed for c in each.claims if c.service == name}
-        return len(slots) < 2 or len({node_id for node_id, _ in slots}) > 1
+        return server if len(slots) < 2 or len({node_id for node_id, _ in slots}) > 1 else None
 
     @property
     def spec_for_waits(self) -> ServiceSpec:

@@ -4,8 +4,8 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from covey import limits
-from covey.backups.known_databases import is_database_server
 from covey.client.views import Progress, ServiceDetail
+from covey.derived.database_servers import database_server
 from covey.derived.limits_hit import forced_stop_texts
 from covey.errors import FailedPrecondition
 from covey.model.dependencies import held_for
@@ -81,9 +81,9 @@ class ForcedStops:
 
     def warnings(self, spec: ServiceSpec) -> list[str]:
         """Return one warning for each kind of forced stop."""
-        return list(
-            forced_stop_texts(spec.name, self._stopped.values(), is_database=is_database_server(spec))
-        )
+        stopped = self._stopped.values()
+        is_database = database_server(spec, stopped) is not None
+        return list(forced_stop_texts(spec.name, stopped, is_database=is_database))
 
 
 @dataclass(frozen=True, slots=True)

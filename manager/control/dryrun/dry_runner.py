@@ -9,7 +9,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.backups.known_databases import database_in
+from covey.derived.database_servers import database_server
 from covey.model.objects import Revision, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.v1.control_pb2 import PlanStep
@@ -94,12 +94,14 @@ def _result(
     steps, harms = report.steps(service), report.harms(service)
     # In a dry run, the run of a job begins and completes. Notes would tell that as a fact.
     without_runs = replace(service, schedule=service.schedule and replace(service.schedule, runs=()))
-    database = database_in(revision.spec, tables.find(Task, BY_SERVICE, service_id))
+    server = database_server(revision.spec, tables.find(Task, BY_SERVICE, service_id))
     return DryRunResult(
         before.spec if before is not None else None,
         revision.spec,
         steps,
-        describe_rollout(revision.spec, steps, back=bool(revision.restores), is_database=bool(database)),
+        describe_rollout(
+            revision.spec, steps, back=bool(revision.restores), is_database=bool(server and server.mounts)
+        ),
         [
             *harms,
             *warnings_of(service, ended=ended),

@@ -6,7 +6,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import errors
-from covey.backups.known_databases import reported_database
+from covey.derived.database_servers import newest_reports
 from covey.model.dependencies import held_for
 from covey.model.lingering import desired_on_node
 from covey.model.objects import Node, Revision, Service, Task, TaskStatus
@@ -30,7 +30,7 @@ class Simulation:
         self.on_change: Callable[[Change], None] = lambda _change: None
         self._begun_ns = now_ns
         self._now_ms = 0
-        self._databases = dict[str, str]()  # by service
+        self._databases = dict[str, TaskStatus]()  # by service
         self._leader = Leader(tables, rng, self._now_ms, self._now_ns, rebalances=rebalances)
         # Tasks for which an agent may have something to do.
         self._changed_tasks = dict.fromkeys(task.id for task in tables.all(Task))
@@ -113,17 +113,18 @@ class Simulation:
                 state = TaskState.COMPLETE
             if state is not None:
                 status = TaskStatus(state, "simulated", "", self._now_ns(), image_volumes=False)
-                status = replace(status, database=self._database_of(task))
+                found = self._findings_of(task)
+                status = replace(status, database=found.database, inspection=found.inspection)
                 draft.put(replace(task, status=status))
         if transaction := draft.transaction():
             self._observe(self._commit(transaction))
 
-    def _database_of(self, task: Task) -> str:
+    def _findings_of(self, task: Task) -> TaskStatus:
         """Assume that a task finds the database that the tasks of its service have found so far."""
         if task.service_id not in self._databases:
-            self._databases[task.service_id] = reported_database(
-                self.tables.find(Task, BY_SERVICE, task.service_id)
-            )
+            reports = newest_reports(self.tables.find(Task, BY_SERVICE, task.service_id))
+            found = (each for each in reports if each.database)
+            self._databases[task.service_id] = next(found, next(iter(reports), TaskStatus(database="")))
         return self._databases[task.service_id]
 
     def _awaited_to_complete(self, service_ids: Collection[str]) -> set[str]:

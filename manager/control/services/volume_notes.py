@@ -3,11 +3,11 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from covey.backups.known_databases import OWN_VOLUMES, database_in, declared_mounts
+from covey.derived.database_servers import OWN_VOLUMES, Evidence, database_server, writable_mounts
 from covey.model.names import listed
 from covey.model.objects import Node, Service, Task
 from covey.model.specs import ServiceSpec
-from covey.model.states import UpdateOrder
+from covey.model.states import MountKind, UpdateOrder
 from covey.model.task_changes import needs_new_tasks
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
@@ -79,29 +79,33 @@ def _order_warnings(
     view: View, sharing: VolumeSharing, before: ServiceSpec | None, *, overlaps: bool
 ) -> Iterator[str]:
     spec, tasks = sharing.spec, placed(sharing.tasks)
-    name = _written_in_updates(spec)
-    is_new = before is None or not _written_in_updates(before)
-    if not name or not (is_new or overlaps):
+    written = writable_volumes if writable_volumes(spec) else writable_mounts
+    is_new = before is None or not (_starts_first(before) and written(before))
+    if not (_starts_first(spec) and (is_new or overlaps)):
         return
-    if database := database_in(spec, tasks):
+    servers = (database_server(each, tasks) for each in (spec, before) if each and writable_mounts(spec))
+    if server := next((each for each in servers if each and each.mounts), None):
+        holds = "may hold" if server.evidence in (Evidence.NAME, Evidence.PATH) else "holds"
+        kind = "volume" if server.mounts[0].kind is MountKind.VOLUME else "folder"
         yield (
-            f"using stop-first instead of start-first: its volume holds the files of {database}, and two servers on the "
-            "same files would corrupt them"
+            f"using stop-first instead of start-first: its {kind} {holds} the files of {server.title}, and two servers "
+            "on the same files would corrupt them"
         )
-    elif is_new and not sharing.mode:
+        return
+    if sharing.mode or not (name := next((each.source for each in writable_volumes(spec)), "")):
+        return
+    if is_new:
         yield (
             f"with start-first, its old and new tasks write to volume {name} at the same time, unless Covey finds a "
             "database there; use stop-first, or set --volume-sharing (x-volume-sharing in a stack file) if the program "
             "allows this"
         )
-    old = {name_of_node(view, task.node_id) for task in tasks if not detects_databases(view, task.node_id)}
-    if old and not database and not sharing.mode:
+    if old := {name_of_node(view, t.node_id) for t in tasks if not detects_databases(view, t.node_id)}:
         yield f"node {listed(sorted(old))} cannot detect a database in volume {name}; upgrade it, or use stop-first"
 
 
-def _written_in_updates(spec: ServiceSpec) -> str:
-    starts_first = UpdateOrder.START_FIRST in (spec.update.order, spec.rollback.order)
-    return next((mount.source for mount in writable_volumes(spec) if starts_first), "")
+def _starts_first(spec: ServiceSpec) -> bool:
+    return UpdateOrder.START_FIRST in (spec.update.order, spec.rollback.order)
 
 
 def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
@@ -114,7 +118,7 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
                     f"a global service gets a separate copy of volume {name} on each node, so not all of its tasks see "
                     f"the files of {others[0].name}; use a volume on a file server, or {_USE_SEPARATE}"
                 )
-    if replicas > 1 and not spec.mode.kind.job and sharing.is_database and not has_members(spec):
+    if replicas > 1 and not spec.mode.kind.job and sharing.server and not has_members(spec):
         for mount in filter(is_common, writable_volumes(spec)):
             is_local = mount.source in sharing.common or "{{" in mount.source
             if not (is_local or is_in_memory(mounted_type(mount.volume_options))):
@@ -128,7 +132,7 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
             )
         if replicas < 2 or (spec.mode.kind.job and holders):
             continue
-        if writes and sharing.is_database and not has_members(spec):
+        if writes and sharing.server and not has_members(spec):
             yield from _database_warnings(sharing, name, len(nodes))
         elif name in sharing.gathered and sharing.mode == SHARED and (rule := spreading_rule(spec)):
             yield f"--volume-sharing shared keeps all replicas on one node, but {rule} prevents that; remove one of them"
@@ -152,9 +156,7 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
 def _separate_copies_text(sharing: VolumeSharing, name: str) -> str:
     spec = sharing.spec
     cause = f" ({sharing.obstacle})" if sharing.obstacle else ""
-    cannot_share = (
-        sharing.is_database or has_members(spec) or spreading_rule(spec) or sharing.spreading_partner()
-    )
+    cannot_share = sharing.server or has_members(spec) or spreading_rule(spec) or sharing.spreading_partner()
     gather = "" if cannot_share else "set --volume-sharing shared to keep them on one node, "
     return (
         f"replicas on different nodes get separate copies of volume {name}, which are not synchronized{cause}; "
@@ -174,7 +176,8 @@ def _database_warnings(sharing: VolumeSharing, name: str, nodes: int) -> Iterato
 
 
 def _same_files_text(spec: ServiceSpec, where: str, name: str) -> str:
-    waits = {each.source for each in declared_mounts(spec)} == {name}
+    server = database_server(spec)
+    waits = server and server.is_certain and name in {each.source for each in server.mounts}
     outcome = "only one of them starts" if waits else "can corrupt a database in it"
     return f"replicas {where} share volume {name}, and {outcome}; {OWN_VOLUMES}"
 
@@ -203,7 +206,7 @@ def sharing_notes(view: View, service: Service) -> list[str]:
         own = {task.node_id for task in tasks}
         if len(own) > 1 or (own and nodes and not own & nodes):
             remedy = f"merge their files and choose one (covey volume use {name} --node NODE --from NODE)"
-            if sharing.is_database and sharing.common[name] and not has_members(sharing.spec):
+            if sharing.server and sharing.common[name] and not has_members(sharing.spec):
                 remedy = OWN_VOLUMES
             elif sharing.obstacle or not (own | nodes) <= sharing.allowed_nodes:
                 remedy = "use a volume on a file server"

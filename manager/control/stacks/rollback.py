@@ -7,7 +7,7 @@ from random import Random
 from msgspec import Struct
 from msgspec.structs import replace
 
-from covey.backups.known_databases import is_database_server
+from covey.derived.database_servers import database_server
 from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, NotFound, Refused
 from covey.model.access import access_of
@@ -141,7 +141,7 @@ def _find_rollback(
     if not is_as_deployed:
         return f"it was changed after the deploy; {by_hand} undoes both changes"
     if not same_image(current.spec, target.spec) and any(
-        map(is_database_server, (current.spec, target.spec))
+        database_server(each.spec, view.find(Task, BY_SERVICE, service.id)) for each in (current, target)
     ):
         return (
             f"it is a database, and its earlier image {target.spec.task.container.image} may "
