@@ -54,6 +54,8 @@ class DaemonServer:
         settings = {name: getattr(request, name) for name in _SETTINGS if request.HasField(name)}
         if request.encrypt_networks:
             settings["encrypt_networks"] = True
+        if request.refuse_risky_changes:
+            settings["refuse_risky_changes"] = True
         own = set(own_addresses(addresses_by_interface()).values())
         preferred = request.preferred_address if len(own) > 1 and not request.listen_address else ""
         pools = pools_beside(request.address_pools, own)

@@ -45,6 +45,12 @@ _OPTIONS = (
         default=None,
         help="Encrypt the keys on the managers' disks. A manager that restarts then needs `covey unlock`.",
     ),
+    click.option(
+        "--risky-changes",
+        type=click.Choice(["refuse", "warn"]),
+        help="What happens to a change that would take a task's data away, or split a database. With refuse, it "
+        "needs --accept-risk. [default: warn]",
+    ),
 )
 
 network_options = several(
@@ -102,4 +108,6 @@ def settings_in_fields(options: dict[str, Any]) -> dict[str, Any]:
     renamed = dict(options)
     if (period_ns := renamed.pop("heartbeat_period_ns", None)) is not None:
         renamed["heartbeat_period_ms"] = period_ns // 1_000_000
+    if (risky_changes := renamed.pop("risky_changes", None)) is not None:
+        renamed["refuse_risky_changes"] = risky_changes == "refuse"
     return renamed

@@ -30,6 +30,7 @@ _CONTAINER: Headings = {
 SERVICE: Headings = {
     COMMON: "name image replicas env publish route network mount secret force rollback plan detach",
     **_CONTAINER,
+    OTHER_OPTIONS: "quiet accept-risk",
 }
 RUN: Headings = {COMMON: "rm interactive tty detach name like env publish volume network", **_CONTAINER}
 
@@ -40,15 +41,19 @@ _NEW_CLUSTER: Headings = {
     "Settings of a new cluster": "autolock cert-expiry dispatcher-heartbeat task-history-limit",
 }
 INIT: Headings = {
-    COMMON: "advertise-addr encrypt-networks",
+    COMMON: "advertise-addr encrypt-networks risky-changes",
     **_NEW_CLUSTER,
     **_ETCD,
     OTHER_OPTIONS: "force-new-cluster",
 }
 NODE_ADD: Headings = {
-    COMMON: "package role init encrypt-networks advertise-addr",
+    COMMON: "package role init encrypt-networks risky-changes advertise-addr",
     **_NEW_CLUSTER,
     OTHER_OPTIONS: "timeout",
+}
+NODE_UPDATE: Headings = {
+    COMMON: "availability label-* role routes plan",
+    "Drains": "drain-deadline move-volumes detach accept-risk",
 }
 CLUSTER_RESTORE: Headings = {
     COMMON: "passphrase-file advertise-addr",
@@ -56,7 +61,7 @@ CLUSTER_RESTORE: Headings = {
     OTHER_OPTIONS: "data-path-addr",
 }
 CLUSTER_UPDATE: Headings = {
-    COMMON: "backup notify*",
+    COMMON: "backup notify* risky-changes",
     "Tasks and nodes": "data-wait rebalance-after task-history-limit dispatcher-heartbeat",
     "Routes": "route-* new-node-routes",
     "Security": "autolock cert-expiry tunnel-rotation ingress",
@@ -73,11 +78,11 @@ STACK_DEPLOY: Headings = {
     COMMON: "compose-file build prune rollback-on-failure plan detach",
     "Images": "resolve-image with-registry-auth",
     **_PERMISSIONS,
-    OTHER_OPTIONS: "quiet",
+    OTHER_OPTIONS: "quiet accept-risk",
 }
 COMPOSE_UP: Headings = {
     COMMON: "detach build watch scale dry-run",
-    "What is replaced or removed": "pull force-recreate renew-anon-volumes no-deps remove-orphans yes",
+    "What is replaced or removed": "pull force-recreate renew-anon-volumes no-deps remove-orphans yes accept-risk",
     "Logs": "timestamps no-log-prefix",
     **_PERMISSIONS,
 }
@@ -86,6 +91,7 @@ COMPOSE_RUN: Headings = {
     "Container": "name entrypoint user workdir volume label interactive no-tty",
     "Ports": "publish service-ports",
     **_PERMISSIONS,
+    OTHER_OPTIONS: "accept-risk",
 }
 BUILD: Headings = {
     COMMON: "tag file build-arg target platform no-cache pull",
@@ -96,5 +102,5 @@ MIGRATE_IMPORT: Headings = {
     COMMON: "plan to passphrase-file with-registry-auth",
     "How to reach the swarm": "from node",
     "Volumes": "volume copy-live",
-    OTHER_OPTIONS: "use-existing start-anyway",
+    OTHER_OPTIONS: "use-existing start-anyway accept-risk",
 }

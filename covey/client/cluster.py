@@ -26,7 +26,7 @@ from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import dispatcher_pb2, logs_pb2, objects_pb2, specs_pb2, types_pb2
 from covey.wire.codec import from_message, to_message
-from covey.wire.metadata import Metadata, operator_metadata, stale_reads, user_metadata
+from covey.wire.metadata import Metadata, operator_metadata, risk_metadata, stale_reads, user_metadata
 from covey.wire.method import RequestT, ResponseT, ServerStream, Unary
 from covey.wire.services import ControlService
 
@@ -636,7 +636,7 @@ def metadata_of(host: Host) -> Metadata:
     """Return what each call tells the manager: for whom it is made, and whether stale answers will do."""
     stale = stale_reads().sent if host.stale is not None else ()
     called_for = operator_metadata(host.caller.serial, host.caller.address) if host.caller else ()
-    return Metadata((*user_metadata(host.user), *called_for, *stale))
+    return Metadata((*user_metadata(host.user), *called_for, *stale, *risk_metadata(host.accepts_risk)))
 
 
 @asynccontextmanager

@@ -9,6 +9,7 @@ import msgspec
 
 from covey import limits
 from covey.errors import FailedPrecondition
+from covey.feature_level import RISKY_CHANGES
 from covey.model.objects import Part
 from covey.model.states import Availability, NodeRole
 from covey.v1 import node_pb2 as pb
@@ -131,6 +132,7 @@ class DaemonClient:
         autolock: bool = False,
         encrypt_networks: bool = False,
         preferred_address: str = "",
+        refuse_risky_changes: bool = False,
     ) -> Initialised:
         """Create a cluster with this host as its first manager. Empty values and None mean the defaults.
 
@@ -139,6 +141,10 @@ class DaemonClient:
         if encrypt_networks and not (info := await self.info()).feature_level:
             raise FailedPrecondition(
                 f"coveyd {info.version} does not support --encrypt-networks; upgrade and restart it first"
+            )
+        if refuse_risky_changes and (info := await self.info()).feature_level < RISKY_CHANGES.level:
+            raise FailedPrecondition(
+                f"coveyd {info.version} does not support --risky-changes; upgrade and restart it first"
             )
         request = pb.InitRequest(
             advertise_address=advertise_address,
@@ -156,6 +162,7 @@ class DaemonClient:
             autolock=autolock,
             encrypt_networks=encrypt_networks,
             preferred_address=preferred_address,
+            refuse_risky_changes=refuse_risky_changes,
         )
         timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)

@@ -46,6 +46,7 @@ class Host:
 
     With `stale`, reads may be outdated. `user` is recorded in the history of services; it is not verified. `remote` is
     the address of another machine, whose sockets are then used. The gateway sets `caller` when it calls for somebody.
+    With `accepts_risk`, changes are made even if the cluster refuses them as risky.
     """
 
     daemon_socket: Path
@@ -53,6 +54,7 @@ class Host:
     user: str = field(default="", compare=False)
     remote: "RemoteAddress | None" = None
     caller: RemoteCaller | None = field(default=None, compare=False)
+    accepts_risk: bool = field(default=False, compare=False)
 
     @classmethod
     def parse(cls, text: str) -> Self:

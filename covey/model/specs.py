@@ -873,3 +873,5 @@ class ClusterSpec(Spec, frozen=True):
     """When the cluster saves its state and images. An update ends that with one that has no times; None keeps it."""
     encrypt_networks: Annotated[bool | None, Option(since=5, label="--encrypt-networks")] = None
     """Whether every overlay network is encrypted. It is fixed when the cluster is created."""
+    refuse_risky_changes: Annotated[bool | None, Option(since=7, label="--risky-changes")] = None
+    """Whether a change with a risk is refused unless its caller accepts that. An update with None keeps it."""

@@ -64,7 +64,7 @@ _SHOWN = re.compile(
     r"(\w+_)?(service|task|node|network|file)_id|names?|kind|role|availability|registry|image|references?|digest|host"
     r"|stack"
     r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|(dns_)?secret"
-    r"|closed_ingress|autolock|(new_node_)?routes_denied|trusted_proxies|allow_from"
+    r"|refuse_risky_changes|closed_ingress|autolock|(new_node_)?routes_denied|trusted_proxies|allow_from"
 )
 _OPENED = ("spec", "move", "certificate", "image", "endpoint", "routes")
 _PLAIN = re.compile(r"[\w./:@+-]+", re.ASCII)
@@ -94,6 +94,7 @@ class AuditLine:
             if method is NodeAgentService.call:
                 who = request.caller or who  # the gateway names its client
         self._text = " ".join((f"{who}: {action}", *(word for part in parts for word in self._words(part))))
+        self._text += " accept_risk=true" * caller.accepts_risk
         if not isinstance(method, Unary):
             log.info("%s: begun", self._text)
 

@@ -23,7 +23,17 @@ from covey.identity.validity import date_text, renewal_remedy
 from covey.model.objects import ClientCertificate
 from covey.model.states import ClientRole, NodeRole
 
-from .metadata import CALLER_HOST, CALLER_NODE, CALLER_ROLE, CALLER_SERIAL, READ, RELAY, STALE, read_user
+from .metadata import (
+    ACCEPT_RISK,
+    CALLER_HOST,
+    CALLER_NODE,
+    CALLER_ROLE,
+    CALLER_SERIAL,
+    READ,
+    RELAY,
+    STALE,
+    read_user,
+)
 from .method import CERTIFIED_PEOPLE, Caller, Method, Role
 
 PEER_CERTIFICATES_CACHED = 4096
@@ -51,11 +61,16 @@ def _peer(certificate_pem: bytes) -> PeerCertificate:
 def authenticate_local(context: Any, find_operator: FindOperator) -> Caller:
     """Identify the caller on a local socket: root on this host, or the person for whom the gateway calls."""
     metadata = request_metadata(context)
-    stale, user = metadata.get(READ) == STALE, read_user(metadata)
     if CALLER_SERIAL not in metadata:
-        return Caller(Role.LOCAL, stale=stale, user=user)
+        return Caller(Role.LOCAL, **_call_options(metadata))
     host = metadata.get(CALLER_HOST, "")
-    return _operator_caller(metadata[CALLER_SERIAL], host, find_operator, stale=stale, user=user)
+    return _operator_caller(metadata[CALLER_SERIAL], host, find_operator, **_call_options(metadata))
+
+
+def _call_options(metadata: Mapping[str, str]) -> dict[str, Any]:
+    """Read the fields of `Caller` that a client chooses. A manager that forwards a call passes them on."""
+    accepts_risk = metadata.get(ACCEPT_RISK) == "1"
+    return {"stale": metadata.get(READ) == STALE, "user": read_user(metadata), "accepts_risk": accepts_risk}
 
 
 def role_of_client(role: ClientRole, is_pipeline: bool) -> Role:
@@ -80,9 +95,8 @@ def authenticate(
     if not shown:
         raise Unauthenticated(f"{host}: no certificate was presented")
     metadata = request_metadata(context)
-    stale, user = metadata.get(READ) == STALE, read_user(metadata)
     if operator := _operator(shown[0]):
-        return _operator_caller(operator.serial, host, find_operator, stale=stale, user=user)
+        return _operator_caller(operator.serial, host, find_operator, **_call_options(metadata))
     peer = _peer(shown[0])
     identity = peer.identity
     # TLS checks this only at the handshake, and connections stay open for long.
@@ -98,9 +112,8 @@ def authenticate(
         identity.node_id,
         identity.cluster_id,
         host,
-        stale=stale,
-        user=user,
         wants_relay=RELAY in metadata,
+        **_call_options(metadata),
     )
     if CALLER_ROLE not in metadata:
         return caller
@@ -151,19 +164,10 @@ def _original(
     node_id, host = metadata.get(CALLER_NODE, ""), metadata.get(CALLER_HOST, "")
     if role in CERTIFIED_PEOPLE:
         serial = metadata.get(CALLER_SERIAL, "")
-        others = {"via": via.node_id, "stale": via.stale, "user": via.user}
-        return _operator_caller(serial, host, find_operator, **others)
+        return _operator_caller(serial, host, find_operator, via=via.node_id, **_call_options(metadata))
     if role in (Role.WORKER, Role.MANAGER):
         role = _lesser(role, node_id, method, role_of)
-    return Caller(
-        role,
-        node_id,
-        via.cluster_id,
-        host,
-        via=via.node_id,
-        stale=via.stale,
-        user=via.user,
-    )
+    return Caller(role, node_id, via.cluster_id, host, via=via.node_id, **_call_options(metadata))
 
 
 def request_metadata(context: Any) -> dict[str, str]:

@@ -24,6 +24,7 @@ CALLER_HOST: Final = "covey-caller-host"
 CALLER_SERIAL: Final = "covey-caller-serial"  # of an operator's certificate
 RELAY: Final = "covey-relay"
 USER: Final = "covey-user"
+ACCEPT_RISK: Final = "covey-accept-risk"
 
 MetadataPairs = tuple[tuple[str, str], ...]
 
@@ -60,6 +61,11 @@ def user_metadata(user: str) -> MetadataPairs:
     return ((USER, name),) if name else ()
 
 
+def risk_metadata(accepts_risk: bool) -> MetadataPairs:
+    """Say that a change is to be made even if the cluster refuses risky ones."""
+    return ((ACCEPT_RISK, "1"),) if accepts_risk else ()
+
+
 def read_user(metadata: Mapping[str, str]) -> str:
     """Read the name of the user, without characters that a terminal cannot show."""
     return _plain(metadata.get(USER, ""))
@@ -84,5 +90,6 @@ def on_behalf_of(caller: Caller) -> MetadataPairs:
         (CALLER_HOST, caller.host),
         *(((CALLER_SERIAL, caller.serial),) if caller.serial else ()),
         *user_metadata(caller.user),
+        *risk_metadata(caller.accepts_risk),
         *stale,
     )

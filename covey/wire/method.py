@@ -67,6 +67,7 @@ class Caller(Struct, frozen=True):
     response_metadata: dict[str, str] = {}
     wants_relay: bool = False  # an agent cannot reach the leader; never set with `via`
     stack: str = ""  # of a pipeline
+    accepts_risk: bool = False  # `--accept-risk`
 
     def __str__(self) -> str:
         """Name the caller in a log line or a refusal."""

@@ -81,6 +81,9 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
     denies = spec.new_node_routes_denied
     denies = present.spec.new_node_routes_denied if denies is None else denies
     spec = replace(spec, new_node_routes_denied=denies or None)
+    refuses = spec.refuse_risky_changes
+    refuses = present.spec.refuse_risky_changes if refuses is None else refuses
+    spec = replace(spec, refuse_risky_changes=refuses or None)
     spec = with_notify_settings(draft, spec, present.spec)
     spec = with_backup_setting(draft, spec, present.spec)
     changed = replace(present, spec=spec, unlock_keys=keys)

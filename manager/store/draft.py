@@ -35,6 +35,11 @@ class Draft:
         self._required: dict[tuple[ObjectKind, str], int] = {}
 
     @property
+    def base(self) -> View:
+        """The state without the changes."""
+        return self._base
+
+    @property
     def index(self) -> int:
         """The index of the state this draft is over."""
         return self._base.index

@@ -20,6 +20,7 @@ from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.nodes import find_node
 from covey.cli.options import ParsedType, example
 from covey.cli.output_file import output_file
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.transfer_progress import MoveDisplay
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
@@ -263,6 +264,7 @@ def _contents(found: SwarmExport) -> str:
     "--with-registry-auth", is_flag=True, help="Send your registry logins to the nodes, for private images."
 )
 @_passphrase
+@accept_risk_option
 @click.pass_obj
 def import_(
     host: Host, /, file: Path, passphrase: str | None, with_registry_auth: bool, **given: Any

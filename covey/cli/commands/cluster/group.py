@@ -48,6 +48,7 @@ _NEWER_SETTINGS = {
     "routes": "routes",
     "closed_ingress": "--ingress",
     "new_node_routes_denied": "--new-node-routes",
+    "refuse_risky_changes": "--risky-changes",
     "notify_secret": "--notify",
     "notify_after_ns": "--notify-after",
 }
@@ -188,6 +189,8 @@ def update(host: Host, /, **options: Any) -> None:
                 spec = replace(found.spec, **chosen)
                 if not spec.autolock and not found.spec.autolock:
                     spec = replace(spec, autolock=None)  # older managers do not know it
+                if not spec.refuse_risky_changes and not found.spec.refuse_risky_changes:
+                    spec = replace(spec, refuse_risky_changes=None)
                 if chosen:
                     await manager.update_cluster(found.meta.version, spec)
                     _check_known(chosen, (await manager.cluster()).spec)
@@ -249,6 +252,7 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Node certificates: valid for {duration_text(spec.node_certificate_ns)}")
     echo(f"Encryption keys: replaced every {duration_text(spec.tunnel_rotation_ns)}")
     echo(f"Data wait: {_data_wait_text(spec.data_wait)}")
+    echo(f"Risky changes: {'refuse' if spec.refuse_risky_changes else 'warn'}")
     echo(f"Autolock: {'on' if spec.autolock else 'off'}")
     echo(f"Routes on new workers: {'denied' if spec.new_node_routes_denied else 'allowed'}")
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")

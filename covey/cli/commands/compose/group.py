@@ -13,6 +13,7 @@ from covey.cli.app import as_usage_error, print_warnings, run
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.options import example, no_trunc, output_format, quiet_ids
 from covey.cli.print_tasks import print_tasks
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_urls import print_urls
 from covey.cli.spec.apply_options import parse_scale_argument
 from covey.cli.terminal import is_terminal
@@ -222,6 +223,7 @@ def restart(ctx: click.Context, take_over: bool, keys: Sequence[str]) -> None:
 @compose.command(epilog=example("covey compose scale web=3"))
 @take_over_option
 @click.argument("targets", nargs=-1, required=True, metavar="SERVICE=REPLICAS...")
+@accept_risk_option
 @click.pass_context
 def scale(ctx: click.Context, take_over: bool, targets: Sequence[str]) -> None:
     """Change the number of replicas of services, until the next `up`."""

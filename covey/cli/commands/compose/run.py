@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from covey.cli import app, option_headings
 from covey.cli.docker_compat import OneOffCommand
 from covey.cli.options import example, given_options
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.run_task import run_one_off
 from covey.cli.service_options import flattened, some_options
 from covey.cli.service_urls import print_urls
@@ -73,6 +74,7 @@ _OF_SERVICES = (
 @some_options(_OF_SERVICES)
 @allow_option
 @take_over_option
+@accept_risk_option
 @click.pass_context
 def run(ctx: click.Context, /, key: str, no_tty: bool, interactive: bool, **options: Any) -> int:
     """Run a command once, in a new container of a service as the Compose files define it.

@@ -17,6 +17,7 @@ from covey.cli.app import INTERRUPTED, SomeFailedError, as_usage_error, print_wa
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_urls import print_routes, print_urls
 from covey.cli.show.stacks import done_lines, left_over, summary_text
 from covey.cli.spec.apply_options import parse_scale_argument
@@ -108,6 +109,7 @@ ENDED_POLL_S = 1.0  # while the logs are followed
 @grant_options
 @take_over_option
 @click.argument("keys", nargs=-1, metavar="[SERVICE]...")
+@accept_risk_option
 @click.pass_context
 def up(
     ctx: click.Context,

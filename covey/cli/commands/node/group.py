@@ -8,9 +8,11 @@ import click
 from click import echo
 from msgspec.structs import replace
 
+from covey.cli import option_headings
 from covey.cli.address_options import address_notes, advertise, data_path, join_address, listen
 from covey.cli.app import for_each, print_notes, print_warnings, run
 from covey.cli.cluster_warnings import warn_of_cluster
+from covey.cli.help_layout import SectionedCommand
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.nodes import find_node
 from covey.cli.options import (
@@ -31,6 +33,7 @@ from covey.cli.options import (
     stale,
 )
 from covey.cli.plan_option import plan_option, print_node_plan
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.jsonable import json_array, jsonable
 from covey.cli.show.pretty import pretty
 from covey.cli.show.templates import ListTemplate
@@ -251,6 +254,8 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
 
 @node.command(
     short_help="Drain a node, or change its labels, role or routes.",
+    cls=SectionedCommand,
+    headings=option_headings.NODE_UPDATE,
     epilog=example(
         "covey node update --availability drain w1",
         "covey node update --availability drain --plan w1",
@@ -294,6 +299,7 @@ def ps(host: Host, /, nodes: tuple[str, ...], **options: Any) -> None:
 @click.option("--role", type=EnumChoice(NodeRole), help="Role of the node: worker or manager.")
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the drain of a node that has volumes.")
 @plan_option
+@accept_risk_option
 @click.pass_obj
 def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: bool, **options: Any) -> None:
     """Change a node.
@@ -458,6 +464,7 @@ def set_address(host: Host, /, **options: Any) -> None:
 @node.command(epilog=example("covey node rm w3", "covey node rm --force w3"))
 @click.argument("nodes", nargs=-1, required=True, metavar="NODE...")
 @click.option("-f", "--force", is_flag=True, help="Remove the node even if it is not down.")
+@accept_risk_option
 @click.pass_obj
 def rm(host: Host, nodes: tuple[str, ...], force: bool) -> None:
     """Remove one or more nodes from the cluster. Their certificates become invalid.

@@ -16,6 +16,7 @@ from covey.cli.find_registry_login import registry_login_option
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, ParsedType, detach, example, given_options
 from covey.cli.plan_option import plan_option, request_and_print_plan
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_options import create_options, env_file_option, flattened, update_options, variables_of
 from covey.cli.service_urls import print_routes
 from covey.cli.show.service_convergence import ConvergeGoal
@@ -77,6 +78,7 @@ ALONGSIDE_ROLLBACK = ("rollback", "planned", "detach", "quiet")
 @create_options
 @plan_option
 @detach
+@accept_risk_option
 @click.pass_obj
 def create(host: Host, /, **options: Any) -> None:
     """Create a service that runs IMAGE.
@@ -156,6 +158,7 @@ def create(host: Host, /, **options: Any) -> None:
 @update_options
 @plan_option
 @detach
+@accept_risk_option
 @click.pass_obj
 def update(host: Host, /, service: str, **options: Any) -> None:
     """Update a service. Its tasks are replaced a few at a time if the change requires it.

@@ -9,6 +9,7 @@ from covey.cli.app import for_each, print_warnings, run
 from covey.cli.last_output import LastOutput
 from covey.cli.options import BoundedInt, detach, example, output_format_of_one, stale
 from covey.cli.plan_option import plan_option, print_plan
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.jsonable import formatted
 from covey.cli.show.service_convergence import ConvergeGoal
 from covey.cli.show.templates import ListTemplate
@@ -58,6 +59,7 @@ def history(host: Host, service: str, form: str | ListTemplate) -> None:
 @plan_option
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 @detach
+@accept_risk_option
 @click.pass_obj
 def rollback(host: Host, service: str, number: int | None, planned: bool, quiet: bool, detach: bool) -> None:
     """Roll a service back to an earlier revision.

@@ -9,6 +9,7 @@ from click import echo
 from covey.cli.app import as_usage_error, for_each, print_notes, print_warnings
 from covey.cli.options import detach, example
 from covey.cli.plan_option import plan_option, print_plan
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.service_convergence import ConvergeGoal
 from covey.cli.spec.apply_options import parse_scale_argument
 from covey.cli.wait_for import WaitTarget, run_and_wait, stop_target
@@ -131,6 +132,7 @@ def _act_on(host: Host, services: tuple[str, ...], act: ServiceAction, *, quiet:
 @plan_option
 @detach
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
+@accept_risk_option
 @click.pass_obj
 def scale(host: Host, targets: tuple[str, ...], planned: bool, detach: bool, quiet: bool) -> None:
     """Change the number of replicas of one or more services. For a job: how many tasks must complete."""

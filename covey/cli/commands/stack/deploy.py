@@ -15,6 +15,7 @@ from covey.cli.find_registry_login import find_registry_login
 from covey.cli.help_layout import SectionedCommand
 from covey.cli.options import EnumChoice, detach, example
 from covey.cli.plan_option import plan_option
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.service_urls import print_routes, print_urls
 from covey.cli.show.stacks import done_lines, left_over, stack_plan_text, without_values
 from covey.client.cluster import connect
@@ -97,6 +98,7 @@ class ReadStack:
     help="Roll the stack back if it fails to start. Services are then removed (--prune) only after it runs.",
 )
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
+@accept_risk_option
 @click.pass_obj
 def deploy(
     host: Host,

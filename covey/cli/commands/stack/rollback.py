@@ -6,6 +6,7 @@ from click import echo
 from covey.cli.app import SomeFailedError, print_warnings, run
 from covey.cli.options import detach, example
 from covey.cli.plan_option import plan_option
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.stack_rollbacks import mixed_releases_text, rollback_lines, rollback_plan_text
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
@@ -19,6 +20,7 @@ from .wait import wait_for_stack
 @plan_option
 @detach
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
+@accept_risk_option
 @click.pass_obj
 def rollback(host: Host, name: str, planned: bool, detach: bool, quiet: bool) -> None:
     """Roll back the services that the last deploy changed.

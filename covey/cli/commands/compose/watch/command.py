@@ -8,6 +8,7 @@ import click
 from covey.cli.app import INTERRUPTED, run
 from covey.cli.interrupts import sigterm_interrupts
 from covey.cli.options import example
+from covey.cli.risk_option import accept_risk_option
 from covey.client.cluster import connect
 from covey.client.views import StackStep
 
@@ -25,6 +26,7 @@ from .session import WatchSession
 @allow_option
 @take_over_option
 @click.argument("keys", nargs=-1, metavar="[SERVICE]...")
+@accept_risk_option
 @click.pass_context
 def watch(ctx: click.Context, no_up: bool, allow: Sequence[str], take_over: bool, keys: Sequence[str]) -> int:
     """Start the project, and sync, restart or rebuild its services when files change.
