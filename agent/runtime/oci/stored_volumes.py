@@ -125,9 +125,9 @@ class StoredVolumes:
                 # Give the restore up. A later attempt would replace files that tasks have written meanwhile.
                 await self._change(partial(self._records.end_restore, name, completed=False))
                 raise
-        elif volume is not None and (volume.restoring or self._volumes.stage(name).exists()):
+        elif volume is not None and (volume.restoring or await _exists(self._volumes.stage(name))):
             await self._tidy(name, directory, self._volumes.stage(name))
-        if volume is not None and (aside := directory.with_name("aside")).exists():
+        if volume is not None and await _exists(aside := directory.with_name("aside")):
             await asyncio.to_thread(self._trash.folders.adopt_set_aside, aside, _replaced_note(volume))
 
     async def report(self) -> VolumeReport:
@@ -225,11 +225,23 @@ class StoredVolumes:
             note = self._removal_note(volume, cause) if cause else None
             return self._trash.discard(directory, VOLUME, note, wait=False)
 
-        with self._records.closed(name, uses), _disk_errors(name, "removed"):
-            await self._resume(name)
-            if (stage := self._volumes.stage(name)).exists():  # after an error, it may have files to keep
-                await self._rescue(name, self._volumes.named(name), stage)
-            return await self._change(partial(self._records.remove, name, rename))
+        async with self._closed(name, uses):
+            with _disk_errors(name, "removed"):
+                await self._resume(name)
+                if await _exists(
+                    stage := self._volumes.stage(name)
+                ):  # after an error, it may have files to keep
+                    await self._rescue(name, self._volumes.named(name), stage)
+                return await self._change(partial(self._records.remove, name, rename))
+
+    @asynccontextmanager
+    async def _closed(self, name: str, uses: int | None) -> AsyncIterator[None]:
+        """Give the volume to no further container during the block. See `VolumeRecords.close`."""
+        try:
+            await self._change(partial(self._records.close, name, uses))
+            yield
+        finally:
+            self._records.reopen(name)
 
     def _removal_note(self, volume: VolumeRecord, cause: str) -> TrashNote | None:
         """Describe a volume for the trash. None if it is empty, or only a link to files that stay where they are."""
@@ -315,15 +327,32 @@ class StoredVolumes:
 
     @asynccontextmanager
     async def _restore_target(self, new: VolumeRecord) -> AsyncIterator[VolumeRecord]:
-        """Yield the volume with the name of `new`. If it has to be created, it is removed again if the block fails."""
+        """Yield the volume named as `new`. If it is created for a block that fails, it goes unless it has files."""
         uses, known = self.uses(new.name), await asyncio.to_thread(self._records.read, new.name)
-        volume = known or await self.create(new)
         try:
-            yield volume
+            yield known or await self.create(new)
         except BaseException:
-            if known is None and uses == self.uses(new.name):
-                await _uncancelled(self._remove(new.name, uses, "failed-restore"))
+            if known is None:
+                await _uncancelled(self._remove_if_unfilled(new.name, uses))
             raise
+
+    async def _remove_if_unfilled(self, name: str, uses: int) -> None:
+        """Remove the target of a failed restore, unless it has files.
+
+        A restore can fail or be cancelled after its exchange, and then the volume may have the only copy.
+        """
+
+        def is_unfilled() -> bool:
+            volume = self._records.read(name)
+            if volume is None or volume.options or volume.restoring or volume.restored_ns:
+                return False
+            return not (names_in(self._volumes.named(name)) or self._volumes.stage(name).exists())
+
+        try:
+            if await asyncio.to_thread(is_unfilled):
+                await self._remove(name, uses, None)
+        except (CoveyError, OSError) as error:  # the caller is told why the restore has failed
+            _log.warning("volume %s stays after its failed restore: %s", name, error)
 
     async def receive(
         self, name: str, archive: AsyncIterator[bytes], uses: int, labels: Mapping[str, str], size: int = 0
@@ -332,10 +361,7 @@ class StoredVolumes:
         with self._as_busy(name, "copied"):
             volume = check_receives(name, await asyncio.to_thread(self._records.read, name))
             fill = partial(self._unpack, volume, archive, size=size)
-            warnings = await self._replace_files(volume, fill, uses, "move", is_backup=False)
-            with _disk_errors(name, "labelled"):
-                await self._change(partial(self._records.relabel, name, labels))
-            return warnings
+            return await self._replace_files(volume, fill, uses, "move", is_backup=False, labels=labels)
 
     async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
         """See `NodeVolumes.revert`."""
@@ -366,9 +392,10 @@ class StoredVolumes:
                             "moved to the trash; restore into another volume"
                         )
                     fill = partial(self._stage_entry, volume, entry)
-                    warnings = await self._replace_files(volume, fill, uses, cause, unwritten=note.unwritten)
-                if is_same:
-                    await self._change(partial(self._records.relabel, name, note.labels))
+                    labels = note.labels if is_same else None
+                    warnings = await self._replace_files(
+                        volume, fill, uses, cause, unwritten=note.unwritten, labels=labels
+                    )
                 await self._trash.delete(entry, f"copied to volume {name}")  # unless it was renamed
                 return warnings
 
@@ -401,11 +428,13 @@ class StoredVolumes:
         *,
         is_backup: bool = True,
         unwritten: bool = False,
+        labels: Mapping[str, str] | None = None,
     ) -> Sequence[str]:
         """Replace a volume's files by those that `fill` puts into the stage. Returns warnings.
 
         The old files go to the trash if there is a `cause` and the volume has no options. With `is_backup`, the record of
         the volume notes a restore; the target of a move gets no such note. `unwritten`: the new files are a backup's.
+        `labels` come with the files.
         """
         name = volume.name
         await self._resume(name)
@@ -416,21 +445,31 @@ class StoredVolumes:
                 raise Unavailable(f"volume {name} was not changed: {left}; check the disk of the node")
             try:
                 warnings = await fill(stage)
-                with self._records.closed(name, uses):
+                async with self._closed(name, uses):
                     with _disk_errors(name, "restored"):
                         if is_backup:
                             await self._change(partial(self._records.begin_restore, name))
                         warning = await self._change(partial(self._plan_exchange, name, cause))
-                    await _uncancelled(work_on_files("exchange", directory, stage))
-                    if unwritten and uses is not None and not volume.options:
-                        with suppress(OSError):  # without the marker, the files are only kept longer
-                            directory.with_name(UNWRITTEN).touch()
+                    is_marked = unwritten and uses is not None and not volume.options
+                    await _uncancelled(self._exchange(name, directory, stage, labels, unwritten=is_marked))
                 # Moves and imports take any warning to mean that the files differ.
                 return [*warnings, warning] if warning and is_backup and cause != IMPORT else warnings
             except VolumeFault as error:
                 raise InvalidArgument(f"volume {name} was not changed: {error}") from error
             finally:
                 await _uncancelled(self._tidy(name, directory, stage))
+
+    async def _exchange(
+        self, name: str, directory: Path, stage: Path, labels: Mapping[str, str] | None, *, unwritten: bool
+    ) -> None:
+        """Exchange the files, and record what comes with the new ones."""
+        await work_on_files("exchange", directory, stage)
+        if unwritten:
+            with suppress(OSError):  # without the marker, the files are only kept longer
+                await asyncio.to_thread(directory.with_name(UNWRITTEN).touch)
+        if labels is not None:
+            with _disk_errors(name, "labelled"):
+                await self._change(partial(self._records.relabel, name, labels))
 
     def _plan_exchange(self, name: str, cause: str | None) -> str:
         """With a `cause`, have a volume's present files go to the trash. Returns a warning if they cannot stay there."""
@@ -478,7 +517,7 @@ class StoredVolumes:
 
     async def _rescue(self, name: str, directory: Path, stage: Path) -> None:
         """Before the stage is deleted, move the files in it that must be kept to the trash."""
-        if (stage / "ready").exists():  # an exchange was interrupted
+        if await _exists(stage / "ready"):  # an exchange was interrupted
             with suppress(VolumeFault):  # `rescue` sees from the stage whether the exchange has succeeded
                 await work_on_files("confirm", directory, stage)
         volume = await asyncio.to_thread(self._records.read, name) or VolumeRecord(name)
@@ -537,7 +576,7 @@ class StoredVolumes:
         # Volumes are mounted on behalf of containers, so make one up.
         user = Container(id=f"volume-{uuid4().hex}", layers=(), args=(), mounts=(mount,))
         directory = self._mounts.data(user.id, 0, mount)
-        if mounted_type(volume.options) == "tmpfs" and not is_mounted(directory):
+        if mounted_type(volume.options) == "tmpfs" and not await asyncio.to_thread(is_mounted, directory):
             raise FailedPrecondition(
                 f"volume {volume.name} is in memory, and exists only while tasks on this node use it; start one first"
             )
@@ -567,6 +606,10 @@ async def _after_first_piece(archive: AsyncIterator[bytes]) -> AsyncIterator[byt
             yield each
 
     return pieces()
+
+
+async def _exists(path: Path) -> bool:
+    return await asyncio.to_thread(path.exists)
 
 
 def _mount_of(volume: VolumeRecord) -> Mount:

@@ -20,8 +20,8 @@ import shutil
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 from uuid import uuid4
@@ -64,7 +64,10 @@ _log = logging.getLogger(__name__)
 
 
 class VolumeRecords:
-    """The records of one node. Safe to use from several threads. `changes` rises whenever a report would differ."""
+    """The records of one node. Safe to use from several threads. `changes` rises whenever a report would differ.
+
+    All methods but `adopt`, `uses` and `reopen` wait for the disk, or for a thread that does: keep them off the loop.
+    """
 
     def __init__(self, volumes: Volumes, directory: Path) -> None:
         self._volumes = volumes
@@ -468,9 +471,8 @@ class VolumeRecords:
         """A number that changes whenever another container is given the volume."""
         return self._uses[name]
 
-    @contextmanager
-    def closed(self, name: str, uses: int | None) -> Iterator[None]:
-        """Give the volume to no further container during the block.
+    def close(self, name: str, uses: int | None) -> None:
+        """Give the volume to no further container until `reopen`.
 
         `uses` is an earlier result of the method `uses`. Raises `Conflict` if a container has got the volume since
         then; None skips that check.
@@ -479,10 +481,10 @@ class VolumeRecords:
             if uses not in (None, self._uses[name]):
                 raise Conflict(f"a task has just begun to use volume {name}; try again")
             self._closed.add(name)
-        try:
-            yield
-        finally:
-            self._closed.discard(name)
+
+    def reopen(self, name: str) -> None:
+        """Undo `close`."""
+        self._closed.discard(name)
 
     def remove(self, name: str, rename: Callable[[VolumeRecord, Path], T]) -> T:
         """Remove a volume by `rename`, which takes its directory away. Raises `NotFound`."""

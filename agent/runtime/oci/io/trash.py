@@ -189,7 +189,7 @@ class Trash:
                 await asyncio.to_thread(
                     self.folders.put, ended.files, FILES, replace(ended.note, pinned=True)
                 )
-                ended.files.mkdir()  # the container's other files can still be copied
+                await asyncio.to_thread(ended.files.mkdir)  # the container's other files can still be copied
         except OSError as error:
             raise Unavailable(f"cannot move {ended.files}: {error}; check the disk of the node") from error
 
@@ -310,11 +310,13 @@ class Trash:
 
         may_help = True
         async for piece in pieces:
-            size, lacks_room = max(size, len(piece)), partial(shortage, directory, size=len(piece))
-            if may_help and lacks_room():
+            size = max(size, len(piece))
+            lacks_room = partial(asyncio.to_thread, shortage, directory, size=len(piece))
+            if may_help and await lacks_room():
                 await self._evict(lacking, "a restore needs the space")
-                await self._wait_for_deletions(lacks_room)
-                may_help = not lacks_room()  # otherwise nothing is left to delete
+                while await lacks_room() and self._deleting:
+                    await self._wait_for_a_deletion()
+                may_help = not await lacks_room()  # otherwise nothing is left to delete
             size -= len(piece)
             yield piece
 
@@ -345,10 +347,11 @@ class Trash:
                         self._warn(str(error))
                         stuck.add(entry.number)
             # Running deletions and unused images may free enough. This also bounds the number of processes.
-            await self._wait_for_deletions(lambda: len(self._deleting) > _DELETIONS_AT_ONCE)
+            while len(self._deleting) > _DELETIONS_AT_ONCE:
+                await self._wait_for_a_deletion()
             if why is Eviction.SPACE:
                 if self._deleting:
-                    await asyncio.wait(self._deleting.values(), return_when=asyncio.FIRST_COMPLETED)
+                    await self._wait_for_a_deletion()
                 elif collect_images is not None:
                     await collect_images()
                     collect_images = None
@@ -406,9 +409,8 @@ class Trash:
         ]
         return None if None in sizes else sum(filter(None, sizes), Space())
 
-    async def _wait_for_deletions(self, is_needed: Callable[[], object]) -> None:
-        while self._deleting and is_needed():
-            await asyncio.wait(self._deleting.values(), return_when=asyncio.FIRST_COMPLETED)
+    async def _wait_for_a_deletion(self) -> None:
+        await asyncio.wait(self._deleting.values(), return_when=asyncio.FIRST_COMPLETED)
 
     def _shortage(self, directory: Path) -> Space:
         return shortage(directory, self.policy.high_percent)
