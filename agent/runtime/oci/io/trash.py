@@ -310,13 +310,12 @@ class Trash:
 
         may_help = True
         async for piece in pieces:
-            size = max(size, len(piece))
-            lacks_room = partial(asyncio.to_thread, shortage, directory, size=len(piece))
-            if may_help and await lacks_room():
+            size, lacks_room = max(size, len(piece)), partial(shortage, directory, size=len(piece))
+            if may_help and await asyncio.to_thread(lacks_room):
                 await self._evict(lacking, "a restore needs the space")
-                while await lacks_room() and self._deleting:
+                while await asyncio.to_thread(lacks_room) and self._deleting:
                     await self._wait_for_a_deletion()
-                may_help = not await lacks_room()  # otherwise nothing is left to delete
+                may_help = not await asyncio.to_thread(lacks_room)  # otherwise nothing is left to delete
             size -= len(piece)
             yield piece
 
