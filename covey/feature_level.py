@@ -121,6 +121,9 @@ CONTAINER_NAMES = Feature(5, "a name that no service can have, such as one with 
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")
 CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress network")
+STRICT_CONFINEMENT = _feature(
+    ClusterSpec, "strict_confinement", "--confinement strict", FeatureScope.ALL_NODES
+)
 COMPOSE = Feature(3, "covey compose", instead="use `covey stack deploy`")
 COMPOSE_CLIENT = Feature(SINGLE_CONTAINERS.level, "docker compose", instead="use `covey compose up`")
 EMPTY_ENTRYPOINT = Feature(4, "an empty entrypoint")  # earlier agents take the empty word for a program

@@ -125,6 +125,7 @@ def create_cluster(
             data_wait=spec.data_wait or DataWait(),
             autolock=bool(unlock_key) or None,
             closed_ingress=True,
+            strict_confinement=True,
         ),
         unlock_keys=UnlockKeys(current=unlock_key),
         feature_level=FEATURE_LEVEL,

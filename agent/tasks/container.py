@@ -100,6 +100,7 @@ def build_container(
         entrypoint=_entrypoint(spec, image.config),
         starts_empty=gave_up_lost_data(task),
         service=revision.spec.name,
+        strict_confinement=task.strict_confinement,
     )
     origin = _log_origin(container, log, task, revision, node)
     container = _with_dockers_hosts(replace(container, log_origin=origin), revision, node)

@@ -64,7 +64,7 @@ CLUSTER_UPDATE: Headings = {
     COMMON: "backup notify* risky-changes",
     "Tasks and nodes": "data-wait rebalance-after task-history-limit dispatcher-heartbeat",
     "Routes": "route-* new-node-routes",
-    "Security": "autolock cert-expiry tunnel-rotation ingress",
+    "Security": "autolock cert-expiry tunnel-rotation ingress confinement",
 }
 NETWORK_CREATE: Headings = {
     COMMON: "driver subnet opt internal label",

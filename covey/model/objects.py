@@ -692,6 +692,8 @@ class Task(Part, frozen=True):
     """Only in assignments: its slot awaits a dump. Its network is closed, and its checks pause once it is healthy."""
     unchecked: Annotated[bool, Option(since=6)] = False
     """Only in assignments: it is `unloaded`, and gets no health checks at all."""
+    strict_confinement: Annotated[bool, Option(since=7)] = False
+    """The cluster's setting when the task was created."""
 
 
 class Subnet(Part, frozen=True):

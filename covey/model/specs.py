@@ -875,3 +875,5 @@ class ClusterSpec(Spec, frozen=True):
     """Whether every overlay network is encrypted. It is fixed when the cluster is created."""
     refuse_risky_changes: Annotated[bool | None, Option(since=7, label="--risky-changes")] = None
     """Whether a change with a risk is refused unless its caller accepts that. An update with None keeps it."""
+    strict_confinement: Annotated[bool | None, Option(since=7, label="--confinement")] = None
+    """Whether new tasks and build steps are refused what Docker refuses. Clusters of earlier releases have None."""

@@ -41,6 +41,7 @@ class BuildJob(msgspec.Struct, frozen=True):
     client: str
     user: str
     caller: RemoteCaller | None
+    strict_confinement: bool
 
 
 class BuildOutcome(msgspec.Struct, frozen=True):

@@ -9,6 +9,8 @@ import sys
 from collections.abc import Mapping
 from functools import partial
 
+import msgspec
+
 import covey.wire  # noqa: F401  before grpc is imported by anything
 from covey.builds.buildah import BaseRequest, Buildah
 from covey.builds.builder import Builder
@@ -17,6 +19,7 @@ from covey.builds.cluster_transfers import cluster_base, send_built
 from covey.client.connection import open_socket
 from covey.client.host import Host
 from covey.client.node_calls import call_agent
+from covey.default_seccomp import default_profile
 from covey.errors import CoveyError, InvalidArgument
 from covey.io.architecture import architecture
 from covey.model.reference import parse
@@ -58,6 +61,10 @@ def _build(job: BuildJob) -> str:
         "force_rm": True,
         "tag": (),  # only the cluster has names
     }
+    if job.strict_confinement:
+        profile = context.with_name("seccomp.json")
+        profile.write_bytes(msgspec.json.encode(default_profile(strict=True)))
+        flags["security_opt"] = f"seccomp={profile}"
     build = Build(
         str(context),
         options.names,

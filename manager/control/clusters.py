@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from covey.errors import Conflict, FailedPrecondition, Unavailable
-from covey.feature_level import Feature, FeatureScope, needed_by_agents
+from covey.feature_level import STRICT_CONFINEMENT, Feature, FeatureScope, needed_by_agents
 from covey.identity.unlock_keys import new_unlock_key
 from covey.model.conditions import should_serve_routes
 from covey.model.names import node_name
@@ -70,6 +70,10 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
         spec = replace(spec, data_wait=present.spec.data_wait)
     if spec.closed_ingress is None:
         spec = replace(spec, closed_ingress=present.spec.closed_ingress)
+    if spec.strict_confinement is None:
+        spec = replace(spec, strict_confinement=present.spec.strict_confinement)
+    elif spec.strict_confinement and not present.spec.strict_confinement:
+        require_nodes(STRICT_CONFINEMENT, *draft.all(Node))
     autolock = present.spec.autolock if spec.autolock is None else spec.autolock
     keys = present.unlock_keys if autolock else UnlockKeys()
     if autolock and not present.spec.autolock:

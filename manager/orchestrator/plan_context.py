@@ -14,6 +14,7 @@ from covey.model.reasons import with_error
 from covey.model.states import Availability, NodeState, SilenceState, TaskState
 from covey.model.timeline import Stage
 from manager.store.draft import Draft
+from manager.store.lookup import confines_strictly
 from manager.timeline import with_stage, with_stop
 
 from .outage import OutageDetector
@@ -147,6 +148,7 @@ class PlanContext:
             missing_data=missing_data,
             run=run,
             restarts=restarts,
+            strict_confinement=confines_strictly(self.draft),
         )
         self.draft.put(task)
         self.objects_left -= _objects_of(revision)

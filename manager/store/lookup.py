@@ -22,6 +22,11 @@ def find_cluster(view: View) -> Cluster | None:
     return next(iter(view.all(Cluster)), None)
 
 
+def confines_strictly(view: View) -> bool:
+    """Tell whether new tasks get strict confinement."""
+    return any(each.spec.strict_confinement for each in view.all(Cluster))
+
+
 def get_cluster(view: View) -> Cluster:
     """Return the cluster. Raises `FailedPrecondition` before there is one."""
     if (cluster := find_cluster(view)) is None:

@@ -22,11 +22,16 @@ def test_containers_have_limits_and_a_profile(vm: Vm, runtime: str) -> None:
     vm.until("pgrep -x httpd")
     limits = vm.run(f"cd {CGROUP} && cat memory.max cpu.max pids.max")
     assert limits.splitlines() == [str(64 << 20), "50000 100000", "50"]
-    assert vm.run(PROFILE) == "covey-default (enforce)"
+    assert vm.run(PROFILE) == "covey-strict (enforce)"
     log = vm.run("journalctl -u coveyd --no-pager | grep -o 'runtime .* by [a-z]*' | tail -1")
     assert log.endswith("v2 by cgroupfs")
     vm.run("covey service rm limited")
     vm.until('[ -z "$(ls /run/covey/runtime)" ]')  # while containers exist, the agent keeps their runtime
+
+
+def test_the_profiles_deny_what_they_should(vm: Vm) -> None:
+    files = " ".join(f"tests/integration/runtime/test_oci_{each}.py" for each in ("apparmor", "confinement"))
+    assert "skipped" not in vm.run(f".venv/bin/python -m pytest -q --timeout 900 {files}")
 
 
 def test_a_published_port_answers(vm: Vm) -> None:
@@ -106,7 +111,7 @@ def test_services_are_back_after_a_reboot(vm: Vm) -> None:
     """Unlike in `tests/hosts`, the kernel loses its modules, settings and AppArmor profiles."""
     vm.reboot()
     assert "version=1" in vm.until(ANSWERS)
-    assert vm.run(PROFILE) == "covey-default (enforce)"
+    assert vm.run(PROFILE) == "covey-strict (enforce)"
 
 
 def test_no_daemon_of_the_tests_starts_at_boot(vm: Vm) -> None:

@@ -34,7 +34,7 @@ from .memory_files import MemoryFiles
 from .mounts import LAYERS_MAX, mount_of, mount_overlay
 from .node_hosts import with_node_hosts
 from .open_in_root import directory_in_root, link_in_root, read_in_root
-from .seccomp import PROFILE, compile_profile, profile_compiler
+from .seccomp import compile_default, compile_profile
 from .secret_variables import write_specification
 from .spec import BoundMount, clamped, specification
 from .users import ContainerUser, resolve_user
@@ -68,7 +68,6 @@ class Preparation:
         self._gateway = gateway
         self._cdi_dirs = cdi_dirs
         self.apparmor = AppArmor()
-        self._default_seccomp = profile_compiler(PROFILE, host.architecture, host.kernel)
 
     def cgroup(self, container_id: str) -> str:
         """The container's `cgroupsPath`: a path, or `slice:prefix:name` for systemd."""
@@ -152,7 +151,7 @@ class Preparation:
             mounts=self._mounts(container, bundle),
             seccomp=self._seccomp(container),
             init=init,
-            apparmor=self.apparmor.profile(profile),
+            apparmor=self.apparmor.profile(profile, strict=_never_mounts(container)),
             by_systemd=self.by_systemd,
             devices=devices,
             block_io=block_io(container.spec, self._host),
@@ -183,12 +182,12 @@ class Preparation:
             link_in_root(rootfs, link.path, link.socket, group)
 
     def _seccomp(self, container: Container) -> Mapping[str, object] | None:
-        if container.spec.seccomp_unconfined:
+        spec, host = container.spec, (self._host.architecture, self._host.kernel)
+        if spec.seccomp_unconfined or (spec.privileged and not spec.seccomp_profile):
             return None
-        if not container.spec.seccomp_profile:
-            return None if container.spec.privileged else self._default_seccomp(container.capabilities)
-        profile = parse_profile(container.spec.seccomp_profile)
-        return compile_profile(profile, container.capabilities, self._host.architecture, self._host.kernel)
+        if spec.seccomp_profile:
+            return compile_profile(parse_profile(spec.seccomp_profile), container.capabilities, *host)
+        return compile_default(container.capabilities, *host, strict=container.strict_confinement)
 
     def _identity(self, container: Container, rootfs: Path) -> ContainerUser:
         passwd = read_in_root(rootfs, "/etc/passwd", _PASSWD_BYTES_MAX)
@@ -259,6 +258,12 @@ def _network_files(owner: Bundle) -> list[BoundMount]:
     """The very files that another container has, so that what a VPN client writes there counts for its sidecars."""
     mounts = msgspec.json.decode(owner.config.read_bytes(), type=_SpecifiedMounts).mounts
     return [each for each in mounts if each.destination in ("/etc/resolv.conf", "/etc/hosts")]
+
+
+def _never_mounts(container: Container) -> bool:
+    """Whether its seccomp filter refuses mounts. Who has chosen another filter or SYS_ADMIN probably needs them."""
+    chose = container.spec.seccomp_unconfined or container.spec.seccomp_profile
+    return container.strict_confinement and not chose and "CAP_SYS_ADMIN" not in container.capabilities
 
 
 def _tmpfs(target: str, options: TmpfsOptions, access: str) -> BoundMount:

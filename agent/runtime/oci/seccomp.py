@@ -1,22 +1,15 @@
 """The seccomp profile of a container: which system calls it may make.
 
-The source is the file that podman, CRI-O and buildah share (containers-common's seccomp.json). It has conditions, such
-as "only with CAP_SYS_ADMIN", but the OCI specification needs a profile without them. So the file is compiled once for
-each set of capabilities, and the result is kept: most containers on a host have the same set.
+A profile has conditions, such as "only with CAP_SYS_ADMIN", but the OCI specification needs one without them. So the
+default profile is compiled once for each set of capabilities, and the result is kept: most containers have the same set.
 """
 
 import ctypes
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cache, lru_cache
-from pathlib import Path
 
-import msgspec
-
-from covey.errors import Unavailable
+from covey.default_seccomp import default_profile
 from covey.model.seccomp import SeccompCondition, SeccompProfile, SeccompRule
-
-PROFILE = Path("/usr/share/containers/seccomp.json")
-
 
 _SCMP_NAMES = {
     "amd64": "SCMP_ARCH_X86_64",
@@ -83,26 +76,12 @@ def _compiled(rule: SeccompRule, architectures: Sequence[str]) -> dict[str, obje
     return out
 
 
-def profile_compiler(
-    path: Path, architecture: str, kernel: tuple[int, int]
-) -> Callable[[tuple[str, ...]], Mapping[str, object]]:
-    """A function that compiles the profile for a set of capabilities. It reads `path` once, when it is first called."""
-
-    @cache
-    def parsed() -> SeccompProfile:
-        try:
-            return msgspec.json.decode(path.read_bytes(), type=SeccompProfile)
-        except (OSError, msgspec.DecodeError) as error:
-            raise Unavailable(
-                f"the seccomp profile {path} cannot be used ({error}); install the package "
-                "golang-github-containers-common, or run the service without seccomp"
-            ) from error
-
-    @cache
-    def compiled(capabilities: tuple[str, ...]) -> Mapping[str, object]:
-        return compile_profile(parsed(), capabilities, architecture, kernel)
-
-    return compiled
+@cache
+def compile_default(
+    capabilities: tuple[str, ...], architecture: str, kernel: tuple[int, int], *, strict: bool
+) -> Mapping[str, object]:
+    """As `compile_profile`, for the default profile."""
+    return compile_profile(default_profile(strict=strict), capabilities, architecture, kernel)
 
 
 def highest_first(names: Sequence[str], architecture: str) -> Sequence[str]:

@@ -17,6 +17,7 @@ import msgspec
 from aiohttp import web
 
 from covey import limits
+from covey.client.cluster import ClusterClient
 from covey.client.cluster_images import ClusterImages
 from covey.errors import FailedPrecondition
 from covey.io import call_errors
@@ -84,6 +85,7 @@ async def _read_job(request: LocalRequest) -> BuildJob:
     check_platform(request.query.get("platform", ""))
     async with manager_of(request) as channel:
         await ClusterImages(channel).list()  # a cluster that does not answer shows before a long build
+        strict = bool((await ClusterClient(channel).cluster()).spec.strict_confinement)
     if is_compose(http.headers):
         check_build((await request.follower.read())[0], options.names)
     if not find_program("buildah"):
@@ -93,7 +95,7 @@ async def _read_job(request: LocalRequest) -> BuildJob:
         )
     client = await asyncio.to_thread(name_caller, http, request.host)
     user = (await asyncio.to_thread(find_caller, http.transport)).user(request.follower.tables)
-    return BuildJob(options, config, os.getpid(), client, user, request.host.caller)
+    return BuildJob(options, config, os.getpid(), client, user, request.host.caller, strict)
 
 
 @asynccontextmanager

@@ -4,15 +4,16 @@ from collections.abc import Iterable, Iterator
 
 from covey import limits
 from covey.client.views import Reachability
-from covey.feature_level import CLOSED_INGRESS, VOLUME_LOCATIONS
+from covey.feature_level import CLOSED_INGRESS, STRICT_CONFINEMENT, VOLUME_LOCATIONS
 from covey.identity.certificates import load_root, utc_ns
 from covey.model.address import tell_manager_command
 from covey.model.names import listed, node_name
-from covey.model.objects import Cluster, Node
+from covey.model.objects import Cluster, Node, Revision, Task
 from covey.model.quantity import duration_text
 from covey.model.root_rotation import progress_text
-from covey.model.states import NodeState
+from covey.model.states import NodeState, TaskState
 from covey.problems.manager_facts import ClusterFacts
+from covey.version_gate import older
 from manager.store.view import View
 
 _DAY_NS = 24 * 3_600 * 1_000_000_000
@@ -38,27 +39,52 @@ def notes_on_ingress(cluster: Cluster | None, nodes: Iterable[Node]) -> Iterator
     """Say that the ingress network is open, unless somebody chose that, or which nodes are too old to close it."""
     if cluster is None:
         return
-    older = sorted(node_name(node) for node in nodes if _cannot_close(node))
+    too_old = sorted(node_name(node) for node in nodes if _cannot_close(node))
     if cluster.spec.closed_ingress is None:
         when = (
             ""
-            if cluster.feature_level >= CLOSED_INGRESS.level and not older
+            if cluster.feature_level >= CLOSED_INGRESS.level and not too_old
             else "upgrade all nodes, and then "
         )
         yield (
             "the ingress network is open: tasks with published ports or routes reach all ports of each other there; to "
             f"close it, {when}run `covey cluster update --ingress closed`"
         )
-    elif cluster.spec.closed_ingress and older:
+    elif cluster.spec.closed_ingress and too_old:
         yield (
             "the ingress network is not fully closed: nodes of an earlier release do not enforce that, so their tasks "
-            f"can reach all ports of other tasks there, and be reached; upgrade or remove {listed(older)}"
+            f"can reach all ports of other tasks there, and be reached; upgrade or remove {listed(too_old)}"
         )
 
 
 def _cannot_close(node: Node) -> bool:
     """Tell whether a node's agent is too old. One that has never described itself runs no task."""
     return bool(node.description.data_address) and node.description.feature_level < CLOSED_INGRESS.level
+
+
+def notes_on_confinement(view: View) -> Iterator[str]:
+    """Say that confinement is not strict, unless somebody chose that, or which nodes and services still lack it."""
+    too_old = older(STRICT_CONFINEMENT, (each for each in view.all(Node) if each.description.data_address))
+    for cluster in view.all(Cluster):
+        if cluster.spec.strict_confinement is None:
+            is_ready = cluster.feature_level >= STRICT_CONFINEMENT.level and not too_old
+            yield (
+                "containers can make system calls that Docker refuses, such as for new namespaces; to refuse them, "
+                f"{'' if is_ready else 'upgrade all nodes, and then '}run `covey cluster update --confinement strict`"
+            )
+        if cluster.spec.strict_confinement and too_old:
+            yield f"nodes of an earlier release lack strict confinement; upgrade or remove {listed(too_old)}"
+        if cluster.spec.strict_confinement and (names := _with_legacy_tasks(view)):
+            yield (
+                f"tasks of {listed(names)} still run with legacy confinement; replace them with `covey service update "
+                "--force NAME`, or `covey restart NAME` for a single container"
+            )
+
+
+def _with_legacy_tasks(view: View) -> list[str]:
+    tasks = (each for each in view.all(Task) if not each.strict_confinement)
+    ids = {each.revision_id for each in tasks if each.status.state is TaskState.RUNNING}
+    return sorted({revision.spec.name for id in ids if (revision := view.get(Revision, id)) is not None})
 
 
 def notes_on_moved_manager(nodes: Iterable[Node], facts: ClusterFacts) -> Iterator[str]:

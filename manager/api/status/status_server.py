@@ -31,7 +31,14 @@ from manager.notifications.io.delivery import lacks_apprise
 from manager.store.lookup import find_cluster
 from manager.store.store import Store
 
-from .advice import notes_on, notes_on_autolock, notes_on_ingress, notes_on_moved_manager, notes_on_root
+from .advice import (
+    notes_on,
+    notes_on_autolock,
+    notes_on_confinement,
+    notes_on_ingress,
+    notes_on_moved_manager,
+    notes_on_root,
+)
 from .cluster_facts import describe_managers, with_answers
 from .current_problems import CurrentProblems, StoreView
 
@@ -109,6 +116,7 @@ class StatusServer:
             notes=(
                 *notes_on(cluster),
                 *notes_on_ingress(cluster, self._store.all(Node)),
+                *notes_on_confinement(self._store),
                 *notes_on_root(self._store, now_ns),
                 *notes_on_moved_manager(self._store.all(Node), facts),
                 *notes_on_autolock(cluster, facts),

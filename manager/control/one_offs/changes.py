@@ -19,6 +19,7 @@ from manager.control.services.changes import check_ports, get_allowing, get_serv
 from manager.control.services.sidecars import require_owner, with_joined_task
 from manager.orchestrator.revisions import adopt, next_revision
 from manager.store.draft import Draft
+from manager.store.lookup import confines_strictly
 from manager.store.view import BY_SERVICE
 
 
@@ -145,6 +146,7 @@ def _put_task(draft: Draft, revision: Revision, rng: Random, now_ns: int, after_
         slot=0 if revision.spec.mode.kind.job else 1,
         desired_state=TaskState.READY,
         status=TaskStatus(message="created", at_ns=now_ns),
+        strict_confinement=confines_strictly(draft),
     )
     draft.put(task)
     return task

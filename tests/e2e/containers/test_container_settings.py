@@ -87,6 +87,7 @@ def test_settings_take_effect_in_the_container(dev: DevCluster, bound: Path) -> 
     assert set(facts["Groups"].split()) == {"44", "1001"}
     assert (facts["CapBnd"], facts["CapEff"]) == ("0000000000000400", "0000000000000000")
     assert (facts["NoNewPrivs"], facts["Seccomp"]) == ("1", "2")
+    assert dev.covey("exec", "web", "sh", "-c", "unshare -U true 2>&1; true").endswith("not permitted\n")
     (files,) = [line for line in limits(process) if line.startswith("Max open files")]
     assert files.split()[3:5] == ["100", "200"]
     assert Path(f"/proc/{process.pid}/cwd").readlink() == Path("/tmp")

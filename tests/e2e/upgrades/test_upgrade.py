@@ -159,6 +159,7 @@ def test_a_released_cluster_is_upgraded_node_by_node(dev: SeveralManagers, relea
         _replace_the_owner_of_the_sidecar(dev)
     if release.level >= 6:
         _restore_the_volume(dev)
+    _confine_strictly(dev)
 
 
 def _upgrade(dev: SeveralManagers, release: Release, node: str) -> None:
@@ -482,6 +483,14 @@ def _follow_the_advice_on_data(dev: SeveralManagers) -> None:
     assert command in dev.covey("cluster", "status")
     dev.covey(*command.split()[1:])
     assert command not in dev.covey("cluster", "status")
+
+
+def _confine_strictly(dev: SeveralManagers) -> None:
+    """The status advises it, and then names the services whose tasks began before."""
+    command = "covey cluster update --confinement strict"
+    dev.until("the advice", lambda: f"to refuse them, run `{command}`" in dev.covey("cluster", "status"))
+    dev.covey(*command.split()[1:])
+    assert "still run with legacy confinement" in dev.covey("cluster", "status")
 
 
 def _close_the_ingress_network(dev: SeveralManagers) -> None:

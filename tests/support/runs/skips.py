@@ -18,6 +18,7 @@ ALLOWED = {  # the reason that a test gives, as a regular expression: what is no
     r"this host does not have cgroup v2 alone": "commands in a privileged container that manages its cgroups",
     r"this host has no loop devices": "that containers get disks, and limits for them",
     r"this kernel has no WireGuard": "devices of the kernel's WireGuard; the other tests of tunnels use wireguard-go",
+    r"this kernel runs no programs for i386": "that the seccomp filter lets such programs make sockets",
     r"this machine has no dockerd": "the migration from a real Docker Swarm",
     r"this machine has no Nomad": "Nomad as a peer in the benchmarks",
     r"this machine has no node or no npm": "sticky sessions with the real Socket.IO",

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.runtime.oci.io.apparmor import NAME, PROFILE, AppArmor
+from agent.runtime.oci.io.apparmor import NAME, PROFILES, STRICT, AppArmor
 from covey.errors import InvalidArgument
 from covey.io import process
 
@@ -16,7 +16,7 @@ def policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     parser = tmp_path / "apparmor_parser"
     parser.write_text(
         f"#!/bin/sh\ncat >{tmp_path}/source\n[ ! -e {tmp_path}/broken ] || {{ echo bad rule >&2; exit 1; }}\n"
-        f"echo '{NAME} (enforce)' >>{tmp_path}/profiles\n"
+        f"sed -n 's/^profile \\([^ ]*\\).*/\\1 (enforce)/p' {tmp_path}/source >>{tmp_path}/profiles\n"
     )
     parser.chmod(0o755)
     monkeypatch.setattr(process, "_PLACES", f"{tmp_path}:/usr/bin:/bin")
@@ -26,9 +26,9 @@ def policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_the_profile_is_loaded_once_and_again_if_somebody_removed_it(policy: Path) -> None:
     apparmor = AppArmor(policy)
     assert apparmor.profile() == NAME
-    assert (policy / "source").read_text() == PROFILE
+    assert (policy / "source").read_text() == PROFILES[STRICT]
     (policy / "source").unlink()
-    assert apparmor.profile() == NAME
+    assert (apparmor.profile(), apparmor.profile(strict=True)) == (NAME, STRICT)
     assert not (policy / "source").exists()
     (policy / "profiles").write_text("tcpdump (enforce)\n")
     assert apparmor.profile() == NAME
@@ -45,6 +45,14 @@ def test_a_service_can_have_another_profile_or_none(policy: Path, tmp_path: Path
         with pytest.raises(InvalidArgument, match="profile web is not loaded on this node; load it"):
             each.profile("web")
     assert AppArmor(tmp_path / "none").profile("unconfined") == ""
+
+
+def test_strict_confinement_needs_its_profile_also_if_the_host_has_none(policy: Path) -> None:
+    (policy / "profiles").write_text("")
+    assert AppArmor(policy).profile(strict=True) == STRICT
+    (policy / "profiles").write_text("")
+    assert AppArmor(policy).profile(NAME, strict=True) == NAME
+    assert AppArmor(policy / "none").profile(strict=True) == ""
 
 
 def test_without_apparmor_or_profiles_containers_need_none(tmp_path: Path) -> None:

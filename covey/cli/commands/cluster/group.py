@@ -47,6 +47,7 @@ _NEWER_SETTINGS = {
     "autolock": "--autolock",
     "routes": "routes",
     "closed_ingress": "--ingress",
+    "strict_confinement": "--confinement",
     "new_node_routes_denied": "--new-node-routes",
     "refuse_risky_changes": "--risky-changes",
     "notify_secret": "--notify",
@@ -123,6 +124,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     "are published without an allow list. On an open one they can reach all ports.",
 )
 @click.option(
+    "--confinement",
+    type=click.Choice(["strict", "legacy"]),
+    help="With strict, the default seccomp and AppArmor profiles refuse what Docker's refuse, such as new namespaces "
+    "and mounts. Running tasks keep their profiles until they are replaced.",
+)
+@click.option(
     "--new-node-routes",
     type=click.Choice(["allow", "deny"]),
     help="Whether hosts that join as workers serve routes, and so get their private keys. With deny, each needs "
@@ -172,6 +179,8 @@ def update(host: Host, /, **options: Any) -> None:
     chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
     if ingress := chosen.pop("ingress", None):
         chosen["closed_ingress"] = ingress == "closed"
+    if confinement := chosen.pop("confinement", None):
+        chosen["strict_confinement"] = confinement == "strict"
     if options["notify_secret"] == "":  # as from a variable that is not set
         raise InvalidArgument("--notify: the name is empty; name a secret, or none")
     if chosen.get("notify_secret") == "none":
@@ -256,6 +265,7 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Autolock: {'on' if spec.autolock else 'off'}")
     echo(f"Routes on new workers: {'denied' if spec.new_node_routes_denied else 'allowed'}")
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
+    echo(f"Confinement of new tasks: {'strict' if spec.strict_confinement else 'legacy'}")
     echo(f"Notifications: {_notifications_text(found)}")
     echo(f"Backups of the cluster: {policy_text(spec.backup) if spec.backup and spec.backup.cron else 'off'}")
     after_ns = spec.rebalance_after_ns
