@@ -84,9 +84,8 @@ def site(dev: DevCluster, tmp_path: Path) -> Iterator[Site]:
 
 
 def test_docker_builds_an_image_of_the_cluster(site: Site) -> None:
-    site.write(
-        "ARG WORD\nCOPY . /src\nRUN echo $WORD >/src/kept && unshare -U true 2>&1 | grep 'not permitted'\nFROM one\nRUN false"
-    )
+    confined = "unshare -U true 2>&1 | grep 'not permitted'"
+    site.write(f"ARG WORD\nCOPY . /src\nRUN echo $WORD >/src/kept && {confined}\nFROM one\nRUN false")
     (site.folder / ".dockerignore").write_text("*\n!kept\n")
     (site.folder / "kept").touch()
     said = site.build("-t=app", "-t=app:2", "--build-arg=WORD=hush", "--target=one", "--label=team=a b")
