@@ -43,7 +43,14 @@ async def push(
         argv = _command(folder, target, options)
         read, stall_s = _ReadBytes(folder, sizes), limits.image_pull_stall_s
         copy = asyncio.ensure_future(
-            run(argv, timeout_s=stall_s, pass_fds=fds, advances=read.advances, on_start=read.follow)
+            run(
+                argv,
+                timeout_s=stall_s,
+                pass_fds=fds,
+                advances=read.advances,
+                on_start=read.follow,
+                expendable=True,
+            )
         )
         try:
             while not copy.done():

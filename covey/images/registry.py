@@ -198,7 +198,7 @@ async def read_config(
                 f"docker://{place.pull_name}",
             ]
             try:
-                done = await run(argv, timeout_s=most_s, pass_fds=fds)
+                done = await run(argv, timeout_s=most_s, pass_fds=fds, expendable=True)
             except ProcessTimeout as error:
                 raise timeout_error(place, error, most_s) from error
         if done.code != 0:
@@ -239,7 +239,7 @@ async def _resolve_at(
         async def inspect(name: str, *more: str, most_s: float = timeout_s) -> ProcessResult:
             # Only its debug messages say that skopeo waits because of a rate limit.
             argv = [skopeo(), "--debug", "inspect", "--raw", *options, *more]
-            return await run([*argv, f"docker://{name}"], timeout_s=most_s, pass_fds=fds)
+            return await run([*argv, f"docker://{name}"], timeout_s=most_s, pass_fds=fds, expendable=True)
 
         try:
             done = await inspect(reference.pull_name)
@@ -283,7 +283,12 @@ async def check_login(
             with skopeo_options(registry, registries, auth) as (options, fds):
 
                 async def ask(command: Sequence[str], about: str) -> ProcessResult:
-                    return await run([skopeo(), *command, *options, about], timeout_s=timeout_s, pass_fds=fds)
+                    return await run(
+                        [skopeo(), *command, *options, about],
+                        timeout_s=timeout_s,
+                        pass_fds=fds,
+                        expendable=True,
+                    )
 
                 done = await ask(("--debug", "login"), registry)
                 if done.code == 0:

@@ -40,6 +40,11 @@ class PipedProcess:
                 with suppress(PermissionError):  # a user other than root has a quota for pipes
                     fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, PIECE_BYTES)
 
+    @property
+    def pid(self) -> int:
+        """The id of its process."""
+        return self._child.pid
+
     async def read(self) -> bytes:
         """Return what it writes next; nothing at the end."""
         assert self._child.stdout is not None, "it has a pipe for that"

@@ -25,6 +25,7 @@ from covey.io.syscalls import memfd_create, pidfd_open
 
 _LOOKS_PER_TIMEOUT = 30  # at a program's progress
 _EXIT_PERIOD_S = 0.02  # between checks whether a child has ended, where there is no pidfd
+_OOM_SCORE_MAX = "1000"
 _PLACES = ":".join(
     (
         "/usr/local/sbin",
@@ -110,6 +111,7 @@ async def run(
     advances: Callable[[int, bytes], bool] | None = None,
     on_start: Callable[[int], None] = lambda _pid: None,
     stdin: bytes = b"",
+    expendable: bool = False,
 ) -> ProcessResult:
     """Run the command `argv`, whose first word is an absolute path, and return its output.
 
@@ -117,12 +119,15 @@ async def run(
     cancellation, the process is killed. Only the last `limits.program_output_bytes_max` of each output are kept.
 
     `advances(pid, stderr)` is called in a thread now and then. Whenever it returns True, `timeout_s` begins anew.
+    `expendable`: see `make_expendable`.
     """
     with io.FileIO(memfd_create("stdout")) as stdout, io.FileIO(memfd_create("stderr")) as stderr:
         out, err = stdout.fileno(), stderr.fileno()
         with _holding(stdin) as source:
             child = _spawn(argv, source, out, err, env, pass_fds)
         try:
+            if expendable:
+                make_expendable(child.pid)
             on_start(child.pid)
             code = await _wait_advancing(child, err, timeout_s, advances)
         except TimeoutError:
@@ -133,6 +138,12 @@ async def run(
                 child.kill()
                 child.wait()
         return ProcessResult(code, _content(out), _content(err))
+
+
+def make_expendable(pid: int) -> None:
+    """Have the kernel kill a process before any task if memory runs out. Otherwise it inherits the protection of coveyd."""
+    with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # no Linux, or it has ended
+        Path(f"/proc/{pid}/oom_score_adj").write_text(_OOM_SCORE_MAX)
 
 
 async def _wait_advancing(

@@ -6,11 +6,11 @@ import subprocess
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
-from pathlib import Path
 
 from covey import limits
 from covey.builds.builder_process import tell
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
+from covey.io.process import make_expendable
 from covey.io.syscalls import signal_when_parent_ends
 from covey.io.waiting import Poll
 from covey.model.quantity import data_size
@@ -21,7 +21,6 @@ from .job import BuildJob, BuildOutcome, read_job, report
 
 _CHECK_S = 0.1
 _CLEANUP_S = 60.0
-_OOM_SCORE = 1000  # if the whole host runs out of memory, the build goes first
 # When the first process of these namespaces ends, the kernel ends all others and removes their mounts.
 _CONTAINED = ("unshare", "--pid", "--kill-child", "--mount-proc", "--propagation=slave")
 
@@ -91,7 +90,7 @@ class BuildSupervisor:
     def _start_worker(self, environment: Mapping[str, str]) -> subprocess.Popen[bytes]:
         def enter() -> None:
             signal_when_parent_ends(signal.SIGKILL)
-            Path("/proc/self/oom_score_adj").write_text(str(_OOM_SCORE))
+            make_expendable(os.getpid())
             self._cgroup.join()
 
         return subprocess.Popen(

@@ -357,7 +357,10 @@ class SkopeoImages:
                 await fetch(folder, unpacked)
                 argv = self._command(folder, demand, folder, ())
                 return await run(
-                    argv, timeout_s=limits.image_pull_stall_s, advances=PullProgress(folder).advances
+                    argv,
+                    timeout_s=limits.image_pull_stall_s,
+                    advances=PullProgress(folder).advances,
+                    expendable=True,
                 )
             finally:
                 await asyncio.to_thread(clean_up, folder)
@@ -394,7 +397,9 @@ class SkopeoImages:
                     )
                 except OSError as error:
                     return ProcessResult(1, b"", str(error).encode())
-                done = await run(argv, timeout_s=stall_s, pass_fds=fds, advances=progress.advances)
+                done = await run(
+                    argv, timeout_s=stall_s, pass_fds=fds, advances=progress.advances, expendable=True
+                )
                 digest = b"" if done.code else digest_file.read_bytes()
                 return ProcessResult(done.code, digest, without_debug(done.stderr))
         except ProcessTimeout as error:

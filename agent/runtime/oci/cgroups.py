@@ -36,6 +36,7 @@ class CgroupHierarchy(Struct, frozen=True, gc=False):
 
 
 _V1_NOT_CONTROLLERS = frozenset({"rw", "ro"})
+_NO_LIMIT_BYTES = 1 << 62  # cgroup v1 shows the largest number of whole pages
 
 
 def hierarchies(mountinfo: str) -> tuple[CgroupHierarchy, ...]:
@@ -150,7 +151,7 @@ def processes(trees: Sequence[CgroupHierarchy], path: str) -> set[int]:
 
 
 def oom_kills(trees: Sequence[CgroupHierarchy], path: str) -> int:
-    """How many processes of cgroup `path` the kernel has killed at its memory limit."""
+    """How many processes of cgroup `path` the kernel has killed for memory: at its limit, or at the host's."""
     for tree in trees:
         if tree.v2 or "memory" in tree.controllers:
             counters = _place(tree, path) / ("memory.events" if tree.v2 else "memory.oom_control")
@@ -159,6 +160,17 @@ def oom_kills(trees: Sequence[CgroupHierarchy], path: str) -> int:
                 if "oom_kill" in fields:
                     return int(fields["oom_kill"])
     return 0
+
+
+def oom_cause(trees: Sequence[CgroupHierarchy], path: str) -> str:
+    """Say why the kernel has killed for memory in cgroup `path`, as far as that tells. systemd may have removed it."""
+    for tree in trees:
+        with suppress(OSError):
+            limit = (_place(tree, path) / ("memory.max" if tree.v2 else "memory.limit_in_bytes")).read_text()
+            if limit.strip() == "max" or int(limit) > _NO_LIMIT_BYTES:
+                return "the node ran out of memory"
+            return "the container reached its memory limit"
+    return "memory ran out"
 
 
 def kill(trees: Sequence[CgroupHierarchy], path: str) -> bool:

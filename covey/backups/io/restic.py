@@ -30,7 +30,7 @@ from covey.errors import Conflict, Corrupt, CoveyError, NotFound, Unauthenticate
 from covey.io.host_mounts import HostMounts
 from covey.io.linux import is_linux
 from covey.io.piped_process import PipedProcess
-from covey.io.process import find_program, require_program
+from covey.io.process import find_program, make_expendable, require_program
 from covey.io.syscalls import memfd_create
 
 # The host name in all snapshots. `restic forget` groups snapshots by host. With a single name, a user who runs it
@@ -274,6 +274,7 @@ class Restic:
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=_env(repository)
             )
             try:
+                make_expendable(restic.pid)
                 yield restic
             finally:
                 await restic.end(_UNLOCK_S, first=signal.SIGINT)

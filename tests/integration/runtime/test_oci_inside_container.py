@@ -136,7 +136,34 @@ def test_an_oom_kill_is_reported_as_such(bed: ContainerBed) -> None:
 
     end = asyncio.run(main())
     assert (end.code, end.oom_killed) == (137, True)
-    assert "memory" in end.reason
+    assert end.reason == "killed by the kernel: the container reached its memory limit"
+
+
+def test_a_kill_is_not_blamed_on_a_limit_that_the_container_lacks(bed: ContainerBed) -> None:
+    """A limit on the parent of all containers stands for the node's memory."""
+
+    async def main() -> tuple[str, str]:
+        await bed.runtime.open()
+        await bed.runtime.create(
+            bed.container("a", "sh", "-c", f"until [ -e /go ]; do sleep 0.1; done; {eat}")
+        )
+        await bed.runtime.start("a")
+        tree = next(
+            each for each in bed.host.trees if "memory" in each.controllers or bed.host.layout == "v2"
+        )
+        limits = ("max", "swap.max") if tree.v2 else ("limit_in_bytes", "swappiness")
+        for name, value in zip(limits, (64 << 20, 0), strict=True):
+            Path(f"{tree.mount}{bed.cgroup}/memory.{name}").write_text(str(value))
+        command = await bed.runtime.exec("a", ("sh", "-c", eat), 60)
+        Path(bed.file("a", "rootfs"), "go").touch()
+        async with asyncio.timeout(60):
+            end = await bed.runtime.wait("a")
+        await bed.runtime.remove("a")
+        await bed.runtime.close()
+        return command.reason, end.reason
+
+    eat = "head -c 300000000 /dev/zero | tail"
+    assert [each.rpartition(": ")[2] for each in asyncio.run(main())] == ["the node ran out of memory"] * 2
 
 
 def test_capabilities_seccomp_and_new_privileges(bed: ContainerBed) -> None:

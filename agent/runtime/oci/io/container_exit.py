@@ -9,7 +9,7 @@ import logging
 import os
 
 from agent.runtime.oci.bundle import Bundle, ContainerRecord, RecordedPhase
-from agent.runtime.oci.cgroups import exec_hierarchy, forbid_forks, kill, location, oom_kills
+from agent.runtime.oci.cgroups import exec_hierarchy, forbid_forks, kill, location, oom_cause, oom_kills
 from agent.runtime.oci.container_handle import ContainerHandle
 from agent.runtime.oci.host_info import HostInfo, process_start
 from agent.runtime.runtime import Exit
@@ -56,7 +56,7 @@ async def container_exit(bundle: Bundle, record: ContainerRecord, pidfd: int, ho
         return Exit(None, reason=_why_unknown(record, same_boot))
     kills = oom_kills(host.trees, location(record.cgroup))
     oom_killed = code != 0 and (bundle.oom.exists() or kills > 0)
-    reason = "killed by the kernel: the container reached its memory limit" if oom_killed else ""
+    reason = f"killed by the kernel: {oom_cause(host.trees, location(record.cgroup))}" if oom_killed else ""
     return Exit(code, oom_killed, reason, max(kills, int(oom_killed)))
 
 

@@ -55,7 +55,6 @@ _DETACHED_PREFIX = "covey-detached-"
 _LINGER_S = 0.1  # for the output of what a command has left in the background, before that is killed
 _KILL_TRIES = 400
 _KILL_PAUSE_S = 0.005
-_OUT_OF_MEMORY = "the kernel killed it, or some of its processes: the container reached its memory limit"
 _RUNTIME_THREADS = 16  # the most that an OCI runtime has while it enters a container
 _PASSWD_BYTES_MAX = 1024 * 1024
 _CANNOT_RUN, _NOT_THERE = 126, 127  # exit codes, as shells and Docker have them
@@ -225,8 +224,11 @@ class Executor:
 
     def _reason(self, cgroup: str, code: int, kills: int) -> str:
         """Why a command failed, if the kernel did it. `kills` is how many processes it had killed before."""
-        starved = code != 0 and cgroups.oom_kills(self._host.trees, cgroup) > kills
-        return _OUT_OF_MEMORY if starved else ""
+        if code == 0 or cgroups.oom_kills(self._host.trees, cgroup) <= kills:
+            return ""
+        return (
+            f"the kernel killed it, or some of its processes: {cgroups.oom_cause(self._host.trees, cgroup)}"
+        )
 
     async def sweep(self, bundle: Bundle, cgroup: str) -> None:
         """Kill what is left of earlier commands. Raises `Unavailable` if that is not possible."""
