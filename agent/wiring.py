@@ -82,6 +82,7 @@ async def _open_parts(
         networking.keeps_client_address,
         tunnels.address,
         config.gateway_subnet,
+        config.blocked_subnets,
     )
     overlays = NetlinkNetworks(settings)
     networks = TunnelledNetworks(overlays, tunnels)

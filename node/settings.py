@@ -24,6 +24,7 @@ from covey.model.node_config import CDI_SPEC_DIRS
 from covey.model.quantity import duration_ns, size_bytes
 from covey.model.registries import REGISTRY, parse_ca_files, parse_mirrors
 from covey.model.specs import GenericResource, LogConfig
+from covey.validation.access import allowed_subnet
 
 DEFAULT_FILE = Path("/etc/covey/coveyd.toml")
 _LABEL = re.compile(r"[A-Za-z0-9_.-]+")
@@ -87,6 +88,10 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
     gateway_subnet: Annotated[str, Setting(
         "Subnet of the bridge over which tasks reach the outside [a free private one].",
     )] = ""
+    block_subnet: Annotated[tuple[str, ...], Setting(
+        "Address or subnet to which tasks must not connect, except for DNS, such as 169.254.169.254; repeatable.",
+        into="blocked_subnets",
+    )] = ()
     docker_socket: Annotated[str, Setting(
         "Socket on which this host serves Docker's clients, such as /run/covey-docker/docker.sock [none].",
         is_path=True,
@@ -220,6 +225,14 @@ class DaemonSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, re
         return generic.offered(self.generic_resource, "--generic-resource")
 
     @property
+    def blocked_subnets(self) -> tuple[str, ...]:
+        """The subnets of `block_subnet`, in their usual form."""
+        try:
+            return tuple(sorted(set(map(allowed_subnet, self.block_subnet))))
+        except InvalidArgument as error:
+            raise InvalidArgument(f"--block-subnet: {error}") from None
+
+    @property
     def engine_labels(self) -> dict[str, str]:
         """The labels for constraints and preferences on `engine.labels.KEY`. Raises `InvalidArgument`."""
         return _labels(self.label)
@@ -320,7 +333,11 @@ def _check(settings: DaemonSettings) -> None:
     _ = settings.trash_retention_ns
     if settings.gateway_subnet:
         _check_gateway_subnet(settings.gateway_subnet)
-    _ = settings.generic_resources, settings.engine_labels  # these raise an error with the reason
+    _ = (
+        settings.generic_resources,
+        settings.engine_labels,
+        settings.blocked_subnets,
+    )  # these raise errors
     node_access.check_allowed(settings.allow)
     _check_logs(settings)
     if settings.otlp_endpoint and not _URL.fullmatch(settings.otlp_endpoint):

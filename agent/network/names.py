@@ -30,6 +30,7 @@ EGRESS_TABLE = "covey_egress"
 UNDERLAY_TABLE = "covey_underlay"
 INVALID_TABLE = "covey_invalid"
 CLOSED_TABLE = "covey_closed"
+BLOCKED_TABLE = "covey_blocked"
 TABLES = frozenset(
     {
         VIP_TABLE,
@@ -40,6 +41,7 @@ TABLES = frozenset(
         UNDERLAY_TABLE,
         INVALID_TABLE,
         CLOSED_TABLE,
+        BLOCKED_TABLE,
     }
 )
 """Tables of IPv4. IPv6 has the same, each with a `6` behind its name."""

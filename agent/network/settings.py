@@ -25,6 +25,7 @@ class NetworkSettings:
     keeps_client_address: bool = False
     tunnel_address: str = ""
     gateway_subnet: str = ""
+    blocked_subnets: tuple[str, ...] = ()
 
     def host(self, conditions: HostConditions) -> NetworkHostInfo:
         """What the networks need to know of the host: these settings, and what was read of it now."""
@@ -41,4 +42,5 @@ class NetworkSettings:
             tunnel_address=self.tunnel_address,
             bridge_filtered=conditions.bridge_filtered,
             matches_sockets=conditions.matches_sockets,
+            blocked_subnets=self.blocked_subnets,
         )

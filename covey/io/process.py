@@ -141,7 +141,7 @@ async def run(
 
 
 def make_expendable(pid: int) -> None:
-    """Have the kernel kill a process before any task if memory runs out. Otherwise it inherits the protection of coveyd."""
+    """Have the kernel kill a process before any task if memory runs out. It would inherit coveyd's protection."""
     with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # no Linux, or it has ended
         Path(f"/proc/{pid}/oom_score_adj").write_text(_OOM_SCORE_MAX)
 

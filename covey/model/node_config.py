@@ -65,6 +65,7 @@ class NodeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     signature_policy: str = ""
     container_log: LogConfig = LogConfig()
     trash_retention_ns: int = limits.trash_retention_ns
+    blocked_subnets: tuple[str, ...] = ()
 
     @property
     def control_address(self) -> str:

@@ -30,3 +30,5 @@ class NetworkHostInfo:
     bridge_filtered: frozenset[Family] = frozenset()
     # its firewall can tell whether a socket waits for a packet
     matches_sockets: bool = False
+    # the subnets to which its tasks must not connect
+    blocked_subnets: tuple[str, ...] = ()

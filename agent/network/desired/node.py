@@ -44,6 +44,7 @@ from ..state import Address, Link, LinkKind, LinkMac, Netns, Vxlan
 from . import mesh, underlay
 from .addressing import subnet
 from .allow_lists import before_translation, host_mode_limits
+from .blocked_subnets import blocked_subnets_table
 from .bridge_filter import bridge_table
 from .closed_ingress import gateway_closure
 from .facts import NetworkFacts, has_ipv6, ingress_attachment, local_vtep, mtu
@@ -79,7 +80,7 @@ def desired(facts: NetworkFacts) -> Netns:
         parts.append(ingress)
     if len(parts) == 1:
         return parts[0]
-    parts.append(_invalid_segments(facts, parts))
+    parts += [_invalid_segments(facts, parts), _blocked_subnets(facts)]
     return Netns(
         links={name: link for part in parts for name, link in part.links.items()},
         addresses=frozenset(each for part in parts for each in part.addresses),
@@ -144,6 +145,19 @@ def _invalid_segments(facts: NetworkFacts, parts: Iterable[Netns]) -> Netns:
     tables = [
         invalid_segments_table(family, sorted(keys), matches_sockets=facts.host.matches_sockets)
         for family, keys in published.items()
+    ]
+    return Netns(
+        nft_states={table.name: table.state() for table in tables},
+        nft_tables={table.name: table for table in tables},
+    )
+
+
+def _blocked_subnets(facts: NetworkFacts) -> Netns:
+    blocked, ingress = facts.host.blocked_subnets, ingress_network(facts)
+    tables = [
+        blocked_subnets_table(family, blocked, [each.cidr for each in ingress.subnets] if ingress else ())
+        for family in sorted(set(map(family_of, blocked)))
+        if family is Family.IPV4 or facts.host.ipv6
     ]
     return Netns(
         nft_states={table.name: table.state() for table in tables},

@@ -142,20 +142,23 @@ def test_an_oom_kill_is_reported_as_such(bed: ContainerBed) -> None:
 def test_a_kill_is_not_blamed_on_a_limit_that_the_container_lacks(bed: ContainerBed) -> None:
     """A limit on the parent of all containers stands for the node's memory."""
 
-    async def main() -> tuple[str, str]:
-        await bed.runtime.open()
-        await bed.runtime.create(
-            bed.container("a", "sh", "-c", f"until [ -e /go ]; do sleep 0.1; done; {eat}")
-        )
-        await bed.runtime.start("a")
+    def limit_the_parent() -> None:
         tree = next(
             each for each in bed.host.trees if "memory" in each.controllers or bed.host.layout == "v2"
         )
         limits = ("max", "swap.max") if tree.v2 else ("limit_in_bytes", "swappiness")
         for name, value in zip(limits, (64 << 20, 0), strict=True):
             Path(f"{tree.mount}{bed.cgroup}/memory.{name}").write_text(str(value))
+
+    async def main() -> tuple[str, str]:
+        await bed.runtime.open()
+        await bed.runtime.create(
+            bed.container("a", "sh", "-c", f"until [ -e /go ]; do sleep 0.1; done; {eat}")
+        )
+        await bed.runtime.start("a")
+        limit_the_parent()
         command = await bed.runtime.exec("a", ("sh", "-c", eat), 60)
-        Path(bed.file("a", "rootfs"), "go").touch()
+        bed.file("a", "rootfs/go").touch()
         async with asyncio.timeout(60):
             end = await bed.runtime.wait("a")
         await bed.runtime.remove("a")

@@ -76,6 +76,7 @@ class Host:
         self.keeps = True  # whether the routing mesh keeps the client's address
         self.has_ipv6 = True  # as the agent sees it
         self.restores = False  # whether it restores deleted firewall tables
+        self.blocked: tuple[str, ...] = ()  # the subnets that its tasks must not reach
         self.code = ROOT  # the code that it runs: this checkout, or a release
 
     def start(self) -> None:
@@ -84,6 +85,7 @@ class Host:
             launcher += ("env", f"PYTHONPATH={self.code}")
         arguments = [str(self.netns_dir), self.node_id, self.address]
         arguments += ["keeps" if self.keeps else "masquerades", "restores" if self.restores else "audits"]
+        arguments += self.blocked
         (script,) = self.code.glob("tests/support/**/network_host.py")  # up to 0.4.0, it is in no folder
         self.process = preloaded.start(script, arguments, self.log, self.path, launcher=launcher)
 

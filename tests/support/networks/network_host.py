@@ -96,14 +96,18 @@ async def serve(execute: Callable[[bytes], Awaitable[str]]) -> None:
 
 
 async def main() -> None:
-    directory, node_id, address, keeps, restores = sys.argv[1:]
+    directory, node_id, address, keeps, restores, *blocked = sys.argv[1:]
     if restores != "restores":
         host_monitor.FIREWALL_CHECK_S = 3600.0  # tests delete tables, and must see the effect
     else:
         host_monitor.FIREWALL_CHECK_S = 0.2
     logging.basicConfig(level=logging.INFO, format=f"{node_id} %(message)s")
     can = keeps == "keeps"
-    driver = NetlinkNetworks(NetworkSettings(Path(directory), node_id, address, keeps_client_address=can))
+    driver = NetlinkNetworks(
+        NetworkSettings(
+            Path(directory), node_id, address, keeps_client_address=can, blocked_subnets=tuple(blocked)
+        )
+    )
     await serve(lambda line: perform(driver, msgspec.json.decode(line, type=Call)))
     await driver.close()
 

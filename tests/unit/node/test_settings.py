@@ -73,6 +73,8 @@ def test_a_given_file_must_exist(tmp_path: Path) -> None:
         ("gateway_subnet", "fd00::/64"),
         ("gateway_subnet", "127.0.0.0/8"),
         ("gateway_subnet", "192.168.7.0/28"),
+        ("block_subnet", ("192.0.2.7/24",)),
+        ("block_subnet", ("metadata",)),
         ("node_name", "a b"),
         ("cpus", -1.0),
         ("cpus", 1e9),
