@@ -13,8 +13,8 @@ The way of a query::
 
 Port 53 itself stays free in the container, which may run a DNS server of its own.
 
-* `zone.py`: the names of one network, made from its table. `view.py`: the names that one container can see, in the
-  order of its networks.
+* `zone.py`: the names of one network, made from its table. `view.py`: the names that one container can see: those of
+  its stack first, and in the order of its networks.
 * `answer.py`, `codec.py`, `message.py`: read queries and write answers.
 * `forwarder.py`: queries that go to upstream servers.
 * `dns_server.py` and `io/`: the process with its sockets and files.

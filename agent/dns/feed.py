@@ -53,7 +53,7 @@ class ResolverNetwork(FeedMessage, frozen=True, omit_defaults=True):
 
 
 class Resolver(FeedMessage, frozen=True):
-    """The DNS settings of one container. The first network that has a name answers.
+    """The DNS settings of one container. Names of its `stack` answer first, then the first network that has a name.
 
     `netns` is the path of the container's network namespace. `search`, `ndots` and `options` are those of its
     resolv.conf. The server uses only `ndots`: if a user set it, single-label names that no network has are not
@@ -67,6 +67,7 @@ class Resolver(FeedMessage, frozen=True):
     search: tuple[str, ...] = ()
     ndots: int | None = None
     options: tuple[str, ...] = ()
+    stack: str = ""
 
 
 class SetTable(FeedMessage, frozen=True, tag="table"):

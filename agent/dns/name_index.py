@@ -1,6 +1,6 @@
 """An index of who owns which DNS name. If several want a name, those with the best priority get it, and share it."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from enum import IntEnum
 from typing import Generic, NamedTuple, TypeVar
 
@@ -91,9 +91,11 @@ class NameIndex:
         for wire in wires:
             self._names.remove(wire, owner)
 
-    def owners(self, wire: bytes) -> list[NameOwner]:
-        """The owners that get the name, sorted."""
+    def owners(self, wire: bytes, among: Callable[[NameOwner], bool] | None = None) -> list[NameOwner]:
+        """The owners that get the name, sorted; with `among`, as if there were only these."""
         owners = self._names.of(wire)
+        if among is not None:
+            owners = list(filter(among, owners))
         if len(owners) < 2:
             return owners
         return [owner for owner in owners if owner.rank is owners[0].rank]

@@ -1,7 +1,8 @@
-"""The names that one container can see: those of its networks, in their order."""
+"""The names that one container can see: those of its stack, then those of its networks, in their order."""
 
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
+from itertools import product
 
 from covey import limits
 
@@ -12,7 +13,7 @@ from .zone import SrvTarget, Zone
 
 
 class DnsView:
-    """Looks up names in a container's networks. The first network that has a name answers.
+    """Looks up names in a container's networks. Its own stack answers first, else the first network with the name.
 
     `zones` is shared by all views, so the next query sees a new table.
     """
@@ -24,6 +25,7 @@ class DnsView:
             (network.network_id, network.name if (suffix := _wire(network.name)) else "", suffix)
             for network in resolver.networks
         )
+        self._stacks = (resolver.stack, "") if resolver.stack else ("",)  # "": any
         self._suffixes = tuple(suffix for _, _, suffix in self._networks if suffix)
         self._own: dict[
             bytes, tuple[int, bytes, OwnNames]
@@ -39,19 +41,15 @@ class DnsView:
         if self._own and name in self._own and (own := self._own_records(name)):
             return own
         if name.endswith(self._suffixes):
-            for zone, _, wire in self._zones_for(name):
-                if (records := zone.names.get(wire)) is not None:
+            for zone, _, wire, stack in self._zones_for(name):
+                if (records := zone.lookup(wire, stack)) is not None:
                     return records
             return None
-        for (
-            network_id,
-            _,
-            _,
-        ) in self._networks:  # the common case: a generator would take longer than all the rest
-            if (found := self._zones.get(network_id)) is not None and (
-                records := found.names.get(name)
-            ) is not None:
-                return records
+        for stack in self._stacks:  # the common case: a generator would take longer than all the rest
+            for network_id, _, _ in self._networks:
+                found = self._zones.get(network_id)
+                if found is not None and (records := found.lookup(name, stack)) is not None:
+                    return records
         return None
 
     def _own_records(self, name: bytes) -> Records | None:
@@ -84,28 +82,28 @@ class DnsView:
             return None
         port, protocol = (part[1:].decode("utf-8", "replace") for part in parts[:2])
         service = name[len(parts[0]) + len(parts[1]) + 2 :]
-        for zone, network_name, wire in self._zones_for(service):
-            found = zone.targets(port, protocol, wire)
+        for zone, network_name, wire, stack in self._zones_for(service):
+            found = zone.targets(port, protocol, wire, stack)
             if found is not None:
                 named = f".{network_name}" if network_name else ""
                 return tuple(SrvTarget(f"{each.name}{named}", each.port, each.records) for each in found)
         return None
 
-    def _zones_for(self, name: bytes) -> Iterator[tuple[Zone, str, bytes]]:
-        """The zones that may have a name, best first, each with the network's name and the name in the zone.
+    def _zones_for(self, name: bytes) -> Iterator[tuple[Zone, str, bytes, str]]:
+        """Where to look for a name, best first: a zone, its network's name, the name in the zone, and a stack or "".
 
         An alias or hostname can have dots. If it is like the `SERVICE.NETWORK` of another service, that service has it.
         """
         if name.endswith(self._suffixes):
             for network_id, network_name, _ in self._networks:
                 if (zone := self._zones.get(network_id)) is not None and zone.has_service(name):
-                    yield zone, network_name, name
-            for network_id, network_name, suffix in self._networks:
+                    yield zone, network_name, name, ""
+            for stack, (network_id, network_name, suffix) in product(self._stacks, self._networks):
                 if (zone := self._zones.get(network_id)) is not None and suffix and name.endswith(suffix):
-                    yield zone, network_name, name[: -len(suffix)] + b"\0"
-        for network_id, network_name, _ in self._networks:
+                    yield zone, network_name, name[: -len(suffix)] + b"\0", stack
+        for stack, (network_id, network_name, _) in product(self._stacks, self._networks):
             if (zone := self._zones.get(network_id)) is not None:
-                yield zone, network_name, name
+                yield zone, network_name, name, stack
 
 
 def _wire(name: str) -> bytes:

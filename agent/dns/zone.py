@@ -55,6 +55,10 @@ class Zone:
     _active: dict[str, dict[str, None]] = field(default_factory=dict[str, dict[str, None]])
     _records: dict[str, Records] = field(default_factory=dict[str, Records])
     """The addresses of the active endpoints, by service."""
+    _of_stacks: dict[tuple[str, bytes], Records | None] = field(
+        default_factory=dict[tuple[str, bytes], Records | None]
+    )
+    """What `lookup` has found for stacks since the last change."""
 
     def set_table(self, table: NetworkTable) -> tuple[str, ...]:
         """Replace the table. Returns names in changed rows that DNS does not allow.
@@ -84,6 +88,15 @@ class Zone:
             peers=self._peers,
         )
 
+    def lookup(self, name: bytes, stack: str) -> Records | None:
+        """The records of a name. With a `stack`, only its services and their tasks count."""
+        records = self.names.get(name)
+        if records is None or not stack:
+            return records
+        if (key := (stack, name)) not in self._of_stacks:
+            self._of_stacks[key] = self._joined(self._owners_in(stack, name))
+        return self._of_stacks[key]
+
     def has_service(self, name: bytes) -> bool:
         """Whether this wire name is `SERVICE` or `tasks.SERVICE`, not an alias or a name of a task."""
         owners = self._owners.owners(name)
@@ -94,12 +107,14 @@ class Zone:
         service = self._services.get(service_id)
         return (service.virtual if service else None) or NO_ADDRESSES
 
-    def targets(self, port: str, protocol: str, service: bytes) -> tuple[SrvTarget, ...] | None:
-        """The targets of the port named `port` of `service`; None if there is no such service.
+    def targets(
+        self, port: str, protocol: str, service: bytes, stack: str = ""
+    ) -> tuple[SrvTarget, ...] | None:
+        """The targets of the port named `port` of `service`; None if there is no such service, or none in `stack`.
 
         A service with a virtual address is one target. Else, and for `tasks.SERVICE`, each task is a target.
         """
-        owners = self._owners.owners(service)
+        owners = self._owners_in(stack, service)
         if not owners or owners[0].rank is NamePriority.TASK:
             return None
         found: list[SrvTarget] = []
@@ -136,6 +151,7 @@ class Zone:
         for service_id in changed_services - {""}:
             self._update_service(service_id)
         self._update_names()
+        self._of_stacks.clear()
         self.version = change.version
         if change.peers or change.peers_removed:
             self._peers = _merged_peers(self._peers, change)
@@ -204,19 +220,29 @@ class Zone:
     def _update_names(self) -> None:
         """Update the records of all dirty names."""
         for wire in self._owners.take_dirty():
-            owners = self._owners.owners(wire)
-            if not owners:
+            if (records := self._joined(self._owners.owners(wire))) is None:
                 self.names.pop(wire, None)
-            elif len(owners) == 1:
-                self.names[wire] = self._records_of(owners[0])
             else:
-                self.names[wire] = Records.joined([self._records_of(owner) for owner in owners])
+                self.names[wire] = records
         for wire in self._owners.take_dirty_reverse():
             names = self._owners.reverse_names(wire)
             if names:
                 self.reverse[wire] = names
             else:
                 self.reverse.pop(wire, None)
+
+    def _owners_in(self, stack: str, name: bytes) -> list[NameOwner]:
+        def is_in_stack(owner: NameOwner) -> bool:
+            is_task = owner.rank is NamePriority.TASK
+            service = self._services.get(self._tasks[owner.id].row.service_id if is_task else owner.id)
+            return service is not None and service.row.stack == stack
+
+        return self._owners.owners(name, is_in_stack if stack else None)
+
+    def _joined(self, owners: list[NameOwner]) -> Records | None:
+        if len(owners) < 2:
+            return self._records_of(owners[0]) if owners else None
+        return Records.joined([self._records_of(owner) for owner in owners])
 
     def _records_of(self, owner: NameOwner) -> Records:
         if owner.rank is NamePriority.TASK:

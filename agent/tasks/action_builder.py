@@ -12,6 +12,7 @@ from agent.network.networks import Sandbox
 from covey.model.one_offs import follows_docker
 from covey.model.sidecars import manages_network
 from covey.model.signals import signal_number
+from covey.model.stacks import stack_of
 from covey.model.states import HealthState, UnhealthyAction
 
 from .assignment_cache import REDACTED, AssignmentCache
@@ -212,6 +213,7 @@ class ActionBuilder:
             return None
         revision = self.assignments.revision_of(record.task)
         resolver = build_resolver(sandbox, record.netns, revision.spec.task.container, self.node)
+        resolver = replace(resolver, stack=stack_of(revision.spec.labels))
         return (
             with_own_names(resolver, sandbox, revision, self.node)
             if follows_docker(revision.spec)

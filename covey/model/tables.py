@@ -62,6 +62,8 @@ class ServiceRow(Part, frozen=True):
     """On the ingress network, the allow list in force; empty for everybody. IPv4 first, and no two subnets overlap."""
     route_login: Annotated[str, Option(since=4, withholds=("routes",))] = ""
     """The name of the login that its routes ask for."""
+    stack: Annotated[str, Option(since=7)] = ""
+    """Not on the ingress network: its stack, whose tasks get its names before equal ones of others."""
 
 
 class PeerRow(Part, frozen=True):

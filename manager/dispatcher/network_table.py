@@ -15,6 +15,7 @@ from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node
 from covey.model.one_offs import follows_docker
 from covey.model.routes import route_settings
 from covey.model.specs import PortConfig, ServiceSpec
+from covey.model.stacks import stack_of
 from covey.model.states import (
     EndpointMode,
     EndpointState,
@@ -219,6 +220,7 @@ def _service_row(service: Service, spec: ServiceSpec, network: Network) -> Servi
         virtual_ips=virtual_ips,
         ports=_ports(service, network),
         affinity=spec.endpoint.affinity,
+        stack="" if network.spec.ingress else stack_of(spec.labels),
     )
 
 

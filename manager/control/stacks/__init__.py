@@ -6,6 +6,7 @@
 * `kept_settings`: what a redeployed service keeps, because no stack file can say it.
 * `last_deploy` records what a deploy has changed, and `rollback` undoes that.
 * `makers`: which command made a stack, and what the other one may do to it.
+* `name_clashes` warns of DNS names that a deploy makes ambiguous.
 * `order` decides which updates a deploy holds back for the services that they depend on.
 * `parts` divides a stack that is too large for one log entry.
 * `stack_server` serves the requests.

@@ -55,6 +55,7 @@ from .fixed_addresses import with_possible_addresses
 from .kept_settings import with_kept_replicas_of, with_kept_settings
 from .last_deploy import record_deploy
 from .makers import check_maker, check_no_project, take_over
+from .name_clashes import clash_warnings
 from .order import DeployOrder
 
 
@@ -170,11 +171,12 @@ class _StackWriter:
         for renewed in self._renewed:  # services of other stacks can use them, too
             list(roll_services(self._draft, renewed, self._rng, self._author, without=mine))
             self._warnings += login_renewal_warnings(self._draft, renewed.spec)
-        after = (
-            current_revision(self._draft, each)
+        after = [
+            current_revision(self._draft, each).spec
             for each in services_of(self._draft, self._stack.name).values()
-        )
-        self._warnings += route_warnings(self._draft, list(before.values()), [each.spec for each in after])
+        ]
+        self._warnings += route_warnings(self._draft, list(before.values()), after)
+        self._warnings += clash_warnings(self._draft, self._stack.name, before.values(), after)
         for spec in self._stack.services:
             if spec.name not in present:
                 self._warnings += port_warnings(self._draft, spec)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -182,3 +183,35 @@ def test_a_container_name_and_the_host_network(dev: DevCluster, shop: StackFolde
     deploy("network_mode: host", "--revoke", "host-network")
     assert not on_its_node()
     dev.covey("stack", "rm", "shop")
+
+
+TWINS = """
+services:
+  app: {{image: "{tools}", command: idle, networks: [default, proxy], stop_grace_period: 1s}}
+  db: {{image: "{web}:{version}", networks: [default, proxy], stop_grace_period: 1s}}
+networks:
+  proxy: {{external: true}}
+"""
+
+
+def test_each_stack_reaches_its_own_service_on_a_shared_network(dev: DevCluster, tmp_path: Path) -> None:
+    def deploy(stack: str, version: int) -> str:
+        (file := tmp_path / "twin.yml").write_text(
+            TWINS.format(tools=dev.tools, web=dev.web, version=version)
+        )
+        variables = os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}
+        done = warm_covey.run(["stack", "deploy", "-c", str(file), stack], variables, 120)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def versions(service: str, name: str) -> set[str]:
+        script = f"for n in $(seq 12); do wget -qO- http://{name}; done"
+        return set(re.findall(r"version=(\d)", dev.covey("exec", service, "sh", "-c", script)))
+
+    dev.covey("network", "create", "proxy")
+    assert "also a name of" not in deploy("blog", 1)
+    assert "the name db of stack shop is also a name of blog_db" in deploy("shop", 2)
+    for each in ("blog_db", "shop_db"):
+        dev.until_ready(each)
+    assert versions("blog_app", "db") == versions("shop_app", "blog_db") == {"1"}
+    assert versions("shop_app", "db") == {"2"}

@@ -231,3 +231,46 @@ def test_a_delta_for_another_version_is_refused() -> None:
     zone = build_zone(structs.replace(TABLE, version=ClusterVersion(3)))
     with pytest.raises(FailedPrecondition, match="send the complete table"):
         zone.change(NetworkTableDelta(network_id="net", applies_to=ClusterVersion(2)))
+
+
+def _db(stack: str, address: str, **others: object) -> ServiceRow:
+    port = PortConfig(name="sql", target_port=5432)
+    row = ServiceRow(stack, f"{stack}_db", ("db",), virtual_ips=(address,), ports=(port,), stack=stack)
+    return structs.replace(row, **others)
+
+
+def _seen_by(stack: str, zones: dict[str, Zone], name: str) -> list[str]:
+    networks = tuple(ResolverNetwork(each, each) for each in zones)
+    records = DnsView(Resolver("t1", "/ns", networks, stack=stack), zones).lookup(wire_name(name))
+    return [] if records is None else sorted(map(str, records.addresses))
+
+
+def test_a_task_reaches_its_own_stack_first_on_a_shared_network() -> None:
+    tasks = (endpoint(5, service="blog", hostname="sql"), endpoint(6, service="shop", hostname="sql"))
+    table = NetworkTable(
+        "proxy", endpoints=tasks, services=(_db("blog", "10.0.0.2"), _db("shop", "10.0.0.3"))
+    )
+    zones = {"proxy": build_zone(table)}
+    for name in ("db", "db.proxy", "shop_db"):
+        assert _seen_by("shop", zones, name) == ["10.0.0.3"]
+    for name in ("tasks.db", "sql"):
+        assert _seen_by("shop", zones, name) == ["10.0.0.6"]
+    assert _seen_by("shop", zones, "blog_db") == _seen_by("blog", zones, "db") == ["10.0.0.2"]
+    assert _seen_by("", zones, "db") == _seen_by("third", zones, "db") == ["10.0.0.2", "10.0.0.3"]
+    view = DnsView(Resolver("t1", "/ns", (ResolverNetwork("proxy"),), stack="shop"), zones)
+    assert [each.name for each in view.targets(wire_name("_sql._tcp.db")) or ()] == ["shop_db"]
+
+    zones["proxy"].set_table(structs.replace(table, endpoints=tasks[:1]))
+    assert _seen_by("shop", zones, "tasks.db") == [], "also while its own service has no task"
+
+
+@pytest.mark.parametrize(
+    "other", [_db("blog", "10.0.0.2"), _db("", "10.0.0.2", service_id="s9", name="db", aliases=())]
+)
+def test_a_task_reaches_its_own_stack_first_on_a_later_network(other: ServiceRow) -> None:
+    zones = {
+        "proxy": build_zone(NetworkTable("proxy", services=(other,))),
+        "shop_default": build_zone(NetworkTable("shop_default", services=(_db("shop", "10.0.1.2"),))),
+    }
+    assert _seen_by("shop", zones, "db") == ["10.0.1.2"]
+    assert _seen_by("shop", zones, "db.proxy") == _seen_by("", zones, "db") == ["10.0.0.2"]
