@@ -25,6 +25,7 @@ variable_bytes_max = 128 * 1024  # of a secret as a variable, with its name: the
 secret_variables_bytes_max = (
     1024 * 1024
 )  # of all such secrets of a container: half of the kernel's usual limit
+revoked_versions_max = 100  # of one secret or config: deploys recognize the data of so many
 config_bytes_max = 1000 * 1024  # as in Docker
 file_templates_max = 5_000  # in a secret or config
 template_work_max = 50_000_000  # characters that a template of --format may handle

@@ -261,7 +261,19 @@ def mode(item: StackItem) -> FileMode:
     found = int(value, 8) if isinstance(value, str) and re.fullmatch("(0o?)?[0-7]{1,4}", value) else value
     if isinstance(found, bool) or not isinstance(found, int) or not 0 <= found <= 0o7777:
         raise InvalidArgument(f"{_shown(item)} is not a file mode; write it like 0440")
+    digits = item.node.source
+    is_decimal = isinstance(value, int) and re.fullmatch("[1-7][0-7]{2,3}", digits)
+    if is_decimal and (_is_usual_mode(int(digits, 8)) or not _is_usual_mode(found)):
+        item.warn(f"{digits} is a decimal number, and gives the mode {found:04o}; you may mean 0{digits}")
     return FileMode(found)
+
+
+def _is_usual_mode(bits: int) -> bool:
+    """Tell `256`, which tools write for 0400, from a missing zero: the owner may read, and nobody may do more."""
+    owner, group, others = (bits >> shift & 7 for shift in (6, 3, 0))
+    is_nested = not group & ~owner and not others & ~group
+    is_readable = owner >= 4 and not {group, others} & {1, 2, 3}
+    return is_nested and is_readable and (bits <= 0o777 or bits == 0o1777)
 
 
 def word(*known: str) -> Callable[[StackItem], str]:

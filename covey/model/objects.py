@@ -744,7 +744,7 @@ class FileVersion(Part, frozen=True):
     size_bytes: int = 0
     created_at_ns: int = 0
     revokes: Annotated[bool, Option(since=6, managers_only=True)] = False
-    """The versions before it were revoked. Nothing is kept of their data, not even a hash."""
+    """The versions before it were revoked."""
 
 
 class StoredFile(Part, frozen=True):
@@ -756,6 +756,18 @@ class StoredFile(Part, frozen=True):
     versions: tuple[FileVersion, ...] = ()
 
 
+class RevokedData(Part, frozen=True):
+    """HMACs of the revoked data of a secret or config. `versions` is how many of its versions they account for."""
+
+    key: bytes = b""
+    digests: tuple[bytes, ...] = ()
+    versions: int = 0
+
+    def __repr__(self) -> str:
+        """Leave out the key, with which a weak password could be guessed."""
+        return f"RevokedData({self.versions} versions)"
+
+
 class FileContent(Part, frozen=True):
     """The data of one version of a secret or config. Its id is `content_id(file_id, version)`."""
 
@@ -764,6 +776,7 @@ class FileContent(Part, frozen=True):
     file_id: str = ""
     version: int = 0
     data: bytes = b""
+    revoked: Annotated[RevokedData | None, Option(since=7, managers_only=True)] = None
 
     def __repr__(self) -> str:
         """Leave out the data, because objects are printed in errors and logs."""

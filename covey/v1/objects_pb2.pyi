@@ -835,18 +835,30 @@ class StoredFile(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.StoredFileSpec, _Mapping]] = ..., versions: _Optional[_Iterable[_Union[FileVersion, _Mapping]]] = ...) -> None: ...
 
 class FileContent(_message.Message):
-    __slots__ = ("id", "meta", "file_id", "version", "data")
+    __slots__ = ("id", "meta", "file_id", "version", "data", "revoked")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     FILE_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
+    REVOKED_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     file_id: str
     version: int
     data: bytes
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., file_id: _Optional[str] = ..., version: _Optional[int] = ..., data: _Optional[bytes] = ...) -> None: ...
+    revoked: RevokedData
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., file_id: _Optional[str] = ..., version: _Optional[int] = ..., data: _Optional[bytes] = ..., revoked: _Optional[_Union[RevokedData, _Mapping]] = ...) -> None: ...
+
+class RevokedData(_message.Message):
+    __slots__ = ("key", "digests", "versions")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    VERSIONS_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    digests: _containers.RepeatedScalarFieldContainer[bytes]
+    versions: int
+    def __init__(self, key: _Optional[bytes] = ..., digests: _Optional[_Iterable[bytes]] = ..., versions: _Optional[int] = ...) -> None: ...
 
 class VolumeClaim(_message.Message):
     __slots__ = ("service", "slot", "constraints", "addresses")

@@ -21,6 +21,7 @@ from covey.errors import CoveyError, InvalidArgument
 from covey.gotemplate import Template
 from covey.model.objects import StoredFile
 from covey.model.specs import StoredFileSpec
+from covey.model.stacks import stack_of
 from covey.model.states import FileKind
 from covey.parse.pairs import key_value
 from covey.wording import text
@@ -299,6 +300,12 @@ def _update_and_wait(
         run(lambda: check(holders))
 
 
+async def _stack_warnings(cluster: ClusterClient, spec: StoredFileSpec) -> list[str]:
+    return (
+        [show.stack_warning(spec, (await cluster.cluster()).feature_level)] if stack_of(spec.labels) else []
+    )
+
+
 async def _renew(
     cluster: ClusterClient,
     kind: FileKind,
@@ -331,7 +338,7 @@ async def _renew(
     if data is not None and newest == before.versions[-1].number:
         print_notes([f"{before.spec.name} already has this data, so there is no new version"])
     print_warnings(show.variable_warnings(before.id, data or b"", details))
-    print_warnings(list(show.stack_warnings(change)))
+    print_warnings(await _stack_warnings(cluster, spec) if revoke else [])
     print_notes(logins := list(show.logins_changed(change, details)))
     is_login = revoke and kind is FileKind.SECRET and await was_login(cluster, spec.name, details)
     if (logins or is_login) and (planned or not revoke):

@@ -43,6 +43,8 @@ from manager.store.draft import Draft
 from manager.store.route_logins import check_login_change, check_login_removal
 from manager.store.view import BY_FILE, BY_NAME, BY_SERVICE, View, file_key
 
+from .revoked_data import admitting, newest_content, remember_revoked
+
 
 def check_file(spec: StoredFileSpec, data: bytes | None, *, may_be_empty: bool = False) -> None:
     """Check what people set for a secret or config. `data` is None if it does not change. Its text is never shown."""
@@ -111,8 +113,7 @@ def update_file(
             f"name: {file.spec.name!r} cannot be changed; create another one with that name"
         )
     newest = file.versions[-1].number
-    content = draft.get(FileContent, content_id(file.id, newest))
-    assert content is not None, "the data of the newest version is always kept"
+    content = newest_content(draft, file)
     is_new = data is not None and data != content.data
     if is_new or is_own_certificate(spec) != is_own_certificate(file.spec):
         check_own_certificate(spec, content.data if data is None else data, now_ns)
@@ -128,6 +129,8 @@ def update_file(
     if is_new or roll or revoke:
         _check_as_variable(draft, file, together)
     services = list(roll_services(draft, file, rng, author, revoke=revoke)) if roll else []
+    if revoke:
+        remember_revoked(draft, file, rng)
     return _forget_versions(draft, file, all_older=revoke), services
 
 
@@ -216,9 +219,14 @@ def _get_unchanged(draft: Draft, file_id: str, version: int) -> StoredFile:
 
 
 def _add_version(draft: Draft, file: StoredFile, number: int, data: bytes, now_ns: int) -> StoredFile:
+    revoked = admitting(newest_content(draft, file).revoked, data) if file.versions else None
     file = replace(file, versions=(*file.versions, FileVersion(number, len(data), now_ns)))
     draft.put(file)
-    draft.put(FileContent(id=content_id(file.id, number), file_id=file.id, version=number, data=data))
+    draft.put(
+        FileContent(
+            id=content_id(file.id, number), file_id=file.id, version=number, data=data, revoked=revoked
+        )
+    )
     return file
 
 

@@ -30,6 +30,7 @@ from covey.v1.control_pb2 import (
 from covey.validation.networks import with_encryption
 from manager.control.files.changes import create_file, roll_services, update_file
 from manager.control.files.references import variable_warnings
+from manager.control.files.revoked_data import is_revoked, may_be_revoked
 from manager.control.networks.changes import create_network
 from manager.control.networks.settings import settings_of
 from manager.control.services.access_notes import access_warnings, login_renewal_warnings
@@ -292,22 +293,29 @@ class _StackWriter:
             file = create_file(self._draft, spec, wanted.data, self._rng, self._now_ns)
             return DeployedPart(STACK_ACTION_CREATE, noun, file.id, spec.name)
         present = found[0]
+        keeps, is_unsure = is_revoked(self._draft, present, wanted.data), may_be_revoked(self._draft, present)
         file, _ = update_file(
             self._draft,
             present.id,
             present.meta.version,
             spec,
-            wanted.data,
+            None if keeps else wanted.data,
             self._rng,
             self._now_ns,
             roll=False,
             together=self._stack.members,
         )
         before, after = present.versions[-1].number, file.versions[-1].number
-        if before != after:
+        if keeps or before != after:
             self._check_owner(present.spec.labels)
+        if keeps:
+            self._warnings.append(
+                f"{noun} {spec.name} stays at version {before}, because the stack's file or variable has revoked "
+                f"data; put the new data there, or set the old data on purpose: covey {noun} update {spec.name} FILE"
+            )
+        if before != after:
             self._renewed.append(file)
-            if present.versions[-1].revokes:
+            if is_unsure:
                 self._warnings.append(
                     f"{noun} {spec.name}: this deploy replaces version {before}, which replaced revoked "
                     "data; if the stack's file or variable still has that data, change it and run `covey "

@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.cli.show.files import FileUpdate, stack_warnings
 from covey.cli.show.stack_rollbacks import mixed_releases_text
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound, ResourceExhausted
@@ -138,23 +137,6 @@ def test_secrets(world: World, later: bytes, revoke: bool, version: int, text: s
     assert text in roll_back(world)
     container = world.spec("web").task.container
     assert (container.image, container.secrets[0].version) == ("web:1", version)
-
-
-@pytest.mark.parametrize("revoke", [False, True])
-def test_a_deploy_that_may_undo_a_revocation_warns(world: World, revoke: bool) -> None:
-    def deploy(key: bytes) -> str:
-        return "".join(
-            world.deploy(stack(service("web", "a:1", ("shop_key",)), files=(secret(key),))).warnings
-        )
-
-    deploy(b"leaked")
-    (file,), draft = world.tables.all(StoredFile), Draft(world.tables)
-    update_file(draft, file.id, file.meta.version, file.spec, b"new", world.rng, 1, revoke=revoke)
-    world.tables.commit(draft.transaction())
-    assert ("belongs to stack shop" in "".join(stack_warnings(FileUpdate(file, 2, (), revoke)))) == revoke
-    assert not deploy(b"new")
-    assert ("covey secret update --revoke shop_key" in deploy(b"leaked")) == revoke
-    assert not deploy(b"newer")
 
 
 def test_a_service_that_was_only_updated_by_hand_is_not_advised_to_be_removed(world: World) -> None:
