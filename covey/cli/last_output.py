@@ -15,6 +15,8 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
 from covey.wording.text import ago, enum_text, short
 
+from .own_name_hint import failed_binds, own_name_hint
+
 _INDENT = "    | "
 
 
@@ -26,7 +28,7 @@ class LastOutput:
         self._name, self._node = name, node or short(task.node_id)
         self._lines = deque[bytearray](maxlen=limits.failure_output_lines)
         self._unfinished = dict[bool, bytearray]()  # by whether it is from stderr
-        self._missing = ""
+        self._missing = self._hint = ""
         state = task.status.state
         self._has_log = bool(task.node_id) and state >= TaskState.STARTING and state is not TaskState.REJECTED
 
@@ -53,6 +55,9 @@ class LastOutput:
                     self._missing = item
                 else:
                     self._add(item)
+        if binds := failed_binds(map(_escaped, self._lines)):
+            detail = await self._cluster.get_service(task.service_id)
+            self._hint = own_name_hint(binds, detail.service, detail.revision.spec)
 
     def _add(self, part: LogLine) -> None:
         line = self._unfinished.pop(part.stderr, None)
@@ -83,6 +88,7 @@ class LastOutput:
         if self._lines:
             heading = f"Last lines of task {self.label} ({state}; {command} shows all):"
             rest = [f"    Lines may be missing: {self._missing}"] if self._missing else []
+            rest += [f"    {self._hint}"] if self._hint else []
             return "\n".join([heading, *(_INDENT + _escaped(line) for line in self._lines), *rest])
         if self._missing:
             return f"Cannot show the output of task {self.label} ({state}; {command}): {self._missing}"

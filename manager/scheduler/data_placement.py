@@ -13,6 +13,7 @@ After a restore of the cluster, a task first waits while some node may have newe
 (`manager.volumes.cluster_restore`).
 
 Tasks that have no data yet prefer the nodes with a copy that no slot of their service claims, one task for each node.
+The rule `away` outranks such a copy if it is empty.
 The other tasks are spread as usual. A service with one replica starts on a node on which the services that share its
 volumes can run, too (`volume_partners`).
 
@@ -42,6 +43,7 @@ from .node_set import NodeInfo, NodeSet
 from .pending_reason import explain
 from .placement import Placer, describe_choice, reject
 from .plan_writer import PlanWriter, has_awaited_move
+from .preferences import AwayFromServices
 from .replica_waits import starting_replica
 from .task_group import DataNodes, TaskGroup
 from .volume_partners import VolumePartners
@@ -225,10 +227,19 @@ class DataPlacer:
         yield frozenset(copy.node_id for copy in self._volumes.claimed(task))
         yield frozenset(copy.node_id for copies in data.copies for copy in copies)
         yield from self._volumes.sharing.preferred_nodes()
-        yield from self._volumes.spare_nodes(task)
+        yield from self._spare_nodes(task)
         everywhere = frozenset(self._nodes.nodes)
         yield everywhere - self._volumes.nodes_with_files(task)
         yield everywhere
+
+    def _spare_nodes(self, task: Task) -> tuple[frozenset[str], frozenset[str]]:
+        """Return `ServiceVolumes.spare_nodes`. An empty copy does not draw a task to a service that it avoids."""
+        filled, existing = self._volumes.spare_nodes(task)
+        self._group.is_avoided = self._group.service.name in self._nodes.avoided
+        away, nodes = AwayFromServices(), self._nodes.nodes
+        if not away.prepare(self._group):
+            return filled, existing
+        return filled, filled.union(id for id in existing if id in nodes and not away.tier(nodes[id]))
 
     def _copy_to_wait_for(self, data: SlotData) -> VolumeLocation:
         """Choose the copy that a waiting task names in its status.
@@ -307,7 +318,7 @@ class DataPlacer:
         if not suitable:
             return False
         nodes = frozenset(id for id in self._nodes.nodes if self._rejection(id) is None)
-        for preferred in (*self._volumes.spare_nodes(task), *suitable):
+        for preferred in (*self._spare_nodes(task), *suitable):
             nodes = nodes & preferred or nodes
         return self._try(task, _NO_DATA, nodes, "the services that share its volumes can run there")
 
@@ -315,7 +326,7 @@ class DataPlacer:
         """Place tasks without data: on nodes whose unclaimed copy has files, then where it is empty, then anywhere."""
         by_spare = defaultdict[tuple[frozenset[str], frozenset[str]], list[Task]](list)
         for task in tasks:
-            (filled, existing), taken = self._volumes.spare_nodes(task), self._volumes.taken_nodes(task)
+            (filled, existing), taken = self._spare_nodes(task), self._volumes.taken_nodes(task)
             by_spare[filled - taken, existing - taken].append(task)
         rest: list[Task] = []
         for (filled, existing), alike in by_spare.items():

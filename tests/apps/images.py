@@ -117,6 +117,12 @@ def etcd() -> Image:
     return Image((debian_packages.layer("etcd-server etcd-client"),), {"Cmd": ["etcd"], "Env": [_PATH]})
 
 
+def nats() -> Image:
+    """The official entry point takes options for the server, or another command."""
+    start = ["sh", "-c", 'case $1 in -*) set -- nats-server "$@"; esac; exec "$@"', "sh"]
+    return Image((debian_packages.layer("nats-server"),), {"Entrypoint": start, "Env": [_PATH]})
+
+
 def mariadb() -> Image:
     plain = mariadb_image.like_official()
     check = oci_layout.text("bin/healthcheck.sh", f"#!/bin/sh\nexec {mariadb_image.HEALTH}\n", 0o755)
@@ -137,6 +143,7 @@ def redis() -> Image:
 
 STAND_INS = {
     "mariadb:11": mariadb,
+    "nats:2-alpine": nats,
     "nginx:1.28": nginx,
     "postgres:17": postgres_image.like_official,
     "python:3.13-slim": python,
