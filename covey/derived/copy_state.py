@@ -1,18 +1,23 @@
-"""The state of a copy of a volume. It is derived from the flags of a `VolumeLocation`, which `manager.volumes` sets.
+"""The states of a copy of a volume, and the transitions between them.
 
-| state | a task that looks for its data | a copy gets this state when |
+A state is derived from the flags of a `VolumeLocation`. Only `manager.volumes.copies` changes those, and checks each
+change against `TRANSITIONS`. A new copy is `EMPTY`, and a copy in any state can be deleted.
+
+| state | it means | a task that looks for its data |
 |---|---|---|
-| `EMPTY` | ignores it | a node reports a volume without files, and no slot claims it |
-| `CURRENT` | goes there | a slot claims it, or it gets files; also by a move, a restore or `covey volume use` |
-| `BORROWED` | goes there if no copy is current | a one-off task that could not go to the data begins a copy |
-| `SUPERSEDED` | ignores it | the last slot that claims it switches to another copy |
-| `LEFTOVER` | ignores it | a move to its node begins. It stays so if the move is called off |
-| `UNCONFIRMED` | waits for a person's choice | after a restore of the cluster, its node reports files that may be newer |
-| `GONE` | waits for a person's choice | after a restore of the cluster, its node lacks the files that a slot claims |
-| `SHARED` | goes anywhere | its files are on a file server, or in memory |
+| `EMPTY` | it has no files, and no slot claims it | ignores it |
+| `CURRENT` | a slot claims it, or it has files | goes there |
+| `BORROWED` | a one-off task that could not go to the data has begun it | goes there if no copy is current |
+| `SUPERSEDED` | another copy has taken its place | ignores it |
+| `LEFTOVER` | it is the target of a move that is under way, or was called off | ignores it |
+| `UNCONFIRMED` | in a restored cluster, it has files that may be newer than the backup | waits for a person's choice |
+| `GONE` | in a restored cluster, its node lacks the files that a slot claims | waits for a person's choice |
+| `SHARED` | its files are on a file server, or in memory | goes anywhere |
 """
 
+from collections.abc import Collection, Mapping
 from enum import Enum, auto
+from typing import Literal
 
 from covey.model.objects import VolumeLocation
 
@@ -32,6 +37,90 @@ class CopyState(Enum):
 
 OLD = (CopyState.SUPERSEDED, CopyState.LEFTOVER)
 IN_DOUBT = (CopyState.UNCONFIRMED, CopyState.GONE)
+
+CopyEvent = Literal[
+    "report",  # its node reports what the volume has now, or that it is missing
+    "restore",  # its node reports that a backup or an entry of the trash was restored into it
+    "write",  # a task or a restore has written to it
+    "claim",  # the scheduler or a restore gives it to a slot
+    "borrow",  # the scheduler gives it to a one-off task, which makes no claim
+    "drop",  # a slot gives up a claim that it never used
+    "leave",  # slots go to another copy
+    "use",  # `covey volume use` chooses it
+    "supersede",  # another copy is chosen, and no slot claims this one
+    "begin-move",  # a move to its node begins
+    "end-move",  # that move is complete
+    "doubt",  # its node's first report contradicts the restored backup of the cluster
+    "settle",  # that doubt ends
+]
+
+_S = CopyState
+TRANSITIONS: Mapping[CopyState, Mapping[CopyEvent, Collection[CopyState]]] = {
+    _S.EMPTY: {
+        "report": {_S.CURRENT, _S.BORROWED, _S.SHARED},
+        "write": {_S.CURRENT, _S.BORROWED},
+        "claim": {_S.CURRENT},
+        "leave": {_S.SUPERSEDED},
+        "use": {_S.CURRENT},
+        "begin-move": {_S.LEFTOVER},
+        "doubt": {_S.UNCONFIRMED},
+    },
+    _S.CURRENT: {
+        "report": {_S.EMPTY, _S.SHARED},
+        "borrow": {_S.BORROWED},
+        "drop": {_S.EMPTY},
+        "leave": {_S.SUPERSEDED},
+        "supersede": {_S.SUPERSEDED},
+        "doubt": {_S.UNCONFIRMED, _S.GONE},
+    },
+    _S.BORROWED: {
+        "report": {_S.EMPTY, _S.SHARED},
+        "restore": {_S.CURRENT},
+        "claim": {_S.CURRENT},
+        "drop": {_S.EMPTY},
+        "leave": {_S.SUPERSEDED},
+        "use": {_S.CURRENT},
+        "supersede": {_S.SUPERSEDED},
+        "doubt": {_S.UNCONFIRMED, _S.GONE},
+    },
+    _S.SUPERSEDED: {
+        "restore": {_S.CURRENT},
+        "claim": {_S.CURRENT},
+        "use": {_S.CURRENT, _S.EMPTY},
+        "begin-move": {_S.LEFTOVER},
+        "doubt": {_S.UNCONFIRMED},
+    },
+    _S.LEFTOVER: {
+        "restore": {_S.CURRENT},
+        "claim": {_S.CURRENT},
+        "borrow": {_S.SUPERSEDED},
+        "end-move": {_S.CURRENT, _S.BORROWED, _S.EMPTY},
+        "doubt": {_S.UNCONFIRMED},
+    },
+    _S.UNCONFIRMED: {
+        "report": {_S.SUPERSEDED, _S.SHARED},
+        "claim": {_S.CURRENT},
+        "use": {_S.CURRENT, _S.EMPTY},
+        "settle": {_S.CURRENT, _S.BORROWED, _S.SUPERSEDED, _S.EMPTY},
+    },
+    _S.GONE: {
+        "report": {_S.SHARED},
+        "restore": {_S.CURRENT},
+        "drop": {_S.UNCONFIRMED},
+        "leave": {_S.SUPERSEDED},
+        "settle": {_S.CURRENT, _S.BORROWED},
+    },
+    _S.SHARED: {
+        "report": {_S.CURRENT, _S.BORROWED, _S.EMPTY},
+        "doubt": {_S.UNCONFIRMED},
+    },
+}
+"""For each state: the events that can change it, and the states that they lead to. Any event may leave it as it is."""
+
+
+def is_transition(before: CopyState, event: CopyEvent | None, after: CopyState) -> bool:
+    """Tell whether an event may take a copy from one state to another."""
+    return after is before or (event is not None and after in TRANSITIONS[before].get(event, ()))
 
 
 def copy_state(copy: VolumeLocation) -> CopyState:

@@ -18,6 +18,7 @@ from covey.model.volumes import has_members, member_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_service
 from manager.store.view import BY_NODE, BY_SLOT, BY_TASK, View
+from manager.volumes.copies import with_claims_amended
 from manager.volumes.inventory import may_have_run
 
 from .addresses import AddressPools
@@ -40,7 +41,7 @@ def remember(draft: Draft, addresses: AddressPools, task: Task) -> None:
             claims = tuple(
                 replace(each, addresses=held) if each == claim else each for each in location.claims
             )
-            draft.put(changed := replace(location, claims=claims))
+            draft.put(changed := with_claims_amended(location, claims))
             addresses.observe_location(changed.id, changed)
 
 

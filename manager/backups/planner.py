@@ -42,6 +42,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, get_cluster
 from manager.store.view import BY_NAME, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
+from manager.volumes.copies import with_lineage
 
 from .destination import check_not_paused, destination_secret
 from .sources import (
@@ -234,7 +235,7 @@ def _clear_lineage_of_unused(draft: Draft, item: BackupItem) -> None:
     if lineages := {each.lineage for each in item.copies if each.claims}:
         for copy in list(draft.all(VolumeLocation)):
             if copy.lineage in lineages and not (copy.claims or copy.move):
-                draft.put(replace(copy, lineage=""))
+                draft.put(with_lineage(copy, ""))
 
 
 def _update_service_series(
@@ -244,7 +245,7 @@ def _update_service_series(
     slots = (each for each in slots_of(draft, service, spec) if each.place not in service.unloaded)
     for copy in {copy.id: copy for slot in slots for copy in slot.copies}.values():
         if has_data(copy) and not copy.lineage:
-            draft.put(replace(copy, lineage=new_id(rng)[:_LINEAGE_CHARS]))
+            draft.put(with_lineage(copy, new_id(rng)[:_LINEAGE_CHARS]))
     return _update_series(draft, cluster, items_of(draft, service, spec), now_ns, stopped=service.stopped)
 
 

@@ -34,6 +34,7 @@ from manager.store.lookup import find_node
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.awaited_backups import end_waits
 from manager.volumes.claims import claim_restored
+from manager.volumes.copies import confirmed, filled_from_backup, get_or_new, without_awaited_dump
 from manager.volumes.inventory import mounted_volumes
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
@@ -460,21 +461,17 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
     goes on.
     """
     if draft.get(Node, plan.node.id) is not None:
-        id = location_id(plan.node.id, volume.name)
-        location = draft.get(VolumeLocation, id) or VolumeLocation(id, name=volume.name, node_id=plan.node.id)
-        location = replace(
-            location,
-            used=True,
-            lineage=volume.lineage if is_whole else "",
-            former_lineage="" if is_whole else location.lineage or location.former_lineage,
-            generation=max(location.restored_ns, location.generation) + 1,
+        location = filled_from_backup(
+            get_or_new(draft, plan.node.id, volume.name),
+            volume.lineage,
+            is_whole=is_whole,
             awaits_dump=plan.dump is not None and plan.place in _service(draft, plan).unloaded,
         )
         draft.put(location)
         met = [each for each in plan.awaited if volume.mount and each.source == volume.mount.source]
         for each in end_waits(draft, met.__contains__, plan.node.id):
             if is_global_place(each.place):
-                draft.put(replace(location, unconfirmed=False))
+                draft.put(confirmed(location))
             else:
                 claim_restored(draft, each, location)
 
@@ -495,7 +492,7 @@ def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:
         written = (draft.get(VolumeLocation, location_id(plan.node.id, each.name)) for each in plan.volumes)
         claimed = target_at(draft, service.name, service, plan.place).slot.copies
         for copy in (*filter(None, written), *claimed):
-            draft.put(replace(copy, awaits_dump=False, former_lineage=""))
+            draft.put(without_awaited_dump(copy))
     now = (*others, plan.place) if awaits else others
     unchecked = tuple(e for e in now if (plan.defers_checks if e == plan.place else e in service.unchecked))
     draft.put(replace(service, unloaded=now, unchecked=unchecked, dumps_loaded=service.dumps_loaded + awaits))

@@ -12,13 +12,11 @@ It also clears `restored_on`: a backup that was restored elsewhere while a node 
 runs on that node again.
 """
 
-from msgspec.structs import replace
-
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.objects import Node, Task
 from covey.model.states import NodeState
 from covey.model.volumes import is_folder
-from manager.volumes import claims
+from manager.volumes import claims, copies
 from manager.volumes.inventory import may_have_run
 from manager.volumes.service_volumes import ServiceVolumes
 
@@ -56,7 +54,7 @@ def _claim(ctx: ServiceContext, task: Task, node_id: str) -> None:
     for location in volumes.claimed(task):
         # Agents do not report folders, so a folder counts as used once a task may have written to it.
         if is_folder(location.name) and not location.used and may_have_run(task):
-            ctx.plan.draft.put(replace(location, used=True))
+            ctx.plan.draft.put(copies.written(location))
 
 
 def _outdate_backups(ctx: ServiceContext, task: Task) -> None:
@@ -66,7 +64,7 @@ def _outdate_backups(ctx: ServiceContext, task: Task) -> None:
         return
     for location in volumes.locations(task, node):
         if location.restored_on and not location.lost:
-            ctx.plan.draft.put(replace(location, restored_on=""))
+            ctx.plan.draft.put(copies.with_restored_on(location, ""))
             ctx.plan.objects_left -= 1
             volumes.forget()
 

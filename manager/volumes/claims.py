@@ -24,6 +24,7 @@ from covey.model.volumes import is_folder
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 
+from . import copies
 from .cluster_restore import note_heard, settle
 from .service_volumes import ServiceVolumes, SlotData
 
@@ -55,13 +56,14 @@ def assign(
             found_elsewhere.add(copy.name)
         elif (is_own or not present.claims) and not is_folder(copy.name):
             # `left_by` causes a note to users (`data_notes`). Folders get none, as no command could clear it.
-            draft.put(_with_left_by(present, volumes.service.name))
+            draft.put(copies.with_left_by(present, volumes.service.name))
     claim(draft, volumes, task, node)
     for location in volumes.locations(task, node):
         begins_copy = location.name in found_elsewhere and not _has_data_or_other_claims(location, volumes)
+        used = copies.borrowed(location, begins_copy=True) if begins_copy else location
         # Write the location even if it is unchanged. Then a concurrent transaction that begins a move without knowing
         # this task conflicts, and is refused.
-        draft.touch(replace(location, restored_on="", borrowed=location.borrowed or begins_copy))
+        draft.touch(copies.with_restored_on(used, ""))
     if not volumes.borrows:
         missing = _end_doubts(draft, volumes, task, node, data) or missing
     volumes.forget()
@@ -82,11 +84,6 @@ def _has_data_or_other_claims(location: VolumeLocation, volumes: ServiceVolumes)
     return location.used or any(each.service != volumes.service.name for each in location.claims)
 
 
-def _with_left_by(location: VolumeLocation, service: str) -> VolumeLocation:
-    """Return a copy with the record that a service went on without its data."""
-    return replace(location, left_by=tuple(dict.fromkeys((*location.left_by, service))))
-
-
 def _end_doubts(
     draft: Draft, volumes: ServiceVolumes, task: Task, node: Node, data: SlotData
 ) -> MissingData | None:
@@ -105,7 +102,7 @@ def _end_doubts(
             here = draft.get(VolumeLocation, location_id(node.id, name))
             is_empty = here is None or not here.used or here.id in gone
             for other in settle(draft, name, node.id, gone, supersede=is_doubted):
-                draft.put(_with_left_by(other, volumes.service.name))
+                draft.put(copies.with_left_by(other, volumes.service.name))
                 missing = volumes.missing(other, DataState.EMPTY if is_empty else DataState.OTHER_COPY)
     return missing
 
@@ -115,21 +112,20 @@ def claim(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None
     for location in volumes.claimed(task):
         if location.node_id != node.id and (own := volumes.claim_of(location, task)) is not None:
             replicas = _replicas_that_follow(volumes, location, own, node)
-            rest = replace(location, claims=tuple(each for each in location.claims if each not in replicas))
+            rest = [each for each in location.claims if each not in replicas]
             draft.put(vacated(draft, location, (own, *replicas, *_jobs_that_follow(draft, rest, own))))
             volumes.forget()
     for name, writes in volumes.names(task, node).items():
-        id = location_id(node.id, name)
-        known = draft.get(VolumeLocation, id)
-        location = known or VolumeLocation(id=id, name=name, node_id=node.id)
+        known = draft.get(VolumeLocation, location_id(node.id, name))
+        location = known or copies.get_or_new(draft, node.id, name)
         if writes and volumes.borrows:
-            # A move may overwrite a leftover, and must not overwrite what this task writes.
-            location = replace(location, leftover=False)
+            location = copies.borrowed(location, begins_copy=False)
         elif writes and not location.shared and volumes.binding_claim(location, task) is None:
-            location = with_writer(location, volumes.service.name)
             accepted = satisfied(volumes.spec.task.placement.constraints, node)
             made = VolumeClaim(volumes.service.name, task.slot, accepted)
-            location = replace(location, claims=(*of_present_services(draft, location.claims), made))
+            location = copies.claimed(
+                location, made.service, (*of_present_services(draft, location.claims), made)
+            )
         if location != known:
             draft.put(location)
             volumes.forget()
@@ -152,15 +148,15 @@ def _replicas_that_follow(
     return [each for each in location.claims if each.service == leaving.service and each.slot not in staying]
 
 
-def _jobs_that_follow(view: View, location: VolumeLocation, leaving: VolumeClaim) -> list[VolumeClaim]:
+def _jobs_that_follow(view: View, claims: list[VolumeClaim], leaving: VolumeClaim) -> list[VolumeClaim]:
     """List the claims of jobs that leave a copy together with the claim `leaving`: a migration follows its database.
 
     These are the claims that were made after `leaving`. There are none if `leaving` is itself the claim of a job, or if
     any other claim to the copy is not that of a job.
     """
-    if any(each != leaving and not _is_of_job(view, each) for each in location.claims):
+    if any(each != leaving and not _is_of_job(view, each) for each in claims):
         return []
-    return [] if _is_of_job(view, leaving) else list(location.claims[location.claims.index(leaving) + 1 :])
+    return [] if _is_of_job(view, leaving) else claims[claims.index(leaving) + 1 :]
 
 
 def _is_of_job(view: View, claim: VolumeClaim) -> bool:
@@ -170,23 +166,7 @@ def _is_of_job(view: View, claim: VolumeClaim) -> bool:
 
 def vacated(view: View, location: VolumeLocation, leaving: Iterable[VolumeClaim]) -> VolumeLocation:
     """Return a copy with the claims `leaving` released. It is superseded if no claim is left."""
-    gone = tuple(leaving)
-    rest = tuple(each for each in location.claims if each not in gone)
-    former = (*of_present_services(view, location.former_claims), *gone)
-    # A superseded copy loses its lineage. If a task ever falls back to this old data, its backups then begin a new
-    # series, and retention does not delete the backups of the newer data in their favour.
-    lineage = location.lineage if rest else ""
-    after = replace(location, claims=rest, superseded=not rest, former_claims=former, lineage=lineage)
-    # A copy that was gone has no files. Without claims, `unconfirmed` would mean that it may have newer data.
-    return replace(after, unconfirmed=False, used=False) if is_gone(location) and not rest else after
-
-
-def with_writer(location: VolumeLocation, service: str) -> VolumeLocation:
-    """Return a copy that a service now writes to: it is current, and the service's former claims are dropped."""
-    former = tuple(each for each in location.former_claims if each.service != service)
-    left_by = tuple(each for each in location.left_by if each != service)
-    current = replace(location, superseded=False, leftover=False, borrowed=False)
-    return replace(current, unconfirmed=is_gone(location), former_claims=former, left_by=left_by)
+    return copies.vacated(location, tuple(leaving), of_present_services(view, location.former_claims))
 
 
 def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation) -> None:
@@ -205,12 +185,11 @@ def claim_restored(draft: Draft, awaited: AwaitedBackup, target: VolumeLocation)
             left = vacated(draft, old, (*leaving, *sharing)) if leaving else old
             # `target` has the data of this slot only. Other slots must not take it for a restored backup of their
             # copies.
-            draft.put(replace(left, restored_on="") if left.restored_on == node.id else left)
+            draft.put(copies.with_restored_on(left, "") if left.restored_on == node.id else left)
     slots = {(each.service, each.slot) for each in coming}
     stay = [each for each in target.claims if (each.service, each.slot) not in slots]
     claims = (*stay, *(accepted_on(draft, each, node) for each in coming))
-    current = with_writer(target, awaited.service)
-    draft.put(replace(current, claims=claims, from_backup=False, unconfirmed=False, restored_on=""))
+    draft.put(copies.claimed_after_wait(target, awaited.service, claims))
     for name, slot in sorted(slots):
         for service in draft.find(Service, BY_NAME, name):
             for task in draft.find(Task, BY_SERVICE, service.id):
@@ -234,11 +213,11 @@ def _sent_to(task: Task, node: Node) -> Task:
 
 def drop(draft: Draft, volumes: ServiceVolumes, task: Task, location: VolumeLocation) -> None:
     """Drop the claim of a task's slot to a volume that it never used."""
-    rest = _without_claim(location, volumes.claim_of(location, task))
+    rest = copies.dropped(location, volumes.claim_of(location, task))
     if rest.claims or rest.reported:
         draft.put(rest)
     else:
-        draft.delete(VolumeLocation, location.id)
+        copies.delete(draft, location)
     volumes.forget()
 
 
@@ -258,7 +237,7 @@ def accept_constraints(draft: Draft, service: Service, constraints: tuple[str, .
             else each
             for each in location.claims
         )
-        draft.put(replace(location, claims=claims))
+        draft.put(copies.with_claims_amended(location, claims))
 
 
 def accepted_on(view: View, claim: VolumeClaim, node: Node) -> VolumeClaim:
@@ -292,7 +271,7 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     note_heard(draft, node_id)
     locations = list(draft.find(VolumeLocation, BY_NODE, node_id))
     for location in locations:
-        draft.delete(VolumeLocation, location.id)
+        copies.delete(draft, location)
         missing = MissingData(location.name, node_id, name, DataState.RELEASED)
         for task in _last_tasks(draft, location):
             draft.put(replace(task, missing_data=missing))
@@ -309,10 +288,6 @@ def _last_tasks(view: View, location: VolumeLocation) -> list[Task]:
                 if (name, task.slot) in claimed:
                     last[name, task.slot] = task
     return list(last.values())
-
-
-def _without_claim(location: VolumeLocation, dropped: VolumeClaim | None) -> VolumeLocation:
-    return replace(location, claims=tuple(each for each in location.claims if each != dropped))
 
 
 def of_present_services(view: View, claims: Iterable[VolumeClaim]) -> list[VolumeClaim]:

@@ -27,6 +27,8 @@ from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_NAME, BY_NODE, BY_VOLUME
 
+from . import copies
+
 
 def mark_restored(cluster: Cluster, objects: Sequence[Object], manager: Node) -> tuple[Cluster, list[Object]]:
     """Return the cluster and the objects of a backup with the marks of step 1 above.
@@ -56,7 +58,7 @@ def mark_restored(cluster: Cluster, objects: Sequence[Object], manager: Node) ->
 def _marked(item: Object, bound_revisions: Collection[str]) -> Object:
     """Mark a copy with data as `from_backup`, and stop a task with local volumes that was about to start."""
     if isinstance(item, VolumeLocation) and has_local_data(item):
-        return replace(item, from_backup=True)
+        return copies.with_from_backup(item, from_backup=True)
     if isinstance(item, Task) and item.revision_id in bound_revisions and _is_about_to_start(item):
         # Otherwise its agent would start it, and the scheduler could not keep it from old data.
         return replace(item, desired_state=TaskState.SHUTDOWN)
@@ -86,19 +88,15 @@ def compare_report(
             continue
         if name in mounted and not (known and known.superseded):
             continue
-        copies = draft.find(VolumeLocation, BY_VOLUME, name)
+        of_name = draft.find(VolumeLocation, BY_VOLUME, name)
         if node.id not in unheard:
-            may_be_newer = any(each.unconfirmed or (unheard and each.from_backup) for each in copies)
+            may_be_newer = any(each.unconfirmed or (unheard and each.from_backup) for each in of_name)
         elif known is not None and known.used:
-            may_be_newer = known.superseded or any(each.claims for each in copies)
+            may_be_newer = known.superseded or any(each.claims for each in of_name)
         else:
             may_be_newer = True
         if may_be_newer:
-            location = known or VolumeLocation(location_id(node.id, name), name=name, node_id=node.id)
-            # Store `restored_ns` now. A move sets it, too, and `inventory` would take a changed value for a backup that
-            # somebody has just restored.
-            seen = replace(location, reported=True, used=True, restored_ns=volume.restored_ns)
-            draft.put(replace(seen, unconfirmed=True, leftover=False))
+            draft.put(copies.doubted(copies.get_or_new(draft, node.id, name), volume))
             yield 1
 
 
@@ -110,7 +108,7 @@ def mark_gone(draft: Draft, node: Node, filled: Collection[str]) -> Iterator[int
         is_owned = any(draft.find(Service, BY_NAME, each.service) for each in location.claims)
         had_data = location.from_backup and location.used and not location.unconfirmed
         if is_owned and had_data and location.name not in filled and not is_folder(location.name):
-            draft.put(replace(location, unconfirmed=True, reported=False, lineage=""))
+            draft.put(copies.found_gone(location))
             yield 1
 
 
@@ -132,17 +130,17 @@ def settle(
     """
     superseded = list[VolumeLocation]()
     for copy in draft.find(VolumeLocation, BY_VOLUME, name):
-        after = replace(copy, from_backup=False)
+        after = copies.with_from_backup(copy, from_backup=False)
         if copy.node_id == node_id:
-            after = replace(after, unconfirmed=False, used=copy.used and copy.id not in gone)
+            after = copies.confirmed(after, is_empty=copy.id in gone)
         elif copy.id in gone and not copy.claims:
-            draft.delete(VolumeLocation, copy.id)
+            copies.delete(draft, copy)
             continue
         elif supersede and copy_state(copy) is CopyState.UNCONFIRMED:
-            after = replace(after, unconfirmed=False, superseded=True)
+            after = copies.confirmed(copies.superseded(after))
             superseded.append(after)
         draft.put(after)
     if superseded and (chosen := draft.get(VolumeLocation, location_id(node_id, name))) is not None:
         # Begin a new series of backups: the old series may have newer backups, which are of a superseded copy.
-        draft.put(replace(chosen, lineage=""))
+        draft.put(copies.with_lineage(chosen, ""))
     return superseded

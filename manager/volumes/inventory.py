@@ -21,6 +21,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_NODE, BY_VOLUME, View
 
+from . import copies
 from .awaited_backups import note_returned
 from .cluster_restore import compare_report, mark_gone, note_heard
 
@@ -89,69 +90,27 @@ def _write_changes(
         if is_gone(location) or ((location.used or location.unfinished_restore) and not location.reported):
             continue  # it stays until the doubt is settled, or the report may be older than the volume
         if location.name not in expected and not location.move:
-            draft.delete(VolumeLocation, location.id)
+            copies.delete(draft, location)
             yield 1 + _note_restore(draft, location.name, was_on=node.id, now_on="")
         elif location.reported:
-            emptied_ns = now_ns if location.used and not location.move else location.emptied_ns
-            draft.put(
-                replace(location, reported=False, used=False, lost=False, lineage="", emptied_ns=emptied_ns)
-            )
+            draft.put(copies.unreported(location, now_ns))
             yield 1
     for name, volume in reported.items():
-        if name not in known:
-            yield _write_volume(
-                draft, VolumeLocation(location_id(node.id, name), name=name, node_id=node.id), volume
-            )
-        elif not _agrees(known[name], volume):
-            yield _write_volume(draft, known[name], volume)
+        if name not in known or not _agrees(known[name], volume):
+            yield _write_volume(draft, copies.get_or_new(draft, node.id, name), volume)
     note_heard(draft, node.id)
 
 
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
     """Tell whether the report of a volume changes nothing in its stored location."""
     same = (known.shared, known.restored_ns, known.lost) == (volume.shared, volume.restored_ns, volume.lost)
-    return known.reported and same and known.used >= volume.used and not _was_emptied(known, volume)
-
-
-def _was_emptied(known: VolumeLocation, volume: ReportedVolume) -> bool:
-    """Tell whether the node has seen the files of a volume vanish, and the location does not record that yet."""
-    return volume.emptied_ns not in (0, known.emptied_ns)
+    return known.reported and same and known.used >= volume.used and not copies.was_emptied(known, volume)
 
 
 def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -> int:
-    """Store the report of one volume, and return how many locations were written.
-
-    A new `restored_ns` means that a backup was restored into the copy, unless a move has set it. The copy is then no
-    longer superseded, a leftover or borrowed.
-    """
-    restored = volume.restored_ns not in (0, known.restored_ns) and not (known.move or volume.shared)
-    location = replace(
-        known,
-        claims=() if volume.shared else known.claims,
-        reported=True,
-        used=volume.used or (known.used and not _was_emptied(known, volume)),
-        shared=volume.shared,
-        lost=volume.lost,
-        restored_ns=volume.restored_ns,
-        superseded=known.superseded and not restored,
-        left_by=() if restored else known.left_by,
-        leftover=known.leftover and not restored,
-        borrowed=known.borrowed and not restored,
-        unconfirmed=known.unconfirmed and not (volume.shared or (restored and is_gone(known))),
-        restored_on="" if restored else known.restored_on,
-        awaits_dump=known.awaits_dump and not restored,
-        generation=max(volume.restored_ns, known.generation + 1) if restored else known.generation,
-        emptied_ns=volume.emptied_ns or known.emptied_ns,
-        lineage="" if _was_emptied(known, volume) and not restored else known.lineage,
-    )
-    if restored and known.awaits_dump and not (known.lineage or known.superseded):
-        location = replace(location, lineage=known.former_lineage)  # a failed load was undone
-    if restored and (mark := known.unfinished_restore) is not None:
-        location = replace(
-            location, unfinished_restore=replace(mark, undo=mark.pending_undo, pending_undo="")
-        )
-    draft.put(location)
-    if restored and not location.claims:
+    """Store the report of one volume, and return how many locations were written."""
+    draft.put(location := copies.reported(known, volume))
+    if copies.was_restored(known, volume) and not location.claims:
         return 1 + _note_restore(draft, volume.name, was_on="", now_on=known.node_id)
     return 1
 
@@ -172,7 +131,7 @@ def _note_restore(draft: Draft, name: str, *, was_on: str, now_on: str) -> int:
         )
     ]
     for other in others:
-        draft.put(replace(other, restored_on=now_on))
+        draft.put(copies.with_restored_on(other, now_on))
     return len(others)
 
 
@@ -194,7 +153,7 @@ def note_start(draft: Draft, task: Task) -> None:
         if node is not None and not mount.read_only:
             id = location_id(node.id, volume_name(mount, revision.spec, task, node))
             if (location := draft.get(VolumeLocation, id)) is not None:
-                draft.put(replace(location, used=True))
+                draft.put(copies.written(location))
 
 
 def _is_in_use(view: View, location: VolumeLocation) -> bool:

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from msgspec.structs import replace
-
 from covey import limits
 from covey.model.objects import VolumeLocation, VolumeMove
 from manager.store.draft import Draft
+
+from . import copies
 
 CALL_OFF_RETRY_MS = 500  # until the next attempt, in case the transaction that calls a move off is refused
 
@@ -18,9 +18,9 @@ def call_off(draft: Draft, location: VolumeLocation) -> None:
     and its location is deleted.
     """
     if location.leftover and not location.reported:
-        draft.delete(VolumeLocation, location.id)
+        copies.delete(draft, location)
     else:
-        draft.put(replace(location, move=None))
+        draft.put(copies.with_move(location, None))
 
 
 class MoveLeases:

@@ -7,32 +7,30 @@ service that is created later. One-off tasks may still start, so that users can 
 
 from collections.abc import Iterable, Sequence
 
-from msgspec.structs import replace
-
 from covey.derived.stable_revision import stable_revision
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
-from covey.model.objects import Node, Service, Task, UnfinishedRestore, VolumeLocation, location_id
+from covey.model.objects import Node, Service, Task, UnfinishedRestore, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.volumes import local_mounts, volume_name
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_UNFINISHED, BY_VOLUME, View
 
+from .copies import get_or_new, with_unfinished_restore
+
 
 def mark_unfinished(draft: Draft, node_id: str, name: str, mark: UnfinishedRestore) -> None:
     """Mark a copy, which its node may not have reported yet."""
     if draft.get(Node, node_id) is not None:
-        id = location_id(node_id, name)
-        copy = draft.get(VolumeLocation, id) or VolumeLocation(id, name=name, node_id=node_id)
-        draft.put(replace(copy, unfinished_restore=mark))
+        draft.put(with_unfinished_restore(get_or_new(draft, node_id, name), mark))
 
 
 def clear_unfinished(draft: Draft, ids: Iterable[str]) -> None:
     """Let tasks use these copies again."""
     for id in ids:
         if (copy := draft.get(VolumeLocation, id)) is not None and copy.unfinished_restore is not None:
-            draft.put(replace(copy, unfinished_restore=None))
+            draft.put(with_unfinished_restore(copy, None))
 
 
 def unfinished_for_task(view: View, spec: ServiceSpec, task: Task) -> list[VolumeLocation]:

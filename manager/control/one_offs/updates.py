@@ -16,6 +16,7 @@ from manager.allocator.address_claims import claim_addresses
 from manager.control.services.changes import check_no_container_named, with_networks, with_wording
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
+from manager.volumes.copies import with_claims_amended
 
 from .changes import get_one_off, mark_handled
 
@@ -76,4 +77,4 @@ def change(draft: Draft, service_id: str, version: int, wanted: ServiceSpec, wor
     mark_handled(draft, tasks if ended else ())
     for location in draft.find(VolumeLocation, BY_SERVICE, service.name):
         claims = (replace(c, service=spec.name) if c.service == service.name else c for c in location.claims)
-        draft.put(replace(location, claims=tuple(dict.fromkeys(claims))))
+        draft.put(with_claims_amended(location, dict.fromkeys(claims)))

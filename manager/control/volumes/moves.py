@@ -19,6 +19,7 @@ from covey.model.volume_moves import PlannedMove
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_VOLUME, View
+from manager.volumes import copies
 from manager.volumes.claims import accepted_on, vacated
 from manager.volumes.moves import call_off
 
@@ -41,10 +42,8 @@ def begin_move(draft: Draft, move: PlannedMove) -> None:
     for name in move.volumes:
         source = draft.get(VolumeLocation, location_id(move.from_node_id, name))
         assert source is not None, "it was planned"
-        id = location_id(move.to_node_id, name)
-        target = draft.get(VolumeLocation, id) or VolumeLocation(id=id, name=name, node_id=move.to_node_id)
-        draft.put(replace(source, move=mark))
-        draft.put(replace(target, move=mark, superseded=True, leftover=True))
+        draft.put(copies.with_move(source, mark))
+        draft.put(copies.made_target(copies.get_or_new(draft, move.to_node_id, name), mark))
 
 
 def renew_move(draft: Draft, move: PlannedMove) -> str:
@@ -55,7 +54,7 @@ def renew_move(draft: Draft, move: PlannedMove) -> str:
     waits_for = _waits_for(draft, move)
     for location in _marked_locations(draft, move):
         assert location.move is not None, "it is marked"
-        draft.put(replace(location, move=replace(location.move, renewals=location.move.renewals + 1)))
+        draft.put(copies.with_move(location, replace(location.move, renewals=location.move.renewals + 1)))
     return waits_for
 
 
@@ -82,28 +81,12 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
     node = draft.get(Node, target.node_id)
     assert source is not None, "it is marked"
     assert node is not None, "it is ready"
-    draft.put(replace(vacated(draft, source, source.claims), move=None, restored_on=""))
-    draft.put(
-        replace(
-            target,
-            claims=tuple(accepted_on(draft, claim, node) for claim in source.claims),
-            former_claims=(),
-            left_by=(),
-            used=source.used or target.used,
-            superseded=False,
-            leftover=False,
-            borrowed=source.borrowed,
-            from_backup=source.from_backup,
-            restored_on="",
-            move=None,
-            moved_by=move.id,
-            lineage=source.lineage,
-            generation=max(source.restored_ns, source.generation),
-        )
-    )
+    draft.put(copies.with_restored_on(copies.with_move(vacated(draft, source, source.claims), None), ""))
+    claims = (accepted_on(draft, claim, node) for claim in source.claims)
+    draft.put(copies.moved_to(target, source, claims, move.id))
     for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
         if other.restored_on == source.node_id:  # the moved copy is a restored backup of `other`
-            draft.put(replace(other, restored_on=target.node_id))
+            draft.put(copies.with_restored_on(other, target.node_id))
 
 
 def _marked_locations(view: View, move: PlannedMove) -> list[VolumeLocation]:

@@ -15,8 +15,6 @@ from collections.abc import Sequence
 from random import Random
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from covey.derived.copy_state import CopyState, copy_state
 from covey.derived.slot_key import is_global_place, slot_number
 from covey.errors import FailedPrecondition, InvalidArgument
@@ -29,8 +27,9 @@ from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_SLOT, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups, end_waits
-from manager.volumes.claims import accepted_on, claim_restored, vacated, with_writer
+from manager.volumes.claims import accepted_on, claim_restored, vacated
 from manager.volumes.cluster_restore import settle
+from manager.volumes.copies import chosen, superseded, with_restored_on
 
 from .move_plan import check_not_moving, check_stoppable, no_such_volume
 from .users import BoundSlot, Room, bound_slots
@@ -58,21 +57,21 @@ def use_volume(
         raise no_such_volume(draft, name, node.id)
     _check_target(draft, target)
     before = {slot.key: slot for slot in bound_slots(draft)}
-    left, chosen = dict[str, VolumeLocation](), list[str]()
+    left, targets = dict[str, VolumeLocation](), list[str]()
     todo = [(target.id, _choose_slots(draft, target, from_node_id))]
     while todo:
         id, slots = todo.pop(0)
         switched, sources = _move_claims(draft, id, slots, node)
         left |= {each.id: each for each in sources}
-        chosen.append(id)
+        targets.append(id)
         for key in sorted(switched & before.keys()):
             todo += [(other, {key}) for other in _other_volumes(draft, before[key], node)]
     if not left and not target.claims:
         left = {each.id: each for each in _supersede_unclaimed(draft, target)}
     lost = [id for id, each in left.items() if is_gone(each)]
-    for copy in filter(None, [draft.get(VolumeLocation, id) for id in chosen]):
+    for copy in filter(None, [draft.get(VolumeLocation, id) for id in targets]):
         left |= {each.id: each for each in settle(draft, copy.name, node.id, lost)}
-    for id in chosen:
+    for id in targets:
         _end_backup_waits(draft, id, from_node_id)
     for each in left.values():
         check_stoppable(draft, each)
@@ -189,15 +188,10 @@ def _move_claims(
         stays = any(claim.service in services and _slot_name(claim) not in slots for claim in source.claims)
         leaving = [claim for claim in source.claims if _slot_name(claim) in slots or not stays]
         coming |= {_slot_name(claim): claim for claim in leaving}
-        draft.put(replace(vacated(draft, source, leaving), restored_on=""))
+        draft.put(with_restored_on(vacated(draft, source, leaving), ""))
     for claim in target.claims:
         coming.pop(_slot_name(claim), None)
-    for service, _ in coming:
-        target = with_writer(target, service)
-    claims = (*target.claims, *(accepted_on(draft, claim, node) for claim in coming.values()))
-    left_by = tuple(each for each in target.left_by if any(c.service == each for c in target.former_claims))
-    current = replace(target, superseded=False, borrowed=False, unconfirmed=False, restored_on="")
-    draft.put(replace(current, claims=claims, left_by=left_by))
+    draft.put(chosen(target, [accepted_on(draft, claim, node) for claim in coming.values()]))
     return set(coming), sources
 
 
@@ -234,7 +228,7 @@ def _supersede_unclaimed(draft: Draft, target: VolumeLocation) -> list[VolumeLoc
         if each.used and not (each.claims or each.superseded or each.shared)
     ]
     for each in others:
-        draft.put(replace(each, superseded=True))
+        draft.put(superseded(each))
     return others
 
 
