@@ -308,14 +308,18 @@ class Trash:
         def lacking(root: Path) -> Space:
             return shortage(root, size=size) if disk_of(root) == disk_of(directory) else Space()
 
+        async def lacks_room(piece: bytes) -> bool:
+            lacked = await asyncio.to_thread(shortage, directory, size=len(piece))
+            return bool(lacked)
+
         may_help = True
         async for piece in pieces:
-            size, lacks_room = max(size, len(piece)), partial(shortage, directory, size=len(piece))
-            if may_help and await asyncio.to_thread(lacks_room):
+            size = max(size, len(piece))
+            if may_help and await lacks_room(piece):
                 await self._evict(lacking, "a restore needs the space")
-                while await asyncio.to_thread(lacks_room) and self._deleting:
+                while await lacks_room(piece) and self._deleting:
                     await self._wait_for_a_deletion()
-                may_help = not await asyncio.to_thread(lacks_room)  # otherwise nothing is left to delete
+                may_help = not await lacks_room(piece)  # otherwise nothing is left to delete
             size -= len(piece)
             yield piece
 
