@@ -38,6 +38,7 @@ from covey.model.objects import (
     FileContent,
     Node,
     NotificationReceiver,
+    Release,
     Revision,
     RouteAuthority,
     RouteCertificate,
@@ -67,6 +68,7 @@ KINDS_SINCE: dict[type[Struct], int] = {
     RouteCertificate: 3,
     NotificationReceiver: 4,
     BackupSeries: 4,
+    Release: 7,
 }
 """The levels of the kinds of objects that the first release did not have."""
 
@@ -98,6 +100,7 @@ BASELINE = Feature(1, "")
 FILES = Feature(KINDS_SINCE[StoredFile], "secrets and configs")
 STACKS = Feature(2, "covey stack")
 STACK_ROLLBACKS = _feature(Service, "last_deploy", "covey stack rollback (unlike `covey service rollback`)")
+RELEASES = Feature(KINDS_SINCE[Release], "the releases of stacks")
 CLIENT_CERTIFICATES = _feature(Cluster, "client_certificates", "client certificates")
 VIEWERS = _feature(ClientCertificate, "role", "client certificates with the role viewer")
 PIPELINES = _feature(ClientCertificate, "stack", "--deploys")

@@ -256,6 +256,7 @@ failed_canary_kept_ms = 600_000  # with its log, after a rollback; the next upda
 task_history_max = 1_000  # the largest value that can be set; -1 keeps all tasks, as in Swarm
 job_history_slots_max = 1_000  # a larger job keeps one completed task per slot
 revisions_kept_per_service = 10
+releases_kept_per_stack = 20  # and as many changes of images
 update_monitor_margin_ms = 1_000  # a monitor period is longer than the delay between two slots by this much
 orphan_after_ms = 24 * 3_600 * 1_000
 plan_steps_max = 5_000  # steps listed in one plan

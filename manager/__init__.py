@@ -16,6 +16,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     control                       the control API, with `--plan` and `service why`
     ca | group | metrics          certificates of nodes; the group of managers; metrics and traces
     leader | dispatcher           what only the leader does: it plans, and serves the agents
+    releases                      the history of each stack, and what a rollback of a stack restores
     autoscaler, orchestrator, scheduler, allocator       the planners
     backups                       what is saved when; where a backup is restored (beside the orchestrator)
     volumes | images              which node has the data of a slot; which nodes hold the cluster's images

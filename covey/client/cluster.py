@@ -14,6 +14,7 @@ from covey.model.objects import (
     ClusterVersion,
     Network,
     Node,
+    Release,
     Revision,
     StoredFile,
     Task,
@@ -497,11 +498,22 @@ class ClusterClient:
         answer.warnings.extend(warnings)
         return from_message(answer, StackDeployment)
 
-    async def roll_back_stack(self, name: str, *, plan: bool = False) -> StackRollback:
-        """Roll back the services that the last deploy of a stack has changed. `plan` changes nothing."""
-        request = pb.RollBackStackRequest(name=name, plan=plan)
+    async def roll_back_stack(
+        self, name: str, *, plan: bool = False, to: int = 0, last_release: int = 0
+    ) -> StackRollback:
+        """Return a stack to release `to`, or undo its last release and the failed ones directly before it.
+
+        `plan` changes nothing. With `last_release`, it raises Conflict unless that is the number of the last one.
+        """
+        request = pb.RollBackStackRequest(name=name, plan=plan, to=to, last_release=last_release)
         answer = await self._change(ControlService.roll_back_stack, request)
         return from_message(answer, StackRollback)
+
+    async def stack_history(self, name: str) -> list[Release]:
+        """Return the releases of a stack and the changes of its images, oldest first."""
+        await require_known_options(self._channel, request := pb.ListReleasesRequest(name=name))
+        pages = await self._pages(ControlService.list_releases, request)
+        return [from_message(each, Release) for page in pages for each in page.releases]
 
     async def tasks(self, service_id: str = "", node_id: str = "") -> list[Task]:
         """Return all tasks, or those of one service or node."""

@@ -139,19 +139,22 @@ class StackStep(Part, frozen=True):
 class StackRollback(Part, frozen=True):
     """What rolling back a stack did, or would do. A step with the action KEEP was rolled back before.
 
-    `notes` say which services are skipped, and what happens to secrets, configs and access limits.
+    `notes` say which services are skipped, and what happens to secrets, configs and access limits. `target` is the
+    number of the release to which it returns; 0 if there is none.
     """
 
     steps: tuple[StackStep, ...] = ()
     warnings: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    target: int = 0
 
 
 class StackDeployment(Part, frozen=True):
-    """What deploying a stack did, or would do."""
+    """What deploying a stack did, or would do. `release` is the number of the release that it made, or 0."""
 
     steps: tuple[StackStep, ...] = ()
     warnings: tuple[str, ...] = ()
+    release: int = 0
 
 
 class RuledOut(Part, frozen=True):

@@ -26,6 +26,7 @@ from covey.model.objects import (
     NotificationReceiver,
     Object,
     Part,
+    Release,
     Revision,
     RouteAuthority,
     RouteCertificate,
@@ -70,6 +71,7 @@ class ClusterContent(Part, frozen=True):
     route_certificates: tuple[RouteCertificate, ...] = ()
     backup_series: tuple[BackupSeries, ...] = ()
     receivers: tuple[NotificationReceiver, ...] = ()
+    releases: tuple[Release, ...] = ()
 
     def objects(self) -> Iterator[Object]:
         """Give all objects, the cluster last."""
@@ -87,6 +89,7 @@ class ClusterContent(Part, frozen=True):
         yield from self.route_certificates
         yield from self.backup_series
         yield from self.receivers
+        yield from self.releases
         yield self.cluster
 
 
@@ -121,6 +124,7 @@ def content_of(cluster: Cluster, objects: Sequence[Object]) -> ClusterContent:
         route_certificates=of(RouteCertificate),
         receivers=of(NotificationReceiver),
         backup_series=of(BackupSeries),
+        releases=of(Release),
     )
 
 

@@ -30,6 +30,8 @@ from covey.model.states import (
     HealthState,
     NodeRole,
     NodeState,
+    ReleaseKind,
+    ReleaseOutcome,
     RunState,
     SilenceState,
     TaskState,
@@ -451,7 +453,7 @@ class ScheduleState(Part, frozen=True):
 
 
 class LastDeploy(Part, frozen=True):
-    """The last deploy that changed anything in the stack of a service. `number` counts such deploys.
+    """The last deploy that changed anything in the stack of a service. `number` is that of its `Release`.
 
     If it has `changed` this service, `revision_before` is the number of the revision that it found, or 0 if it created
     the service. `rolled_back`: `stack rollback` has undone that. `pruned` names the services that the deploy removed.
@@ -556,7 +558,7 @@ class Revision(Part, frozen=True):
     abandoned: Annotated[bool, Option(since=6, managers_only=True)] = False
     """It was replaced while it was held, or after its update had failed. Only a rollback that names it restores it."""
     deploy: Annotated[int, Option(since=6, managers_only=True)] = 0
-    """The `LastDeploy.number` of the deploy that made it, or kept it after a failure; 0 if none did."""
+    """The number of the release whose deploy made it, or kept it after a failure; 0 if none did."""
 
 
 class LimitsHit(Part, frozen=True):
@@ -1133,6 +1135,54 @@ class NotificationReceiver(Part, frozen=True):
     failing_since_ns: int = 0
 
 
+class ReleasedService(Part, frozen=True):
+    """A service as a release left it: the number of its `revision`, and the image of that.
+
+    If the release has `changed` it, it has an `outcome`, and `revision_before` is the number of the revision that the
+    release found, or 0 if it created the service.
+    """
+
+    name: str = ""
+    service_id: str = ""
+    revision: int = 0
+    image: str = ""
+    image_digest: str = ""
+    changed: bool = False
+    revision_before: int = 0
+    outcome: ReleaseOutcome = ReleaseOutcome.IN_PROGRESS
+
+
+class Release(Part, frozen=True):
+    """An entry of a stack's history. Deploys and rollbacks are numbered, and list all `services` of the stack.
+
+    An image change is not a release: it has only its service, and the `number` of the release that it follows, or 0.
+
+    The leader records the `outcome` once, and for a failure its `reason`. While a release `is_watched`, its success is
+    not recorded yet. It has `recovered` if all that failed was rolled out after all, or fixed, before the next release.
+
+    `pruned` names the services that a deploy removed. A rollback `restores` the release with that number, and `notes`
+    say what it skipped. `failed_before` counts the failed deploys that release 0.6.0 has merged into this one.
+    """
+
+    id: str = ""
+    meta: Meta = Meta()
+    stack: str = ""
+    number: int = 0
+    kind: ReleaseKind = ReleaseKind.DEPLOY
+    author: str = ""
+    started_at_ns: int = 0
+    ended_at_ns: int = 0
+    services: tuple[ReleasedService, ...] = ()
+    outcome: ReleaseOutcome = ReleaseOutcome.IN_PROGRESS
+    reason: str = ""
+    is_watched: bool = False
+    recovered: bool = False
+    pruned: tuple[str, ...] = ()
+    restores: int = 0
+    notes: tuple[str, ...] = ()
+    failed_before: int = 0
+
+
 Object = (
     Cluster
     | Node
@@ -1149,6 +1199,7 @@ Object = (
     | RouteCertificate
     | BackupSeries
     | NotificationReceiver
+    | Release
 )
 
 KINDS: tuple[type[Object], ...] = (
@@ -1167,4 +1218,5 @@ KINDS: tuple[type[Object], ...] = (
     RouteCertificate,
     BackupSeries,
     NotificationReceiver,
+    Release,
 )

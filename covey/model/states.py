@@ -298,6 +298,29 @@ class RunState(IntEnum):
     STOPPED = 4
 
 
+class ReleaseKind(IntEnum):
+    """What made an entry of a stack's history. An IMAGE_CHANGE is an update of one service, outside a deploy."""
+
+    DEPLOY = 0
+    ROLLBACK = 1
+    IMAGE_CHANGE = 2
+
+
+class ReleaseOutcome(IntEnum):
+    """How the rollout of a release, or of one of its services, has ended.
+
+    REPLACED: another change came before the end, and nothing had failed. ABANDONED: another change came before it had
+    served, for example while it was held or at its canaries. UNKNOWN: release 0.6.0 made it, and stored no outcome.
+    """
+
+    IN_PROGRESS = 0
+    SUCCEEDED = 1
+    FAILED = 2
+    REPLACED = 3
+    ABANDONED = 4
+    UNKNOWN = 5
+
+
 class CertificateIssuer(IntEnum):
     """Where the certificate of a route's host is from: the cluster's root for routes, an ACME CA, or a secret."""
 

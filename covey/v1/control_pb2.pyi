@@ -1116,30 +1116,50 @@ class StackStep(_message.Message):
     def __init__(self, action: _Optional[_Union[StackAction, str]] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., replaces_tasks: _Optional[bool] = ..., revision_before: _Optional[int] = ..., tasks: _Optional[_Union[PlanServiceResponse, _Mapping]] = ..., restores: _Optional[int] = ...) -> None: ...
 
 class DeployStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings")
+    __slots__ = ("steps", "warnings", "release")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    release: int
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., release: _Optional[int] = ...) -> None: ...
+
+class ListReleasesRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ListReleasesResponse(_message.Message):
+    __slots__ = ("releases",)
+    RELEASES_FIELD_NUMBER: _ClassVar[int]
+    releases: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Release]
+    def __init__(self, releases: _Optional[_Iterable[_Union[_objects_pb2.Release, _Mapping]]] = ...) -> None: ...
 
 class RollBackStackRequest(_message.Message):
-    __slots__ = ("name", "plan")
+    __slots__ = ("name", "plan", "to", "last_release")
     NAME_FIELD_NUMBER: _ClassVar[int]
     PLAN_FIELD_NUMBER: _ClassVar[int]
+    TO_FIELD_NUMBER: _ClassVar[int]
+    LAST_RELEASE_FIELD_NUMBER: _ClassVar[int]
     name: str
     plan: bool
-    def __init__(self, name: _Optional[str] = ..., plan: _Optional[bool] = ...) -> None: ...
+    to: int
+    last_release: int
+    def __init__(self, name: _Optional[str] = ..., plan: _Optional[bool] = ..., to: _Optional[int] = ..., last_release: _Optional[int] = ...) -> None: ...
 
 class RollBackStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings", "notes")
+    __slots__ = ("steps", "warnings", "notes", "target")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     notes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
+    target: int
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., target: _Optional[int] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
     __slots__ = ("service_id", "node_id")

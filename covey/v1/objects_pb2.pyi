@@ -482,6 +482,64 @@ class LastDeploy(_message.Message):
     failed_before: int
     def __init__(self, number: _Optional[int] = ..., changed: _Optional[bool] = ..., revision_before: _Optional[int] = ..., rolled_back: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ..., failed_before: _Optional[int] = ...) -> None: ...
 
+class ReleasedService(_message.Message):
+    __slots__ = ("name", "service_id", "revision", "image", "image_digest", "changed", "revision_before", "outcome")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_DIGEST_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    REVISION_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    service_id: str
+    revision: int
+    image: str
+    image_digest: str
+    changed: bool
+    revision_before: int
+    outcome: _types_pb2.ReleaseOutcome
+    def __init__(self, name: _Optional[str] = ..., service_id: _Optional[str] = ..., revision: _Optional[int] = ..., image: _Optional[str] = ..., image_digest: _Optional[str] = ..., changed: _Optional[bool] = ..., revision_before: _Optional[int] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ...) -> None: ...
+
+class Release(_message.Message):
+    __slots__ = ("id", "meta", "stack", "number", "kind", "author", "started_at_ns", "ended_at_ns", "services", "outcome", "reason", "is_watched", "recovered", "pruned", "restores", "notes", "failed_before")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    AUTHOR_FIELD_NUMBER: _ClassVar[int]
+    STARTED_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    ENDED_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    IS_WATCHED_FIELD_NUMBER: _ClassVar[int]
+    RECOVERED_FIELD_NUMBER: _ClassVar[int]
+    PRUNED_FIELD_NUMBER: _ClassVar[int]
+    RESTORES_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    FAILED_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    stack: str
+    number: int
+    kind: _types_pb2.ReleaseKind
+    author: str
+    started_at_ns: int
+    ended_at_ns: int
+    services: _containers.RepeatedCompositeFieldContainer[ReleasedService]
+    outcome: _types_pb2.ReleaseOutcome
+    reason: str
+    is_watched: bool
+    recovered: bool
+    pruned: _containers.RepeatedScalarFieldContainer[str]
+    restores: int
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    failed_before: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., kind: _Optional[_Union[_types_pb2.ReleaseKind, str]] = ..., author: _Optional[str] = ..., started_at_ns: _Optional[int] = ..., ended_at_ns: _Optional[int] = ..., services: _Optional[_Iterable[_Union[ReleasedService, _Mapping]]] = ..., outcome: _Optional[_Union[_types_pb2.ReleaseOutcome, str]] = ..., reason: _Optional[str] = ..., is_watched: _Optional[bool] = ..., recovered: _Optional[bool] = ..., pruned: _Optional[_Iterable[str]] = ..., restores: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ..., failed_before: _Optional[int] = ...) -> None: ...
+
 class JobTimer(_message.Message):
     __slots__ = ("revision_id", "started_at_ns", "expired")
     REVISION_ID_FIELD_NUMBER: _ClassVar[int]

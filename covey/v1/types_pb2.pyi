@@ -173,6 +173,21 @@ class RunState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     RUN_STATE_REPLACED: _ClassVar[RunState]
     RUN_STATE_STOPPED: _ClassVar[RunState]
 
+class ReleaseKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    RELEASE_KIND_DEPLOY: _ClassVar[ReleaseKind]
+    RELEASE_KIND_ROLLBACK: _ClassVar[ReleaseKind]
+    RELEASE_KIND_IMAGE_CHANGE: _ClassVar[ReleaseKind]
+
+class ReleaseOutcome(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    RELEASE_OUTCOME_IN_PROGRESS: _ClassVar[ReleaseOutcome]
+    RELEASE_OUTCOME_SUCCEEDED: _ClassVar[ReleaseOutcome]
+    RELEASE_OUTCOME_FAILED: _ClassVar[ReleaseOutcome]
+    RELEASE_OUTCOME_REPLACED: _ClassVar[ReleaseOutcome]
+    RELEASE_OUTCOME_ABANDONED: _ClassVar[ReleaseOutcome]
+    RELEASE_OUTCOME_UNKNOWN: _ClassVar[ReleaseOutcome]
+
 class CertificateIssuer(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     CERTIFICATE_ISSUER_CLUSTER: _ClassVar[CertificateIssuer]
@@ -269,6 +284,15 @@ RUN_STATE_COMPLETE: RunState
 RUN_STATE_FAILED: RunState
 RUN_STATE_REPLACED: RunState
 RUN_STATE_STOPPED: RunState
+RELEASE_KIND_DEPLOY: ReleaseKind
+RELEASE_KIND_ROLLBACK: ReleaseKind
+RELEASE_KIND_IMAGE_CHANGE: ReleaseKind
+RELEASE_OUTCOME_IN_PROGRESS: ReleaseOutcome
+RELEASE_OUTCOME_SUCCEEDED: ReleaseOutcome
+RELEASE_OUTCOME_FAILED: ReleaseOutcome
+RELEASE_OUTCOME_REPLACED: ReleaseOutcome
+RELEASE_OUTCOME_ABANDONED: ReleaseOutcome
+RELEASE_OUTCOME_UNKNOWN: ReleaseOutcome
 CERTIFICATE_ISSUER_CLUSTER: CertificateIssuer
 CERTIFICATE_ISSUER_ACME: CertificateIssuer
 CERTIFICATE_ISSUER_SECRET: CertificateIssuer

@@ -86,6 +86,9 @@ class ControlService:
     )
     deploy_stack = Unary(pb.DeployStackRequest, pb.DeployStackResponse, OPERATORS)
     roll_back_stack = Unary(pb.RollBackStackRequest, pb.RollBackStackResponse, OPERATORS)
+    list_releases = ServerStream(
+        pb.ListReleasesRequest, pb.ListReleasesResponse, READERS, ServedBy.UP_TO_DATE
+    )
     list_tasks = ServerStream(pb.ListTasksRequest, pb.ListTasksResponse, STACK_READERS, ServedBy.UP_TO_DATE)
     create_network = Unary(pb.CreateNetworkRequest, pb.CreateNetworkResponse, OPERATORS)
     list_networks = ServerStream(

@@ -12,6 +12,7 @@ from covey.feature_level import (
     FILES,
     PIPELINES,
     REGISTRY_LOGINS,
+    RELEASES,
     RESTORE_INTO,
     ROOT_ROTATION,
     ROUTE_CERTIFICATES,
@@ -40,6 +41,7 @@ _FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
     pb.RotateRootRequest: ROOT_ROTATION,
     pb.DeployStackRequest: STACKS,
     pb.RollBackStackRequest: STACK_ROLLBACKS,
+    pb.ListReleasesRequest: RELEASES,
     pb.ChangeOneOffRequest: SINGLE_CONTAINERS,
     pb.StartServiceEmptyRequest: VOLUME_LOCATIONS,
     cluster_images_pb2.BeginImageLoadRequest: CLUSTER_IMAGES,
@@ -64,6 +66,8 @@ def _features_in(message: Message) -> Iterator[Feature]:
         yield _FEATURES_OF_REQUESTS[type(message)]
     if isinstance(message, pb.CreateServiceRequest) and message.stopped:
         yield CREATED_STOPPED
+    if isinstance(message, pb.RollBackStackRequest) and (message.to or message.last_release):
+        yield RELEASES
     if isinstance(message, backups_pb2.RestoreBackupsRequest) and message.into:
         yield RESTORE_INTO
     if isinstance(message, route_certificates_pb2.EnableAcmeRequest) and message.dns_secret:

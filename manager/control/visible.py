@@ -15,6 +15,7 @@ from covey.model.objects import (
     Node,
     NotificationReceiver,
     Object,
+    Release,
     Revision,
     RouteAuthority,
     RouteCertificate,
@@ -38,6 +39,7 @@ HIDDEN_KINDS = (
     RouteAuthority,
     RouteCertificate,
     BackupSeries,
+    Release,
 )
 """What the feed leaves out: the data of secrets and configs, keys, and kinds that released readers cannot skip."""
 
@@ -84,6 +86,7 @@ def _visible_fields(item: Object) -> dict[str, Any]:
             | RouteAuthority()
             | RouteCertificate()
             | BackupSeries()
+            | Release()
         ):
             raise AssertionError("the hidden kinds are left out")
 

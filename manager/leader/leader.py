@@ -15,6 +15,7 @@ from manager.autoscaler.samples import Samples
 from manager.orchestrator.orchestrator import Orchestrator
 from manager.orchestrator.outage import BootIdOf
 from manager.orchestrator.rebalancer import Rebalancer
+from manager.releases.recorder import OutcomeRecorder
 from manager.scheduler.scheduler import Scheduler
 from manager.store.draft import Draft
 from manager.store.kinds import ObjectKind
@@ -84,6 +85,7 @@ class Leader:
         self._clock_ns = clock_ns
         self._scheduler = Scheduler(view)
         self._orchestrator = Orchestrator(view, rng, boot_id_of)
+        self._outcomes = OutcomeRecorder(rng)
         self._allocator = Allocator(rng)
         self.autoscaler = Autoscaler(view, samples)
         self._rebalancer = Rebalancer(self._scheduler, rng, enabled=rebalances)
@@ -152,6 +154,7 @@ class Leader:
         self._rebalancer.observe(changes)
         self.autoscaler.observe(changes)
         self._orchestrator.observe(changes)
+        self._outcomes.observe(changes)
         self._allocator.observe(changes)
         self._scheduler.observe(changes)
 
@@ -160,7 +163,8 @@ class Leader:
 
     def _set_next_pass(self) -> None:
         """Set the next pass a few milliseconds ahead, so that changes which come together are planned together."""
-        if self._orchestrator.busy or self._allocator.busy or self._scheduler.busy or self._rebalancer.busy:
+        planners = (self._orchestrator, self._allocator, self._scheduler, self._rebalancer, self._outcomes)
+        if any(each.busy for each in planners):
             # Work left over from this pass starts the next one at once.
             debounce_ms = 0 if self._orchestrator.has_more else PLANNER_DEBOUNCE_MS
             soon = max(self._now_ms + debounce_ms, self._hold_until_ms)
@@ -169,6 +173,7 @@ class Leader:
         timers = (
             self.autoscaler.wake_at_ms,
             self._orchestrator.wake_at_ms,
+            self._outcomes.wake_at_ms,
             self._scheduler.wake_at_ms,
             self._rebalancer.wake_at_ms,
         )
@@ -189,6 +194,7 @@ class Leader:
         self._rebalancer.plan(draft, self._now_ms, self._clock_ns())
         self.autoscaler.plan(draft, self._now_ms, self._clock_ns())
         self._orchestrator.plan(draft, self._now_ms, self._clock_ns(), self._objects_max)
+        self._outcomes.plan(draft, self._now_ms, self._clock_ns())
 
     def _allocate(self, draft: Draft) -> None:
         self._allocator.observe(draft.changes())

@@ -9,7 +9,6 @@ from covey import limits
 from covey.model.objects import Task
 from covey.model.one_offs import follows_docker
 from covey.model.quantity import delay_text
-from covey.model.specs import RestartPolicy
 from covey.model.states import TaskState
 from covey.statemachine.backoff import doubled
 
@@ -27,15 +26,7 @@ def quick_ends(ctx: ServiceContext, last: Task) -> int:
 
 def delay_ms(ctx: ServiceContext, quick: int) -> int:
     """How long the next start is delayed after so many quick failures in a row."""
-    return _delay_ms(ctx.revision.spec.task.restart, quick)
-
-
-def crash_loop_ms(policy: RestartPolicy, quick: int) -> int:
-    """Return how long so many quick failures in a row can take, with their delays."""
-    return sum(limits.restart_stable_ms + _delay_ms(policy, each + 1) for each in range(quick))
-
-
-def _delay_ms(policy: RestartPolicy, quick: int) -> int:
+    policy = ctx.revision.spec.task.restart
     asked_ms = policy.delay_ns // 1_000_000
     doublings = quick - limits.restart_backoff_failures
     if doublings <= 0:

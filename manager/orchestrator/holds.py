@@ -181,7 +181,7 @@ def describe_failed_task(plan: PlanContext, service: Service) -> str:
         if task.desired_state < TaskState.REMOVE and is_current(plan, revision, task):
             slots[slot_key(kind, task)].append(task)
     paused = service.update_status.state.paused and not service.hold
-    given_up = [tasks for _, tasks in sorted(slots.items()) if paused or _has_failed(revision, tasks)]
+    given_up = [tasks for _, tasks in sorted(slots.items()) if paused or has_slot_failed(revision, tasks)]
     failed = [
         task
         for tasks in given_up
@@ -201,7 +201,7 @@ def describe_failed_task(plan: PlanContext, service: Service) -> str:
     return f"task {service.name}.{place_name(kind, last)} failed" + (f" ({how})" if how else "")
 
 
-def _has_failed(revision: Revision, tasks: Sequence[Task]) -> bool:
+def has_slot_failed(revision: Revision, tasks: Sequence[Task]) -> bool:
     """Tell whether a slot has failed: its last task is not restarted, is in a crash loop, or stays unhealthy."""
     if any(task.status.state is TaskState.COMPLETE for task in tasks):
         return False

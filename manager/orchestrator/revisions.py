@@ -213,7 +213,7 @@ def prunable(service: Service, revisions: Sequence[Revision], in_use: Collection
     if current is not None:
         rollback_targets = (rollback_target(current, revisions), goes_back_to(current, revisions))
         kept.update(r.id for r in rollback_targets if r is not None)
-    if service.last_deploy and service.last_deploy.changed:
+    if service.last_deploy:
         deployed = deployed_revision(revisions)
         kept.update(
             r.id for r in revisions if r is deployed or r.number == service.last_deploy.revision_before

@@ -6,22 +6,15 @@ The `RolloutTracker` stays until the new status is seen in the store: the plan t
 from msgspec.structs import replace
 
 from covey.errors import AlreadyExists, FailedPrecondition, ResourceExhausted
-from covey.model import predefined
-from covey.model.access import with_limits_kept
-from covey.model.history import AUTOMATIC, rollback_target
+from covey.model.history import rollback_target
 from covey.model.objects import Revision, UpdateStatus
 from covey.model.quantity import counted
-from covey.model.sidecars import left_network_text
 from covey.model.specs import UpdateConfig
 from covey.model.states import FailureAction, UpdateState
-from manager.allocator.address_claims import claim_addresses
-from manager.allocator.routes import claim_routes
-from manager.store.route_logins import require_login
 from manager.store.view import BY_SERVICE
 
-from . import revisions, trials
-from .abandoned import mark_abandoned
-from .revision_files import with_present_files
+from . import revisions
+from .automatic_rollback import restore
 from .service_context import ServiceContext
 from .trackers import RolloutTracker
 
@@ -110,11 +103,7 @@ def _pause(ctx: ServiceContext, task: str, obstacle: str = "") -> None:
 
 
 def _roll_back(ctx: ServiceContext, task: str) -> bool:
-    """Make the revision that last served current again; false if there is none. It admits nobody anew.
-
-    Raises `FailedPrecondition` if that one needs a secret or config that was removed or revoked, and what
-    `claim_routes` raises if others have taken its routes, ports or fixed addresses.
-    """
+    """Make the revision that last served current again; false if there is none. Raises what `restore` raises."""
     plan = ctx.plan
     history = list(plan.draft.find(Revision, BY_SERVICE, ctx.service.id))
     trial = ctx.service.trial
@@ -127,29 +116,10 @@ def _roll_back(ctx: ServiceContext, task: str) -> bool:
         raise FailedPrecondition(
             "these are the stable tasks of a canary update, replaced because of a revocation or a restart"
         )
-    current = trials.with_stable_number(plan.draft, ctx.service)
-    back = revisions.rollback_revision(ctx.service, current, target, plan.rng, author=AUTOMATIC)
-    kept = with_limits_kept(back.spec, ctx.revision.spec)
-    stay = "; it keeps its newer access restrictions" if kept != back.spec else ""
-    if kept.endpoint.allow_from and predefined.kind_of(kept.task.networks) == predefined.HOST:
-        raise FailedPrecondition(
-            "the previous revision uses the host network, where its allow list would not apply"
-        )
-    back = replace(back, spec=kept)
-    require_login(plan.draft, back.spec, ctx.revision.spec)
-    back = with_present_files(plan.draft, ctx.revision, back)
-    if kept != back.spec == ctx.revision.spec:
-        raise FailedPrecondition("the earlier version of its secret or config was revoked")
-    claim_routes(plan.draft, back.spec, ctx.revision.spec)
-    claim_addresses(plan.draft, back.spec, ctx.revision.spec)
-    trials.mark_candidates(plan.draft, ctx.service)
-    mark_abandoned(plan.draft, ctx.service, back, failed=True)
-    plan.draft.put(back)
-    if left := left_network_text(back.spec, ctx.revision.spec):
-        stay += f"; {left}"
-    message = f"rolling back update due to failure or early termination of {task}{stay}"
-    ctx.service = revisions.begin_rollback(ctx.service, ctx.revision, back, plan.now_ns, message)
-    plan.draft.put(ctx.service)
+    message = f"rolling back update due to failure or early termination of {task}"
+    ctx.service = restore(
+        plan.draft, ctx.service, target, plan.rng, plan.now_ns, message, failed=ctx.revision
+    )
     plan.wake_at(plan.now_ms)
     return True
 

@@ -12,6 +12,7 @@ from covey.model.objects import (
     Node,
     NotificationReceiver,
     Object,
+    Release,
     Revision,
     RouteAuthority,
     RouteCertificate,
@@ -41,6 +42,7 @@ TAGS: dict[ObjectKind, int] = {
     RouteCertificate: 13,
     BackupSeries: 14,
     NotificationReceiver: 15,
+    Release: 16,
 }
 KIND_OF_TAG: dict[int, ObjectKind] = {tag: kind for kind, tag in TAGS.items()}
 

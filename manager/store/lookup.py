@@ -10,9 +10,9 @@ from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.ids import abbreviates, short_id_text
 from covey.model import predefined
 from covey.model.names import node_name
-from covey.model.objects import Cluster, Network, Node, Service, StoredFile, Task
+from covey.model.objects import Cluster, Network, Node, Revision, Service, StoredFile, Task
 from covey.model.states import FileKind
-from manager.store.view import BY_NAME, View, file_key
+from manager.store.view import BY_NAME, BY_SERVICE, View, file_key
 
 T = TypeVar("T", Node, Service, Network, StoredFile)
 
@@ -114,3 +114,8 @@ def _only(candidates: Sequence[T], noun: str, text: str) -> T:
     if not candidates:
         raise NotFound(f"there is no {noun} {text!r}; `covey {noun} ls` lists them")
     return candidates[0]
+
+
+def history_of(view: View, service_id: str) -> dict[int, Revision]:
+    """Return the revisions of a service by number."""
+    return {each.number: each for each in view.find(Revision, BY_SERVICE, service_id)}

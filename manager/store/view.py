@@ -14,6 +14,7 @@ from covey.model.objects import (
     FileContent,
     Network,
     Node,
+    Release,
     Revision,
     Service,
     StoredFile,
@@ -60,6 +61,7 @@ BY_LOGIN = Index("login")  # the name of its secret, in lower case; True finds a
 BY_VOLUME = Index("volume")  # unlike other names, those of volumes differ by case
 BY_IMAGE = Index("image")  # a name of an image of the cluster; for revisions, its digest
 BY_SLOT = Index("slot")  # (the name of a service, a number)
+BY_STACK = Index("stack")
 BY_ROLE = Index("role")  # the one that a node has, and the one that it is to have
 BY_STATE = Index("state")
 BY_FIREWALL = Index("firewall")  # True: the nodes that report a problem with their firewall
@@ -135,6 +137,9 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
     ClusterImage: {
         BY_IMAGE: lambda image: image.names,
         BY_NODE: lambda image: {*image.holders, *image.receivers},
+    },
+    Release: {
+        BY_STACK: lambda release: (release.stack,),
     },
 }
 

@@ -37,7 +37,7 @@ def _rest(name: str, done: StackRollback) -> list[str]:
         for step in done.steps
         if step.action is StackAction.KEEP
     ]
-    nothing = f"No changes: the last deploy of stack {name} has nothing left to roll back."
+    nothing = f"No changes: stack {name} has nothing left to roll back."
     return [*back, *done.notes, *([nothing] if len(back) == len(done.steps) else [])]
 
 

@@ -1,14 +1,38 @@
-"""The lists of services and stacks, and one stack. Pure."""
+"""The lists of services and stacks, and one stack."""
 
+# shell: asks a manager for the releases of a stack, which the change feed does not have
+
+import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from covey.errors import NotFound
+from covey import limits
+from covey.errors import CoveyError, NotFound
+from covey.model.objects import Release
 from covey.model.stacks import maker_of, stack_of
+from covey.model.states import ReleaseOutcome
+from covey.wording import releases
 
 from ..page import Html, Visit
-from .states import TONES, ShownService, Standing, by_name, shown_services
+from .states import TONES, ShownService, Standing, Tone, by_name, shown_services
+
+_OUTCOME_TONES: dict[ReleaseOutcome, Tone] = {
+    ReleaseOutcome.IN_PROGRESS: "busy",
+    ReleaseOutcome.SUCCEEDED: "ok",
+    ReleaseOutcome.FAILED: "bad",
+    ReleaseOutcome.ABANDONED: "warn",
+}
+
+
+class ShownRelease(NamedTuple):
+    """An entry of a stack's history, with the names and images of the services that it has changed."""
+
+    release: Release
+    number: str
+    standing: Standing
+    images: Sequence[tuple[str, str]]
+    remarks: Sequence[str]
 
 
 class ShownStack(NamedTuple):
@@ -70,10 +94,10 @@ def _stacks(visit: Visit) -> dict[str, ShownStack]:
     return {name: ShownStack(name, members[name]) for name in sorted(members, key=by_name)}
 
 
-def stacks(visit: Visit) -> Html:
+async def stacks(visit: Visit) -> Html:
     """List the stacks, or show the one with the `name` in the query."""
     if "name" in visit.query:
-        return stack(visit)
+        return await stack(visit)
     found = [each for each in _stacks(visit).values() if visit.wants(each.name)]
     ordered = visit.ordered(
         found,
@@ -85,10 +109,11 @@ def stacks(visit: Visit) -> Html:
     return Html("stacks.html", paged=visit.paged(ordered))
 
 
-def stack(visit: Visit) -> Html:
+async def stack(visit: Visit) -> Html:
     """Show what belongs to a stack. Of secrets and configs, the dashboard knows only names and versions."""
-    name, tables = visit.match.get("name") or visit.query["name"], visit.tables
-    found = _stacks(visit).get(name)
+    name = visit.match.get("name") or visit.query["name"]
+    history, history_error = await _history(visit, name)
+    found, tables = _stacks(visit).get(name), visit.tables
     if found is None:
         raise NotFound(f"there is no stack {name!r}")
     networks = [each for each in tables.network.values() if stack_of(each.spec.labels) == name]
@@ -99,4 +124,26 @@ def stack(visit: Visit) -> Html:
         paged=visit.paged(_ordered(visit, found.services)),
         networks=sorted(networks, key=lambda each: each.spec.name),
         files=sorted(files, key=lambda each: (each.spec.kind, each.spec.name)),
+        history=history,
+        history_error=history_error,
+    )
+
+
+async def _history(visit: Visit, name: str) -> tuple[list[ShownRelease], str]:
+    """Return the history of a stack, newest first, or else why it cannot be read."""
+    try:
+        async with asyncio.timeout(limits.dashboard_explain_s):
+            found = await visit.client().stack_history(name)
+    except (CoveyError, TimeoutError) as error:
+        return [], str(error) or "no manager has answered in time"
+    return [_shown_release(each) for each in reversed(found)], ""
+
+
+def _shown_release(release: Release) -> ShownRelease:
+    return ShownRelease(
+        release,
+        releases.number_text(release),
+        Standing(_OUTCOME_TONES.get(release.outcome, "idle"), releases.outcome_text(release).capitalize()),
+        [(each.name, releases.image_text(each)) for each in releases.shown_services(release)],
+        list(releases.remarks(release)),
     )

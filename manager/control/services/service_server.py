@@ -25,6 +25,7 @@ from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
 from manager.control.stacks.makers import check_member
 from manager.control.volumes.empty_start import start_empty
+from manager.releases.records import record_image_changes
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.lookup import find_service
@@ -121,8 +122,9 @@ class ServiceServer:
         )
         if (present := self._store.get(Service, request.service_id)) is not None:
             check_member(self._store, spec.labels, current_revision(self._store, present).spec.labels)
-        await self._store.update(
-            lambda draft: changes.update_service(
+
+        def update(draft: Draft) -> None:
+            changes.update_service(
                 draft,
                 request.service_id,
                 request.version,
@@ -133,7 +135,9 @@ class ServiceServer:
                 author=self._author(draft, caller),
                 docker_wording=request.docker_wording,
             )
-        )
+            record_image_changes(draft, time.time_ns())
+
+        await self._store.update(update)
         if spec.autoscale is not None and (service := self._store.get(Service, request.service_id)):
             warnings += kept_replicas_warnings(spec, current_revision(self._store, service).spec)
         return pb.UpdateServiceResponse(warnings=warnings)
@@ -180,6 +184,7 @@ class ServiceServer:
                 with_replicas=request.with_replicas,
                 automatic=request.automatic,
             )
+            record_image_changes(draft, time.time_ns())
             warnings = rollback_warnings(draft, specs(), before)
             return pb.RollBackServiceResponse(revision=restored[0].number, warnings=warnings)
 

@@ -47,6 +47,8 @@ from manager.control.services.route_notes import route_warnings
 from manager.control.services.sidecars import joining_warnings, sidecar_warnings
 from manager.control.services.volume_notes import volume_warnings
 from manager.orchestrator.dependency_graph import find_named
+from manager.releases.records import record_deploy
+from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster
 from manager.store.view import BY_NAME, View, file_key
@@ -54,7 +56,6 @@ from manager.store.view import BY_NAME, View, file_key
 from .anonymous_volumes import anonymous_warnings, with_named_volumes
 from .fixed_addresses import with_possible_addresses
 from .kept_settings import with_kept_replicas_of, with_kept_settings
-from .last_deploy import record_deploy
 from .makers import check_maker, check_no_project, take_over
 from .name_clashes import clash_warnings
 from .order import DeployOrder
@@ -94,11 +95,11 @@ class DeployedPart(Struct, frozen=True):
 
 
 class Deployment(Struct, frozen=True):
-    """What deploying a stack did, and what people must know."""
+    """What deploying a stack did, and what people must know. `release` is its number; 0 if it changed nothing."""
 
     parts: tuple[DeployedPart, ...]
     warnings: tuple[str, ...]
-    is_recorded: bool = False
+    release: int = 0
 
 
 def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, author: str = "") -> Deployment:
@@ -112,16 +113,6 @@ def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, aut
     else:
         check_maker(draft, stack.name, stack.maker)
     return _StackWriter(draft, stack, rng, now_ns, author).write()
-
-
-def services_of(view: View, stack: str) -> dict[str, Service]:
-    """Return the services of a stack by name, without those that are being removed, and without one-off tasks."""
-    specs = (
-        (each, current_revision(view, each).spec) for each in view.all(Service) if not each.pending_delete
-    )
-    return {
-        each.name: each for each, spec in specs if stack_of(spec.labels) == stack and spec.one_off is None
-    }
 
 
 def keeps_data(view: View, stack: WantedStack) -> bool:
@@ -188,17 +179,17 @@ class _StackWriter:
             self._warnings += variable_warnings(self._draft, spec, before.get(spec.name))
             self._warnings += self._data_warnings(spec, before.get(spec.name))
             self._note_suspension(spec)
-        is_recorded = record_deploy(
+        release = record_deploy(
             self._draft,
+            self._stack.name,
             present,
-            services_of(self._draft, self._stack.name),
-            members=self._stack.members,
+            author=self._author,
             written={spec.name for spec in self._stack.services},
             changed_more=any(part.kind != "service" and part.action != STACK_ACTION_KEEP for part in parts),
             continues=self._stack.continues,
             now_ns=self._now_ns,
         )
-        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), is_recorded)
+        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), release)
 
     def _note_suspension(self, spec: ServiceSpec) -> None:
         """Remember whether the files suspend the autoscaling of a service, and say so if it stays suspended without."""

@@ -23,9 +23,8 @@ from manager.orchestrator.revisions import adopt, next_revision
 from manager.orchestrator.slots import is_live
 from manager.orchestrator.start_order import has_slots
 from manager.store.draft import Draft
+from manager.store.lookup import history_of
 from manager.store.view import BY_SERVICE
-
-from .last_deploy import history_of
 
 _COMPLETED = DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY
 
@@ -45,7 +44,7 @@ class DeployOrder:
     def _waited_for(self, service: Service) -> Iterator[Dependency]:
         """Yield what a service is held for, and the jobs of a deployed update that was rolled back before it served."""
         yield from held_for(service)
-        history = history_of(self._draft, service)
+        history = history_of(self._draft, service.id)
         deployed, current = deployed_revision(history.values()), self._plan.revision(service.revision_id)
         if deployed and is_skipped(deployed) and based_on(current, history) != deployed.number:
             yield from find_nearest(self._draft, deployed.spec, lambda each: each.condition is _COMPLETED)

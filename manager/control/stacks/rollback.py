@@ -1,187 +1,146 @@
-"""Rolls back the services that the last deploy of a stack has changed, in one draft. Pure."""
+"""Returns a stack to an earlier release, in one draft. Pure."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from random import Random
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from covey.derived.database_servers import database_server
+from covey.derived.releases import changed_services, find_release, is_unfit, numbered, undone_by_default
 from covey.derived.stable_revision import current_revision
-from covey.errors import FailedPrecondition, NotFound, Refused
+from covey.errors import Conflict, FailedPrecondition, NotFound, Refused
 from covey.model.access import access_of
-from covey.model.dependencies import run_once
 from covey.model.difference import changes
-from covey.model.history import based_on, deployed_revision, last_served, same_image, same_settings
-from covey.model.objects import LastDeploy, Network, Revision, Service, Task
+from covey.model.objects import Network, Release, Revision, Service
 from covey.model.quantity import counted
-from covey.model.specs import ServiceSpec, files_of
-from covey.model.states import RestartCondition, TaskState
+from covey.model.specs import ServiceSpec
+from covey.model.states import ReleaseKind
 from covey.v1.control_pb2 import STACK_ACTION_KEEP, STACK_ACTION_UPDATE
 from manager.control.services.change_warnings import rollback_warnings
 from manager.control.services.changes import claim_endpoint, get_service, roll_back_service
-from manager.orchestrator.revision_files import with_versions
+from manager.releases.last_deploy import deploys_in, released
+from manager.releases.records import record_rollback, stores_releases
+from manager.releases.rollback_plan import RollbackPlan, ServiceRollback, plan_return, plan_undo, versions_of
+from manager.releases.stacks import services_of, stack_history
 from manager.store.draft import Draft
-from manager.store.view import BY_SERVICE, View
+from manager.store.view import View
 
-from .deploy import DeployedPart, reworded, services_of
-from .last_deploy import history_of
+from .deploy import DeployedPart, reworded
+
+UNDONE_WITHOUT_RISK_MAX = 2  # a failed deploy and its fix
+
+_WITHOUT_OUTCOMES = (
+    "until all managers are upgraded, Covey does not record which deploys have failed, so this undoes only the "
+    "last one; `covey service history SERVICE` shows what each service had before"
+)
 
 
 class RolledBackStack(Struct, frozen=True):
-    """What a rollback did; see `RollBackStackResponse` in the API."""
+    """What a rollback did; see `RollBackStackResponse` in the API. `risks` are for `warn_or_refuse`."""
 
     parts: tuple[DeployedPart, ...]
     warnings: tuple[str, ...]
     notes: tuple[str, ...]
+    target: int
+    risks: tuple[str, ...] = ()
 
 
-class _Rollback(Struct, frozen=True):
-    """The rollback of one service. `rotated` has the versions of the files that were updated after the deploy."""
+def roll_back_stack(
+    draft: Draft,
+    stack: str,
+    rng: Random,
+    now_ns: int,
+    author: str = "",
+    *,
+    to: int = 0,
+    last_release: int = 0,
+) -> RolledBackStack:
+    """Return to release `to`, or undo the last one and the failed ones directly before it.
 
-    service: Service
-    record: LastDeploy
-    current: Revision
-    target: Revision
-    with_replicas: bool
-    rotated: Mapping[str, int]
-
-
-def roll_back_stack(draft: Draft, stack: str, rng: Random, now_ns: int, author: str = "") -> RolledBackStack:
-    """Roll back the last deploy. If a service is refused, an error is raised, and the draft must not be committed."""
+    `last_release` is the last one that the caller has seen. If an error is raised, the draft must not be committed.
+    """
     services = services_of(draft, stack)
-    last = _last_deploy(stack, services)
-    jobs = run_once([current_revision(draft, each).spec for each in services.values()])
-    wanted, parts, notes = list[_Rollback](), list[DeployedPart](), list[str]()
-    for name, service in sorted(services.items()):
-        if (record := service.last_deploy) is None or record.number != last.number or not record.changed:
-            continue
-        found = _find_rollback(draft, service, record, is_job=name in jobs)
-        if found is None:
-            parts.append(
-                DeployedPart(
-                    STACK_ACTION_KEEP,
-                    "service",
-                    service.id,
-                    name,
-                    restores=current_revision(draft, service).restores,
-                )
-            )
-        elif isinstance(found, str):
-            notes.append(f"Skipped {name}: {found}")
-        else:
-            wanted.append(found)
-    if last.failed_before and wanted:
-        deploys = counted(last.failed_before, "deploy")
-        notes.insert(0, f"This also undoes {deploys} before the last one, which did not complete")
-    if last.pruned:
-        notes.append(
-            f"Skipped {', '.join(last.pruned)}: pruned by the deploy; to undo that, deploy the earlier files"
-        )
-    together = {each.service.name for each in wanted}
-    restored = [_write(draft, each, together, rng, now_ns, author) for each in wanted]
-    for each, revision in zip(wanted, restored, strict=True):
+    releases = _releases(draft, stack, services, last_release)
+    last, undone = releases[-1], [] if to else undone_by_default(releases)
+    if to:
+        plan = plan_return(draft, services, last, find_release(releases, to, stack))
+    elif undone:
+        plan, to = plan_undo(draft, services, undone), undone[0].number - 1
+    else:
+        back = {each.service_id for each in changed_services(last)}
+        plan = RollbackPlan(already_back=[each for each in services.values() if each.id in back])
+        plan.notes, to = list(last.notes), last.restores
+    target = next((each for each in releases if each.number == to), Release())
+    parts = [_kept_part(draft, each) for each in plan.already_back]
+    other_images = [_other_image_text(each, last) for each in plan.other_images]
+    if not plan.services:
+        return RolledBackStack(tuple(parts), tuple(other_images), tuple(plan.notes), to)
+    notes = [*_notes_on_range(undone, target), *plan.notes]
+    together = {each.service.name for each in plan.services}
+    restored = [_write(draft, each, together, rng, now_ns, author) for each in plan.services]
+    for each, revision in zip(plan.services, restored, strict=True):
         with _naming(each.service):
             claim_endpoint(draft, revision.spec, each.current.spec)
         parts.append(_part(draft, each.current, revision))
-        notes += (f"Service {each.service.name} {text}" for text in _remarks(each, revision.spec))
+        notes += (f"Service {each.service.name} {text}" for text in _remarks(each, revision.spec, target))
     warnings = rollback_warnings(
-        draft, [each.spec for each in restored], [each.current.spec for each in wanted]
+        draft, [each.spec for each in restored], [each.current.spec for each in plan.services]
     )
-    return RolledBackStack(tuple(parts), tuple(warnings), tuple(dict.fromkeys(notes)))
+    if not (stores_releases(draft) or last.failed_before):
+        warnings.append(_WITHOUT_OUTCOMES)
+    before = [each.service for each in plan.services]
+    record_rollback(draft, releases, before, restores=to, notes=plan.notes, author=author, now_ns=now_ns)
+    risks = (*_risks_of_range(undone), *other_images)
+    return RolledBackStack(tuple(parts), tuple(warnings), tuple(dict.fromkeys(notes)), to, risks)
 
 
-def _last_deploy(stack: str, services: Mapping[str, Service]) -> LastDeploy:
+def history_of_stack(view: View, stack: str, services: dict[str, Service]) -> list[Release]:
+    """Return the history of a stack with these services. Raises `NotFound` if it has none."""
     if not services:
         raise NotFound(f"there is no stack {stack!r}; `covey stack ls` lists them")
-    records = [each.last_deploy for each in services.values() if each.last_deploy]
-    if not records:
+    return stack_history(view, stack, services)
+
+
+def _releases(view: View, stack: str, services: dict[str, Service], last_seen: int) -> list[Release]:
+    releases = numbered(history_of_stack(view, stack, services))
+    if not releases:
         raise FailedPrecondition(
             f"stack {stack} has no record of its last deploy, which was made by a Docker client or before Covey was "
             "upgraded; roll back its services one by one with `covey service rollback SERVICE`"
         )
-    return max(records, key=lambda each: each.number)
-
-
-def _find_rollback(
-    view: View, service: Service, record: LastDeploy, *, is_job: bool
-) -> _Rollback | str | None:
-    """Return how to roll back a service that the deploy has changed, or why it is skipped. None: it is back already."""
-    history = history_of(view, service)
-    current, deployed = current_revision(view, service), deployed_revision(history.values())
-    if record.rolled_back:
-        return None
-    if not record.revision_before:
-        if deployed is not None and not is_job and not same_settings(current.spec, deployed.spec):
-            undo = f"`covey service rollback {service.name}` undoes its last update"
-            return f"it was changed after the deploy that created it; {undo}"
-        return f"the deploy created it; `covey service rm {service.name}` removes it"
-    before = history.get(record.revision_before)
-    target = before and last_served(before, history.values())
-    if is_job:
-        return (
-            "it is a job, and a rollback would run its old version again; its changes to data are not undone"
+    if last_seen and (last := releases[-1]).number != last_seen:
+        what = "a rollback" if last.kind is ReleaseKind.ROLLBACK else "a deploy"
+        raise Conflict(
+            f"{what} has just made release {last.number} of stack {stack}, so nothing was rolled back; see `covey "
+            f"stack history {stack}`, and repeat the command"
         )
-    if deployed is None or before is None or target is None:
-        return f"no earlier revision of it was rolled out; see `covey service history {service.name}`"
-    by_hand = f"`covey service rollback --to {target.number} {service.name}`"
-    if (number := based_on(current, history)) > before.number:
-        deployed = history[number]  # an automatic rollback may have returned to an earlier failed deploy
-    rotated = _newer_versions(current.spec, deployed.spec)
-    scaled_by_deploy = before.spec.mode != deployed.spec.mode == current.spec.mode
-    is_as_deployed = same_settings(current.spec, with_versions(deployed.spec, rotated))
-    has_more_to_undo = is_as_deployed and (scaled_by_deploy or service.hold or service.trial)
-    if current.restores == target.number or (
-        same_settings(current.spec, target.spec) and not has_more_to_undo
-    ):
-        return None
-    if _ran_to_completion(view, target):
-        return f"it ran to completion before the deploy, as a migration does; to run that version again, use {by_hand}"
-    if not is_as_deployed:
-        return f"it was changed after the deploy; {by_hand} undoes both changes"
-    if not same_image(current.spec, target.spec) and any(
-        database_server(each.spec, view.find(Task, BY_SERVICE, service.id)) for each in (current, target)
-    ):
-        return (
-            f"it is a database, and its earlier image {target.spec.task.container.image} may "
-            f"be unable to read the data any more; if it can, run {by_hand}"
+    return releases
+
+
+def _notes_on_range(undone: Sequence[Release], target: Release) -> Iterator[str]:
+    if (failed := deploys_in(undone) - 1) > 0:
+        yield f"This also undoes {counted(failed, 'deploy')} before the last one, which did not complete"
+    if is_unfit(target) and not undone:
+        yield f"Release {target.number} did not complete when it was made"
+
+
+def _risks_of_range(undone: Sequence[Release]) -> Iterator[str]:
+    if (count := deploys_in(undone)) > UNDONE_WITHOUT_RISK_MAX:
+        stack = undone[0].stack
+        yield (
+            f"this rollback undoes {count} deploys, because the {count - 1} before the last one did not complete, and "
+            f"older code may not fit the data any more; choose a release from `covey stack history {stack}` with "
+            f"`covey stack rollback --to RELEASE {stack}`"
         )
-    rotated = _rotated_between(history, before.number, deployed.number) | rotated
-    return _Rollback(service, record, current, target, scaled_by_deploy and service.trial is None, rotated)
 
 
-def _ran_to_completion(view: View, revision: Revision) -> bool:
-    """Recognize a migration that a Compose file has as a service without restarts. A server may have exited once, too."""
-    if revision.spec.schedule or revision.spec.task.restart.condition is RestartCondition.ANY:
-        return False
-    if revision.spec.endpoint.ports:
-        return False
-    tasks = (
-        task for task in view.find(Task, BY_SERVICE, revision.service_id) if task.revision_id == revision.id
+def _other_image_text(current: Revision, last: Release) -> str:
+    name, image = current.spec.name, current.spec.task.container.image
+    return (
+        f"service {name} got the image {image} after release {last.number}, and a rollback of the stack skips it, so "
+        f"it may not fit the other services; `covey service history {name}` shows the change, and `covey service "
+        f"rollback {name}` undoes it"
     )
-    last = max(
-        tasks, key=lambda task: (task.status.state is TaskState.RUNNING, task.status.at_ns), default=None
-    )
-    return last is not None and last.status.state is TaskState.COMPLETE
-
-
-def _versions(spec: ServiceSpec) -> dict[str, int]:
-    return {each.file: each.version for each in files_of(spec)}
-
-
-def _newer_versions(spec: ServiceSpec, earlier: ServiceSpec) -> dict[str, int]:
-    had = _versions(earlier)
-    return {file: version for file, version in _versions(spec).items() if version > had.get(file, version)}
-
-
-def _rotated_between(history: Mapping[int, Revision], first: int, last: int) -> dict[str, int]:
-    """Return the versions of the files that were updated by hand between two revisions."""
-    rotated = dict[str, int]()
-    for number, each in sorted(history.items()):
-        if first < number < last and number - 1 in history and not (each.deploy or each.restores):
-            rotated |= _newer_versions(each.spec, history[number - 1].spec)
-    return rotated
 
 
 @contextmanager
@@ -194,7 +153,7 @@ def _naming(service: Service) -> Iterator[None]:
 
 
 def _write(
-    draft: Draft, wanted: _Rollback, together: set[str], rng: Random, now_ns: int, author: str
+    draft: Draft, wanted: ServiceRollback, together: set[str], rng: Random, now_ns: int, author: str
 ) -> Revision:
     with _naming(service := wanted.service):
         roll_back_service(
@@ -210,9 +169,12 @@ def _write(
             automatic=True,
             versions=wanted.rotated,
         )
-    service = replace(get_service(draft, service.id), last_deploy=replace(wanted.record, rolled_back=True))
-    draft.put(service)
-    return current_revision(draft, service)
+    return current_revision(draft, get_service(draft, service.id))
+
+
+def _kept_part(view: View, service: Service) -> DeployedPart:
+    restores = current_revision(view, service).restores
+    return DeployedPart(STACK_ACTION_KEEP, "service", service.id, service.name, restores=restores)
 
 
 def _part(view: View, before: Revision, after: Revision) -> DeployedPart:
@@ -229,11 +191,15 @@ def _part(view: View, before: Revision, after: Revision) -> DeployedPart:
     )
 
 
-def _remarks(wanted: _Rollback, restored: ServiceSpec) -> Iterator[str]:
-    """Name the secrets and configs that go back, and what does not. Each text follows the name of the service."""
-    if wanted.target.number != wanted.record.revision_before:
-        yield f"skips revision {wanted.record.revision_before}, which was never rolled out"
-    has, had = _versions(wanted.current.spec), _versions(wanted.target.spec)
+def _remarks(wanted: ServiceRollback, restored: ServiceSpec, target: Release) -> Iterator[str]:
+    """Say where a service differs from the release, and which secrets and configs go back. Each text follows its name."""
+    got = released(wanted.target)
+    listed = next((each for each in target.services if each.service_id == got.service_id), got)
+    if wanted.target.number != wanted.asked:
+        yield f"skips revision {wanted.asked}, which was never rolled out"
+    elif (listed.image, listed.image_digest) != (got.image, got.image_digest):
+        yield f"goes back to the image {got.image}, which it got after release {target.number}"
+    has, had = versions_of(wanted.current.spec), versions_of(wanted.target.spec)
     container = restored.task.container
     for noun, references in (("secret", container.secrets), ("config", container.configs)):
         for each in references:

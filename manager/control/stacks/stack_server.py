@@ -1,11 +1,11 @@
-"""Serves the requests that deploy stacks and roll them back."""
+"""Serves the requests that deploy stacks, roll them back, and list their releases."""
 
 # shell: looks up images, commits the changes of a stack, and has dry runs made
 
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from functools import partial
 from random import Random
 
@@ -14,12 +14,13 @@ from msgspec.structs import replace
 from covey import limits
 from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, CoveyError, FailedPrecondition, Refused
-from covey.feature_level import COMPOSE, FILES, STACK_ROLLBACKS, needed_by_managers
+from covey.feature_level import COMPOSE, FILES, RELEASES, STACK_ROLLBACKS, needed_by_managers
 from covey.images.registry import ResolvedImage
 from covey.model import reference
 from covey.model.specs import NetworkSpec, ServiceSpec, StoredFileSpec
 from covey.model.stacks import IMAGE_LABEL, NewFile, StackMaker, marked_service, with_maker
 from covey.v1 import control_pb2 as pb
+from covey.v1 import objects_pb2
 from covey.validation.networks import check_network
 from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
@@ -28,20 +29,23 @@ from covey.wire.services import ControlService
 from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
+from manager.control.risks import warn_or_refuse
 from manager.control.services.backup_notes import has_new_backups
 from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of
 from manager.control.services.older_clients import with_unknown_fields
 from manager.control.services.spec_checker import FindImageVolumes, SpecChecker
 from manager.images.catalog import image_meant_by
+from manager.releases.records import stores_releases
+from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.io.store_copy_worker import StoreCopyWorker
 from manager.store.store import Store
 
 from .anonymous_volumes import has_same_digest
-from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, keeps_data, reworded, services_of
+from .deploy import DeployedPart, Deployment, WantedStack, deploy_stack, keeps_data, reworded
 from .parts import parts_of
-from .rollback import RolledBackStack, roll_back_stack
+from .rollback import RolledBackStack, history_of_stack, roll_back_stack
 
 # At the same time, so that an unreachable registry delays a deployment only once.
 STACK_IMAGE_LOOKUPS_MAX = 64
@@ -72,6 +76,7 @@ class StackServer:
         return [
             bind(ControlService.deploy_stack, self._deploy_stack),
             bind(ControlService.roll_back_stack, self._roll_back_stack),
+            bind(ControlService.list_releases, self._list_releases),
         ]
 
     async def _deploy_stack(self, request: pb.DeployStackRequest, caller: Caller) -> pb.DeployStackResponse:
@@ -88,16 +93,30 @@ class StackServer:
             return _response(planned.parts, [*warnings, *planned.warnings], tasks)
         done = await self._commit(stack, author)
         parts = [part for each in done for part in each.parts]
-        return _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
+        response = _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
+        response.release = max(each.release for each in done) if stores_releases(self._store) else 0
+        return response
+
+    async def _list_releases(
+        self, request: pb.ListReleasesRequest, caller: Caller
+    ) -> AsyncIterator[pb.ListReleasesResponse]:
+        require(self._store, RELEASES)
+        for each in history_of_stack(self._store, request.name, services_of(self._store, request.name)):
+            yield pb.ListReleasesResponse(
+                releases=[to_message(each, objects_pb2.Release)]
+            )  # one may be large
 
     async def _roll_back_stack(
         self, request: pb.RollBackStackRequest, caller: Caller
     ) -> pb.RollBackStackResponse:
-        require(self._store, STACK_ROLLBACKS)
+        require(self._store, RELEASES if request.to else STACK_ROLLBACKS)
         author = author_of(self._store, caller, self._node_id)
 
         def write(draft: Draft, rng: Random = self._rng) -> RolledBackStack:
-            return roll_back_stack(draft, request.name, rng, time.time_ns(), author)
+            name, to, last = request.name, request.to, request.last_release
+            done = roll_back_stack(draft, name, rng, time.time_ns(), author, to=to, last_release=last)
+            risks = warn_or_refuse(draft, done.risks, accepted=caller.accepts_risk, plan=request.plan)
+            return replace(done, warnings=(*risks, *done.warnings))
 
         if request.plan:
             done = write(Draft(self._store))
@@ -105,7 +124,9 @@ class StackServer:
         else:
             done, tasks = await self._store.update(write), None
         steps = _response(done.parts, (), tasks).steps
-        return pb.RollBackStackResponse(steps=steps, warnings=done.warnings, notes=done.notes)
+        return pb.RollBackStackResponse(
+            steps=steps, warnings=done.warnings, notes=done.notes, target=done.target
+        )
 
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
         """Read what a stack should consist of, and check it as far as it does not depend on other objects."""
@@ -213,7 +234,7 @@ class StackServer:
         # What cannot be done must not be half done, and only the whole shows what moves from one part to another.
         warnings = self._write(Draft(self._store), stack, author).warnings if len(parts) > 1 else ()
         for each in parts:
-            part = replace(each, continues=stack.continues or any(earlier.is_recorded for earlier in done))
+            part = replace(each, continues=stack.continues or any(earlier.release for earlier in done))
             try:
                 done.append(await self._store.update(partial(self._write, stack=part, author=author)))
             except CoveyError as error:

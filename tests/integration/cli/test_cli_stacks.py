@@ -1,5 +1,6 @@
 """Tests `covey stack` with a real control API and simulated agents."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -183,6 +184,40 @@ def test_a_stack_is_rolled_back(fake_cluster: FakeCluster, tmp_path: Path) -> No
     assert "Rolling back service shop_web to revision 1" in done
     assert "web:2" not in covey(fake_cluster, "stack", "services", "shop")[0]
     assert "No changes" in covey(fake_cluster, "stack", "rollback", "-d", "shop")[0]
+
+
+def _refuse_risks(draft: Draft) -> None:
+    (cluster,) = draft.all(Cluster)
+    draft.put(replace(cluster, spec=replace(cluster.spec, refuse_risky_changes=True)))
+
+
+def test_releases_are_listed_and_a_changed_image_is_a_risk(fake_cluster: FakeCluster, tmp_path: Path) -> None:
+    assert "once all managers run this release" in covey(fake_cluster, "stack", "history", "s", code=1)[1]
+    fake_cluster.change(_upgrade)
+    fake_cluster.change(_refuse_risks)
+    fake_cluster.digests = {tag: "sha256:" + tag * 64 for tag in "123"}
+    assert "there is no stack 's'" in covey(fake_cluster, "stack", "history", "s", code=1)[1]
+    for tag in "12":
+        (file := tmp_path / "s.yml").write_text(
+            f"services: {{a: {{image: 'a:{tag}'}}, b: {{image: 'b:{tag}'}}}}"
+        )
+        covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file), "s")
+    covey(fake_cluster, "service", "update", "-d", "--image", "a:3", "s_a")
+
+    def history() -> list[tuple[int | None, str, list[str]]]:
+        found = json.loads(covey(fake_cluster, "stack", "history", "--format", "json", "s")[0])
+        return [(each["release"], each["kind"], [one["image"] for one in each["services"]]) for each in found]
+
+    before = [(None, "image-change", ["a:3"]), (2, "deploy", ["a:2", "b:2"]), (1, "deploy", ["a:1", "b:1"])]
+    assert "has no release 7" in covey(fake_cluster, "stack", "rollback", "--to", "7", "s", code=1)[1]
+    assert "needs --accept-risk" in covey(fake_cluster, "stack", "rollback", "--plan", "s")[1]
+    out, err = covey(fake_cluster, "stack", "rollback", "-d", "s", code=1)
+    assert out.startswith("Target: release 1 of stack s (")
+    assert "service s_a got the image a:3 after release 2" in err
+    assert history() == before
+    assert "got the image a:3" in covey(fake_cluster, "stack", "rollback", "-d", "--accept-risk", "s")[1]
+    assert history() == [(3, "rollback", ["a:3", "b:1"]), *before]
+    assert "rollback to release 1" in covey(fake_cluster, "stack", "history", "s")[0]
 
 
 def test_each_rollback_says_that_a_sidecar_leaves_its_owner(

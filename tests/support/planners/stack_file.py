@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import NAMESPACE_LABEL
-from manager.control.stacks.deploy import Deployment, WantedStack, deploy_stack, services_of
+from manager.control.stacks.deploy import Deployment, WantedStack, deploy_stack
+from manager.releases.stacks import services_of
 from tests.support.planners.planner_cluster import PlannerCluster
 
 STACK = "stack"

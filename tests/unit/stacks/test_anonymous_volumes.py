@@ -20,8 +20,9 @@ from covey.wire.codec import to_message
 from covey.wire.method import Caller, Role
 from manager.control.services.changes import stop_service
 from manager.control.services.spec_checker import SpecChecker
-from manager.control.stacks.deploy import Deployment, services_of
+from manager.control.stacks.deploy import Deployment
 from manager.control.stacks.stack_server import StackServer, with_maker_labels
+from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.store import Store
 from tests.fakes.fake_log import FakeLog

@@ -29,8 +29,9 @@ from covey.model.stacks import NAMESPACE_LABEL, NewFile
 from covey.model.states import FileKind, MeshMode, MountKind, ServiceModeKind, UpdateOrder
 from covey.v1.control_pb2 import StackAction
 from manager.control.services import create_service, roll_back_service, update_service
-from manager.control.stacks.deploy import Deployment, WantedStack, deploy_stack, services_of
+from manager.control.stacks.deploy import Deployment, WantedStack, deploy_stack
 from manager.control.stacks.parts import parts_of
+from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from tests.support.planners.cluster_objects import change

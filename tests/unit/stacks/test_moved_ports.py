@@ -10,8 +10,9 @@ from covey.model.specs import EndpointSpec, PortConfig, ServiceMode, ServiceSpec
 from covey.model.states import MeshMode, PublishMode, ServiceModeKind
 from manager.control.services import create_service
 from manager.control.services.changes import roll_back_together
-from manager.control.stacks.deploy import deploy_stack, services_of
+from manager.control.stacks.deploy import deploy_stack
 from manager.control.stacks.parts import parts_of
+from manager.releases.stacks import services_of
 from tests.support.planners.planner_cluster import PlannerCluster
 from tests.unit.stacks.test_deploy_stack import service, stack
 

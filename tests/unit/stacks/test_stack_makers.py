@@ -8,9 +8,10 @@ from covey.model.objects import Network, StoredFile
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, maker_of, with_maker
 from manager.control.services import roll_back_service
-from manager.control.stacks.deploy import WantedStack, services_of
+from manager.control.stacks.deploy import WantedStack
 from manager.control.stacks.makers import check_member
 from manager.control.stacks.stack_server import with_maker_labels
+from manager.releases.stacks import services_of
 from manager.store.draft import Draft
 from tests.unit.stacks.test_deploy_stack import LABELS, World, secret, service, stack
 

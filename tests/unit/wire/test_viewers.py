@@ -43,7 +43,15 @@ def test_the_methods_of_viewers() -> None:
     assert allowed == {
         *("GetCluster", "GetClusterStatus", "AuditCluster", "WatchChanges"),
         *("ListNodes", "GetNode", "ListVolumeLocations", "CallNode", "ListClusterImages", "ReadImageBlob"),
-        *("ListServices", "GetService", "ExplainService", "ExplainScaling", "ListRevisions", "WatchService"),
+        *(
+            "ListServices",
+            "GetService",
+            "ExplainService",
+            "ExplainScaling",
+            "ListReleases",
+            "ListRevisions",
+            "WatchService",
+        ),
         *("ListRouteCertificates", "GetRouteRoot"),
         "ListBackupSeries",
         *("ListTasks", "ReadLogs", "ListNetworks", "GetNetwork", "InspectNetwork", "ListFiles", "GetFile"),

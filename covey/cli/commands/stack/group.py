@@ -42,7 +42,8 @@ _LAZY = {
     "config": LazyCommand("stack.files", "Print stack files merged into one, with variables filled in."),
     "logs": LazyCommand("stack.logs", "Show the logs of all services of a stack."),
     "deploy": LazyCommand("stack.deploy", "Create or update a stack from its files."),
-    "rollback": LazyCommand("stack.rollback", "Roll back the services that the last deploy changed."),
+    "history": LazyCommand("stack.history", "List the releases of a stack, newest first."),
+    "rollback": LazyCommand("stack.rollback", "Return a stack to an earlier release."),
     "diff": LazyCommand(
         "stack.deploy",
         "Show what deploying stack files would change.",

@@ -1,40 +1,56 @@
 """`covey stack rollback`, and the advice to use it after a failed deploy."""
 
+import time
+
 import click
 from click import echo
 
 from covey.cli.app import SomeFailedError, print_warnings, run
-from covey.cli.options import detach, example
+from covey.cli.options import BoundedInt, detach, example
 from covey.cli.plan_option import plan_option
 from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.stack_rollbacks import mixed_releases_text, rollback_lines, rollback_plan_text
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import StackRollback
+from covey.derived.releases import numbered
+from covey.feature_level import RELEASES
+from covey.wording.releases import target_text
 
 from .wait import wait_for_stack
 
 
-@click.command(epilog=example("covey stack rollback --plan shop", "covey stack rollback shop"))
+@click.command(epilog=example("covey stack rollback --plan shop", "covey stack rollback --to 3 shop"))
 @click.argument("name", metavar="STACK")
+@click.option(
+    "--to",
+    type=BoundedInt(1, 10**9),
+    default=None,
+    metavar="RELEASE",
+    help="Number of the release to return to, as shown by `stack history`.",
+)
 @plan_option
 @detach
 @click.option("-q", "--quiet", is_flag=True, help="Do not show progress.")
 @accept_risk_option
 @click.pass_obj
-def rollback(host: Host, name: str, planned: bool, detach: bool, quiet: bool) -> None:
-    """Roll back the services that the last deploy changed.
+def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool, quiet: bool) -> None:
+    """Return a stack to an earlier release.
 
-    Failed deploys directly before it are undone too.
+    Without --to, it undoes the last release and the failed ones directly before it, and a second call changes nothing.
 
-    Nothing is removed, and data stays as it is. Jobs without a schedule, services that were changed after the deploy,
-    and databases whose image would change are skipped. A second call changes nothing. STACK can also be a project of
-    `covey compose`.
+    Nothing is removed, and data stays as it is. Jobs without a schedule, services that were changed after the last
+    release, and databases whose image would change are skipped. STACK can also be a project of `covey compose`.
     """
 
     async def work() -> StackRollback:
         async with connect(host) as cluster:
-            done = await cluster.roll_back_stack(name, plan=planned)
+            is_upgraded = (await cluster.cluster()).feature_level >= RELEASES.level
+            releases = numbered(await cluster.stack_history(name)) if is_upgraded else []
+            if releases:
+                echo(target_text(releases, to or 0, time.time_ns()), err=quiet)
+            last = releases[-1].number if releases else 0  # so that the target is the one that was named
+            done = await cluster.roll_back_stack(name, plan=planned, to=to or 0, last_release=last)
             print_warnings(done.warnings)
             if planned:
                 echo(rollback_plan_text(name, done, await cluster.services()))

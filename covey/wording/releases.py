@@ -1,0 +1,115 @@
+"""Formats the history of a stack, and names the target of its rollback. Pure."""
+
+from collections.abc import Iterator, Sequence
+
+from covey.derived.releases import changed_services, find_release, undone_by_default
+from covey.model.objects import Release, ReleasedService
+from covey.model.states import ReleaseKind, ReleaseOutcome
+
+from .text import ago, date, enum_text, short, table
+
+_HEADERS = ("RELEASE", "WHEN", "WHO", "OUTCOME", "WHAT")
+
+
+def outcome_text(release: Release) -> str:
+    """Say how a release has ended."""
+    return enum_text(release.outcome).replace("-", " ") + (", recovered" if release.recovered else "")
+
+
+def image_text(service: ReleasedService) -> str:
+    """Return an image with the beginning of its digest, since a tag may stand for another one in each release."""
+    digest = service.image_digest.partition(":")[2]
+    return f"{service.image} ({short(digest)})" if digest and "@" not in service.image else service.image
+
+
+def shown_services(release: Release) -> list[ReleasedService]:
+    """List the services that a release has changed; all of them if that is not known."""
+    changed = changed_services(release)
+    return changed or (list(release.services) if release.outcome is ReleaseOutcome.UNKNOWN else [])
+
+
+def remarks(release: Release) -> Iterator[str]:
+    """Say what there is to know of a release besides its images."""
+    if release.kind is ReleaseKind.ROLLBACK:
+        yield f"rollback to release {release.restores}" if release.restores else "rollback"
+    if release.kind is ReleaseKind.IMAGE_CHANGE:
+        yield "image changed outside a deploy"
+    if release.pruned:
+        yield f"removed {', '.join(release.pruned)}"
+    elif not shown_services(release):
+        yield "changed no service"
+    if release.reason:
+        yield " ".join(release.reason.split())
+    yield from release.notes
+
+
+def number_text(release: Release) -> str:
+    """Return the number that `--to` takes. A change of an image has none."""
+    return "-" if release.kind is ReleaseKind.IMAGE_CHANGE else str(release.number)
+
+
+def history_table(history: Sequence[Release], now_ns: int) -> str:
+    """Format a history as a table, newest first. An entry has a line for each service that it has changed."""
+    rows = list[tuple[str, ...]]()
+    for each in reversed(history):
+        first, *more = [*(f"{one.name} {image_text(one)}" for one in shown_services(each)), *remarks(each)]
+        when = ago(each.started_at_ns, now_ns) or "unknown"
+        rows.append((number_text(each), when, each.author or "unknown", outcome_text(each), first))
+        rows += [("", "", "", "", line) for line in more]
+    return table(_HEADERS, rows)
+
+
+def history_json(history: Sequence[Release]) -> list[dict[str, object]]:
+    """Return a history for JSON, newest first."""
+    return [
+        {
+            "release": None if each.kind is ReleaseKind.IMAGE_CHANGE else each.number,
+            "kind": enum_text(each.kind),
+            "author": each.author,
+            "started_at": date(each.started_at_ns),
+            "ended_at": date(each.ended_at_ns),
+            "outcome": enum_text(each.outcome),
+            "reason": each.reason,
+            "recovered": each.recovered,
+            "restores": each.restores,
+            "pruned": list(each.pruned),
+            "notes": list(each.notes),
+            "services": [_service_json(one) for one in each.services],
+        }
+        for each in reversed(history)
+    ]
+
+
+def _service_json(service: ReleasedService) -> dict[str, object]:
+    return {
+        "name": service.name,
+        "revision": service.revision,
+        "image": service.image,
+        "image_digest": service.image_digest,
+        "changed": service.changed,
+        "outcome": enum_text(service.outcome) if service.changed else None,
+    }
+
+
+def target_text(releases: Sequence[Release], to: int, now_ns: int) -> str:
+    """Name the release to which a rollback returns: `to`, or with 0 the default. Raises `NotFound`."""
+    last, stack = releases[-1], releases[-1].stack
+    if to:
+        return f"Target: {_described(find_release(releases, to, stack), now_ns)}"
+    if not (undone := undone_by_default(releases)):
+        return (
+            f"Release {last.number} of stack {stack} is a rollback. To go further, choose a release from `covey stack "
+            f"history {stack}`, and name it with --to."
+        )
+    first = undone[0].number
+    target = next((each for each in releases if each.number == first - 1), None)
+    what = _described(target, now_ns) if target else f"stack {stack} as it was before release {first}"
+    which = f"release {first}" if len(undone) == 1 else f"releases {first} to {last.number}"
+    return f"Target: {what}. This undoes {which}."
+
+
+def _described(release: Release, now_ns: int) -> str:
+    facts = (ago(release.started_at_ns, now_ns), release.author and f"by {release.author}")
+    outcome = "" if release.outcome is ReleaseOutcome.UNKNOWN else outcome_text(release)
+    known = ", ".join(filter(None, (*facts, outcome)))
+    return f"release {release.number} of stack {release.stack}" + (f" ({known})" if known else "")

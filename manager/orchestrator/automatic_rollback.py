@@ -1,0 +1,73 @@
+"""Writes a rollback of a service that no person has asked for. It removes and widens no limit of who may connect."""
+
+from collections.abc import Container, Mapping
+from random import Random
+
+from msgspec.structs import replace
+
+from covey.derived.stable_revision import current_revision
+from covey.errors import FailedPrecondition
+from covey.model import predefined
+from covey.model.access import with_limits_kept
+from covey.model.autoscaling import with_kept_replicas
+from covey.model.history import AUTOMATIC
+from covey.model.objects import Revision, Service
+from covey.model.sidecars import left_network_text
+from manager.allocator.address_claims import claim_addresses
+from manager.allocator.routes import claim_routes
+from manager.store.draft import Draft
+from manager.store.route_logins import require_login
+
+from . import revisions, trials
+from .abandoned import mark_abandoned
+from .revision_files import with_present_files
+
+
+def restore(
+    draft: Draft,
+    service: Service,
+    target: Revision,
+    rng: Random,
+    now_ns: int,
+    message: str,
+    *,
+    failed: Revision | None = None,
+    with_replicas: bool = False,
+    versions: Mapping[str, int] | None = None,
+    together: Container[str] = (),
+) -> Service:
+    """Make `target` current again in place of the revision that has `failed`, by default the current one.
+
+    Returns the service as it is written, with `message` in its update status. `versions`: see `with_present_files`.
+    The routes and addresses of the services that are rolled back `together` are no obstacle.
+
+    Raises `FailedPrecondition` if `target` needs a secret or config that was removed or revoked, and what
+    `claim_routes` raises if others have taken its routes, ports or fixed addresses.
+    """
+    failed = failed or current_revision(draft, service)
+    current = trials.with_stable_number(draft, service)
+    back = revisions.rollback_revision(service, current, target, rng, author=AUTOMATIC)
+    if with_replicas:
+        back = replace(back, spec=with_kept_replicas(replace(back.spec, mode=target.spec.mode), current.spec))
+    kept = with_limits_kept(back.spec, failed.spec)
+    if kept != back.spec:
+        message += "; it keeps its newer access restrictions"
+    if kept.endpoint.allow_from and predefined.kind_of(kept.task.networks) == predefined.HOST:
+        raise FailedPrecondition(
+            "the previous revision uses the host network, where its allow list would not apply"
+        )
+    back = replace(back, spec=kept)
+    require_login(draft, back.spec, failed.spec)
+    back = with_present_files(draft, failed, back, versions)
+    if kept != back.spec == failed.spec:
+        raise FailedPrecondition("the earlier version of its secret or config was revoked")
+    claim_routes(draft, back.spec, failed.spec, together)
+    claim_addresses(draft, back.spec, failed.spec, together)
+    trials.mark_candidates(draft, service)
+    mark_abandoned(draft, service, back, failed=True)
+    draft.put(back)
+    if left := left_network_text(back.spec, failed.spec):
+        message += f"; {left}"
+    service = revisions.begin_rollback(service, failed, back, now_ns, message)
+    draft.put(service)
+    return service

@@ -1,0 +1,20 @@
+"""The releases of stacks: what each deploy has changed, how that ended, and what a rollback restores. Pure.
+
+A deploy or a rollback of a stack stores a `Release` in its own transaction. The leader stores the outcome of each
+service that it changed in the transaction that ends that rollout, so no later state can alter it (ADR "Releases are
+stored").
+
+* `stacks`: finds the services and the history of a stack.
+* `records`: stores deploys, rollbacks and changes of images.
+* `last_deploy`: the record that release 0.6.0 keeps on each service. It is read until a release is stored.
+* `outcomes`: when a service, and with it its release, has succeeded or failed.
+* `recorder`: the planner that stores outcomes, and deletes the history of a removed stack.
+* `rollback_plan`: which services a rollback restores, and which it skips.
+* `automatic_rollback`: lets a planner fail a release, and roll it back.
+
+What always holds:
+
+* A release fails only for a service that it has changed.
+* An outcome is stored once. Only a further part of the same deploy reopens a release.
+* Timers are not stored. A new leader restarts them.
+"""

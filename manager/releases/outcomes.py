@@ -1,0 +1,260 @@
+"""Decides how the rollout of a service that a release has changed ends, and with it the release.
+
+| the service | its outcome |
+|---|---|
+| its update is paused, also for a dependency, or was rolled back automatically | failed |
+| a job: a task has failed for good; any other: more slots than its failure ratio allows | failed |
+| outside a rolling update, its tasks do not all run within the start deadline | failed |
+| a job has completed; any other: its update is complete, and its tasks run | succeeded |
+| it has no rolling update, as when it is new, and its tasks have run for the monitor period | succeeded |
+| it was changed again or removed, while tasks failed | failed |
+| the same, while it was held, at its canaries, or had no healthy task | abandoned |
+| the same, while all its tasks ran | succeeded |
+| the same, at any other moment | replaced |
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.derived.releases import UNSUCCESSFUL, changed_services, is_unfit
+from covey.derived.serving import is_healthy
+from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.stable_revision import current_revision
+from covey.model.history import AUTOMATIC, is_skipped, last_served, other_tasks, same_image, same_settings
+from covey.model.names import place_name
+from covey.model.objects import Release, ReleasedService, Revision, Service, Task
+from covey.model.quantity import deadline_text
+from covey.model.states import DependencyCondition, ReleaseOutcome, RestartCondition, TaskState, UpdateState
+from manager.orchestrator.holds import describe_failed_task, has_slot_failed
+from manager.orchestrator.plan_context import PlanContext
+from manager.orchestrator.slots import age_key, is_live
+from manager.orchestrator.start_order import has_slots, is_up
+from manager.store.lookup import history_of
+from manager.store.view import BY_SERVICE, View
+
+_FAILED = (TaskState.FAILED, TaskState.REJECTED)
+
+
+class ServiceOutcome(NamedTuple):
+    """The outcome of one service, and why it has failed."""
+
+    outcome: ReleaseOutcome
+    reason: str = ""
+
+
+_IN_PROGRESS, _SUCCEEDED = (
+    ServiceOutcome(ReleaseOutcome.IN_PROGRESS),
+    ServiceOutcome(ReleaseOutcome.SUCCEEDED),
+)
+
+
+@dataclass(slots=True)
+class StartTimer:
+    """Since when a service is to have its tasks, and since when these `tasks` have all run."""
+
+    since_ms: int | None = None
+    tasks: frozenset[str] = frozenset()
+    running_since_ms: int = 0
+
+
+TimerOf = Callable[[Revision], StartTimer]
+
+
+def with_outcomes(plan: PlanContext, release: Release, timer_of: TimerOf) -> Release:
+    """Return a release with the outcomes that are known by now."""
+
+    def judge(entry: ReleasedService) -> ServiceOutcome:
+        if (verdict := _judge_replaced(plan.draft, entry)) is not None:
+            return verdict
+        service = plan.draft.get(Service, entry.service_id)
+        assert service is not None, "a removed service counts as replaced"
+        return _judge_current(plan, service, timer_of)
+
+    return _with_verdicts(plan.draft, release, judge, plan.now_ns)
+
+
+def with_replaced_services(view: View, release: Release, now_ns: int) -> Release:
+    """Return a release with the outcomes of the services that were changed again, or removed."""
+    return _with_verdicts(view, release, lambda entry: _judge_replaced(view, entry) or _IN_PROGRESS, now_ns)
+
+
+def concluded(release: Release, now_ns: int) -> Release:
+    """Return a release with its outcome, if those of its services decide it. One failure does so at once."""
+    found = {each.outcome for each in changed_services(release)}
+    if release.outcome is not ReleaseOutcome.IN_PROGRESS:
+        return release
+    order = (
+        ReleaseOutcome.FAILED,
+        ReleaseOutcome.ABANDONED,
+        ReleaseOutcome.IN_PROGRESS,
+        ReleaseOutcome.REPLACED,
+    )
+    outcome = next((each for each in order if each in found), ReleaseOutcome.SUCCEEDED)
+    if outcome is ReleaseOutcome.IN_PROGRESS or (outcome is ReleaseOutcome.SUCCEEDED and release.is_watched):
+        return release
+    return replace(release, outcome=outcome, ended_at_ns=now_ns, is_watched=False)
+
+
+def has_recovered(plan: PlanContext, release: Release, timer_of: TimerOf) -> bool:
+    """Tell whether all services that failed in a release now run its revision after all, or a fixed image."""
+    failed = [each for each in changed_services(release) if each.outcome in UNSUCCESSFUL]
+    recovered = [_has_recovered(plan, each, timer_of) for each in failed]  # all timers run
+    return is_unfit(release) and bool(failed) and all(recovered)
+
+
+def _has_recovered(plan: PlanContext, entry: ReleasedService, timer_of: TimerOf) -> bool:
+    service, history = plan.draft.get(Service, entry.service_id), history_of(plan.draft, entry.service_id)
+    if service is None or service.pending_delete or service.stopped or entry.revision not in history:
+        return False
+    current, before = current_revision(plan.draft, service).spec, history.get(entry.revision_before)
+    served = before and last_served(before, history.values())
+    is_back = served is not None and same_image(current, served.spec)
+    if is_back and not same_settings(current, history[entry.revision].spec):
+        return False
+    return has_slots(plan, current_revision(plan.draft, service)) and (
+        _judge_current(plan, service, timer_of) == _SUCCEEDED
+    )
+
+
+def _with_verdicts(
+    view: View, release: Release, judge: Callable[[ReleasedService], ServiceOutcome], now_ns: int
+) -> Release:
+    services, reason = list(release.services), release.reason
+    for index, entry in enumerate(services):
+        if not entry.changed or entry.outcome is not ReleaseOutcome.IN_PROGRESS:
+            continue
+        verdict = judge(entry)
+        services[index] = replace(entry, outcome=verdict.outcome)
+        if verdict == _SUCCEEDED:
+            services[index] = replace(services[index], revision=_served_number(view, entry))
+        if verdict.reason and not reason:
+            reason = f"{entry.name}: {verdict.reason}"
+    return concluded(replace(release, services=tuple(services), reason=reason), now_ns)
+
+
+def _served_number(view: View, entry: ReleasedService) -> int:
+    """Return the revision that was rolled out. If a held update or a candidate is scaled, that is the next one."""
+    history = history_of(view, entry.service_id)
+    own = history[entry.revision]
+    alike = (each for each in history.values() if each.number >= own.number and not other_tasks(own, each))
+    return min((each.number for each in alike if not is_skipped(each)), default=own.number)
+
+
+def _judge_replaced(view: View, entry: ReleasedService) -> ServiceOutcome | None:
+    """Judge a service that no longer rolls out what a release has asked for; None if it still does."""
+    service, revision = (
+        view.get(Service, entry.service_id),
+        history_of(view, entry.service_id).get(entry.revision),
+    )
+    if service is None or revision is None:
+        return ServiceOutcome(ReleaseOutcome.REPLACED)
+    current = current_revision(view, service)
+    if not (service.pending_delete or other_tasks(revision, current)):
+        return None
+    if current.author == AUTOMATIC and current.restores:
+        return ServiceOutcome(ReleaseOutcome.FAILED, service.update_status.message or "it was rolled back")
+    slots = _Slots(view, revision)
+    if slots.are_too_many(failing := [tasks for tasks in slots.not_running if _has_failure(tasks)]):
+        return ServiceOutcome(ReleaseOutcome.FAILED, _describe(revision, failing[0]))
+    if is_skipped(revision):
+        return ServiceOutcome(ReleaseOutcome.ABANDONED)
+    has_run = slots.running and not slots.missing and not any(task.quick_ends for task in slots.running)
+    return (
+        _SUCCEEDED if has_run and not revision.spec.mode.kind.job else ServiceOutcome(ReleaseOutcome.REPLACED)
+    )
+
+
+def _judge_current(plan: PlanContext, service: Service, timer_of: TimerOf) -> ServiceOutcome:
+    """Judge the rollout of the current revision of a service."""
+    revision, status = current_revision(plan.draft, service), service.update_status
+    if status.state.paused:
+        return ServiceOutcome(ReleaseOutcome.FAILED, status.message)
+    if status.state.in_progress or service.hold or service.trial:
+        return _IN_PROGRESS
+    if service.stopped or not has_slots(plan, revision):
+        return _SUCCEEDED
+    if revision.spec.mode.kind.job:
+        if why := describe_failed_task(plan, service):
+            return ServiceOutcome(ReleaseOutcome.FAILED, why)
+        has_completed = is_up(plan, service, DependencyCondition.SERVICE_COMPLETED_SUCCESSFULLY)
+        return _SUCCEEDED if has_completed else _IN_PROGRESS
+    return _IN_PROGRESS if service.awaited else _judge_tasks(plan, service, revision, timer_of(revision))
+
+
+def _judge_tasks(
+    plan: PlanContext, service: Service, revision: Revision, timer: StartTimer
+) -> ServiceOutcome:
+    """Judge a service by its tasks: it is new, was scaled up, or its update is complete, maybe despite failures."""
+    slots, config = _Slots(plan.draft, revision), revision.spec.update
+    if slots.are_too_many(failed := [each for each in slots.not_running if has_slot_failed(revision, each)]):
+        return ServiceOutcome(ReleaseOutcome.FAILED, _describe(revision, failed[0]))
+    if timer.since_ms is None:
+        timer.since_ms = plan.now_ms
+    if slots.missing > slots.tolerated:
+        timer.tasks = frozenset()
+        deadline_ms = config.start_deadline_ns // 1_000_000
+        if not deadline_ms or not _is_due(plan, timer.since_ms + deadline_ms):
+            return _IN_PROGRESS
+        why = f": {_describe(revision, slots.not_running[0])}" if slots.not_running else ""
+        return ServiceOutcome(ReleaseOutcome.FAILED, f"not running within {deadline_text(deadline_ms)}{why}")
+    if (ids := frozenset(task.id for task in slots.running)) != timer.tasks:
+        timer.tasks, timer.running_since_ms = ids, plan.now_ms
+    was_monitored = service.update_status.state is not UpdateState.NONE
+    watch_ms = 0 if was_monitored else config.monitor_ns // 1_000_000
+    if any(task.quick_ends for task in slots.running):
+        watch_ms = max(watch_ms, limits.restart_stable_ms)
+    return _SUCCEEDED if _is_due(plan, timer.running_since_ms + watch_ms) else _IN_PROGRESS
+
+
+def _is_due(plan: PlanContext, at_ms: int) -> bool:
+    if at_ms > plan.now_ms:
+        plan.wake_at(at_ms)
+    return at_ms <= plan.now_ms
+
+
+class _Slots:
+    """The tasks of one restart generation: one for each slot that works, and all of each slot that does not."""
+
+    def __init__(self, view: View, revision: Revision) -> None:
+        spec, history = revision.spec, view.find(Revision, BY_SERVICE, revision.service_id)
+        ids = {each.id for each in history if each.restart_generation == revision.restart_generation}
+        slots = defaultdict[SlotKey, list[Task]](list)
+        for task in view.find(Task, BY_SERVICE, revision.service_id):
+            if task.revision_id in ids and task.desired_state < TaskState.REMOVE:
+                slots[slot_key(spec.mode.kind, task)].append(task)
+        may_complete = spec.mode.kind.job or spec.task.restart.condition is not RestartCondition.ANY
+        self.running, self.not_running = list[Task](), list[Sequence[Task]]()
+        for _, tasks in sorted(slots.items()):
+            last = max(tasks, key=age_key)
+            has_completed = may_complete and last.status.state is TaskState.COMPLETE
+            if works := next(filter(is_healthy, tasks), last if has_completed else None):
+                self.running.append(works)
+            elif any(map(is_live, tasks)) or last.status.state in _FAILED:
+                self.not_running.append(tasks)
+        found = len(self.running) + len(self.not_running)
+        wanted = max(found, 1) if spec.mode.kind.everywhere or spec.mode.kind.job else spec.mode.replicas
+        self.missing = max(wanted - len(self.running), 0)
+        self.tolerated = 0 if spec.mode.kind.job else min(spec.update.max_failure_ratio * wanted, wanted - 1)
+
+    def are_too_many(self, failed: Sequence[Sequence[Task]]) -> bool:
+        """Tell whether these slots are more than the failure ratio allows."""
+        return min(len(failed), self.missing) > max(self.tolerated, 0)
+
+
+def _has_failure(tasks: Sequence[Task]) -> bool:
+    last = max(tasks, key=age_key)
+    return last.status.state in _FAILED or last.status.kept_unhealthy or last.quick_ends > 0
+
+
+def _describe(revision: Revision, tasks: Sequence[Task]) -> str:
+    """Say what is wrong in a slot: how its last task has failed, or else what it waits for."""
+    task = max([each for each in tasks if each.status.state in _FAILED] or tasks, key=age_key)
+    status, name = task.status, f"task {revision.spec.name}.{place_name(revision.spec.mode.kind, task)}"
+    why = status.err or ("" if status.exit_code is None else f"exit code {status.exit_code}")
+    what = "failed" if status.state in _FAILED else f"is {status.state.name.lower()}"
+    return f"{name} {what} ({why})" if why else f"{name} {what}"

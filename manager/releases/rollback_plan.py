@@ -1,0 +1,207 @@
+"""Plans the rollback of a stack: which services get which revision, and which are skipped."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from msgspec import Struct
+
+from covey.derived.database_servers import database_server
+from covey.derived.releases import revision_before
+from covey.derived.stable_revision import current_revision
+from covey.errors import FailedPrecondition
+from covey.model.dependencies import run_once
+from covey.model.history import based_on, last_served, same_image, same_settings
+from covey.model.objects import Release, ReleasedService, Revision, Service, Task
+from covey.model.specs import ServiceSpec, files_of
+from covey.model.states import RestartCondition, TaskState
+from manager.orchestrator.revision_files import with_versions
+from manager.store.lookup import history_of
+from manager.store.view import BY_SERVICE, View
+
+
+class ServiceRollback(Struct, frozen=True):
+    """The rollback of one service to `target`, which is older than revision `asked` if that was never rolled out.
+
+    `rotated` has the versions of the secrets and configs that were updated by hand, and stay.
+    """
+
+    service: Service
+    current: Revision
+    target: Revision
+    asked: int
+    with_replicas: bool
+    rotated: Mapping[str, int]
+
+
+@dataclass(slots=True)
+class RollbackPlan:
+    """What a rollback does. `notes` say which services it skips.
+
+    `other_images` has the current revisions of the services whose image was changed after the last release.
+    """
+
+    services: list[ServiceRollback] = field(default_factory=list[ServiceRollback])
+    already_back: list[Service] = field(default_factory=list[Service])
+    notes: list[str] = field(default_factory=list[str])
+    other_images: list[Revision] = field(default_factory=list[Revision])
+
+
+def plan_undo(view: View, services: Mapping[str, Service], undone: Sequence[Release]) -> RollbackPlan:
+    """Plan to give each service that these consecutive releases have changed what last served before them."""
+    plan = RollbackPlan()
+    for member in _members(view, services, undone[-1]):
+        if (number := revision_before(undone, member.history)) is not None:
+            member.add_rollback(plan, number, floor=number)
+        member.add_other_image(plan, floor=number or 0)
+    if pruned := dict.fromkeys(name for each in undone for name in each.pruned if name not in services):
+        plan.notes.append(
+            f"Skipped {', '.join(pruned)}: pruned by the deploy; to undo that, deploy the earlier files"
+        )
+    return plan
+
+
+def plan_return(view: View, services: Mapping[str, Service], last: Release, target: Release) -> RollbackPlan:
+    """Plan to give each service its revision of `target`. Raises `FailedPrecondition` if one is no longer kept."""
+    plan, wanted = RollbackPlan(), {each.service_id: each for each in target.services}
+    for member in _members(view, services, last):
+        entry, service = wanted.pop(member.service.id, ReleasedService()), member.service
+        if entry.revision != member.entry.revision:
+            if entry.revision and entry.revision not in member.history and not member.is_job:
+                raise FailedPrecondition(
+                    f"release {target.number} cannot be restored, because revision {entry.revision} of "
+                    f"{service.name} is no longer kept; choose a later release, or deploy its files again"
+                )
+            member.add_rollback(plan, entry.revision, floor=0, is_named=entry.changed)
+        member.add_other_image(plan, floor=0)
+    if wanted:
+        names = ", ".join(each.name for each in wanted.values())
+        plan.notes.append(f"Skipped {names}: removed since; to undo that, deploy the earlier files")
+    return plan
+
+
+def _members(view: View, services: Mapping[str, Service], last: Release) -> list["_Member"]:
+    jobs = run_once([current_revision(view, each).spec for each in services.values()])
+    entries = {each.service_id: each for each in last.services}
+    return [
+        _Member(view, each, entries.get(each.id, ReleasedService()), is_job=name in jobs)
+        for name, each in sorted(services.items())
+    ]
+
+
+class _Member:
+    """A service of the stack. `entry` says how the last release left it.
+
+    A service is *as released* if it was only scaled, restarted or given newer secrets since. It may also have been
+    rolled back to another deployed revision, if that is newer than the number `floor`.
+    """
+
+    def __init__(self, view: View, service: Service, entry: ReleasedService, *, is_job: bool) -> None:
+        self.service, self.entry, self.is_job = service, entry, is_job
+        self.history = history_of(view, service.id)
+        self._current = current_revision(view, service)
+        self._tasks = view.find(Task, BY_SERVICE, service.id)
+
+    def add_rollback(self, plan: RollbackPlan, number: int, *, floor: int, is_named: bool = False) -> None:
+        """Plan to restore a revision; 0 if the service did not exist. One that never served must be named."""
+        name, asked, released = self.service.name, self.history.get(number), self._as_released(floor)
+        target = asked if asked is None or is_named else last_served(asked, self.history.values())
+        if not number:
+            why = f"the deploy created it; `covey service rm {name}` removes it"
+            if released is None and not self.is_job:
+                undo = f"`covey service rollback {name}` undoes its last update"
+                why = f"it was changed after the deploy that created it; {undo}"
+        elif self.is_job:
+            why = "it is a job, and a rollback would run its old version again; its changes to data are not undone"
+        elif asked is None or target is None:
+            why = f"no earlier revision of it was rolled out; see `covey service history {name}`"
+        elif self._is_back(target, asked, released):
+            plan.already_back.append(self.service)
+            return
+        elif not (why := self._obstacle(target, released)):
+            assert released is not None, "that would be an obstacle"
+            plan.services.append(self._rollback(target, asked, released))
+            return
+        plan.notes.append(f"Skipped {name}: {why}")
+
+    def add_other_image(self, plan: RollbackPlan, *, floor: int) -> None:
+        """Note it if somebody has given the service another image since the last release, and it stays so."""
+        released = self.history.get(self.entry.revision)
+        if released is None or self.service in plan.already_back or self._as_released(floor) is not None:
+            return
+        if not same_image(released.spec, self._current.spec):
+            plan.other_images.append(self._current)
+
+    def _as_released(self, floor: int) -> Revision | None:
+        """Find the revision of a release that the service has, apart from what a rollback keeps."""
+        spec, deployed = self._current.spec, based_on(self._current, self.history)
+        for number in (self.entry.revision, deployed if deployed > floor else 0):
+            found = self.history.get(number)
+            if found and same_settings(spec, with_versions(found.spec, _newer_versions(spec, found.spec))):
+                return found
+        return None
+
+    def _was_scaled_by_deploy(self, asked: Revision, released: Revision) -> bool:
+        return asked.spec.mode != released.spec.mode == self._current.spec.mode
+
+    def _is_back(self, target: Revision, asked: Revision, released: Revision | None) -> bool:
+        if target.number in (self._current.restores, self._current.number):
+            return True
+        has_more_to_undo = released is not None and (
+            self._was_scaled_by_deploy(asked, released) or self.service.hold or self.service.trial
+        )
+        return same_settings(self._current.spec, target.spec) and not has_more_to_undo
+
+    def _obstacle(self, target: Revision, released: Revision | None) -> str:
+        """Say why the service must be skipped; empty if it need not."""
+        by_hand = f"`covey service rollback --to {target.number} {self.service.name}`"
+        if self._ran_to_completion(target):
+            return (
+                f"it ran to completion before the deploy, as a migration does; to run that version again, "
+                f"use {by_hand}"
+            )
+        if released is None:
+            return f"it was changed after the deploy; {by_hand} undoes both changes"
+        specs = (self._current.spec, target.spec)
+        if not same_image(*specs) and any(database_server(each, self._tasks) for each in specs):
+            return (
+                f"it is a database, and its earlier image {target.spec.task.container.image} may "
+                f"be unable to read the data any more; if it can, run {by_hand}"
+            )
+        return ""
+
+    def _rollback(self, target: Revision, asked: Revision, released: Revision) -> ServiceRollback:
+        rotated = _rotated_between(self.history, asked.number, released.number)
+        rotated |= _newer_versions(self._current.spec, released.spec)
+        with_replicas = self._was_scaled_by_deploy(asked, released) and self.service.trial is None
+        return ServiceRollback(self.service, self._current, target, asked.number, with_replicas, rotated)
+
+    def _ran_to_completion(self, revision: Revision) -> bool:
+        """Recognize a migration that is a service without restarts. A server may have exited once, too."""
+        spec = revision.spec
+        if spec.schedule or spec.task.restart.condition is RestartCondition.ANY or spec.endpoint.ports:
+            return False
+        last = max(
+            (task for task in self._tasks if task.revision_id == revision.id),
+            key=lambda task: (task.status.state is TaskState.RUNNING, task.status.at_ns),
+            default=None,
+        )
+        return last is not None and last.status.state is TaskState.COMPLETE
+
+
+def versions_of(spec: ServiceSpec) -> dict[str, int]:
+    """Return the versions of the secrets and configs of a service, by their ids."""
+    return {each.file: each.version for each in files_of(spec)}
+
+
+def _newer_versions(spec: ServiceSpec, earlier: ServiceSpec) -> dict[str, int]:
+    had = versions_of(earlier)
+    return {file: version for file, version in versions_of(spec).items() if version > had.get(file, version)}
+
+
+def _rotated_between(history: Mapping[int, Revision], first: int, last: int) -> dict[str, int]:
+    """Return the versions of the files that were updated by hand between two revisions."""
+    rotated = dict[str, int]()
+    for number, each in sorted(history.items()):
+        if first < number < last and number - 1 in history and not (each.deploy or each.restores):
+            rotated |= _newer_versions(each.spec, history[number - 1].spec)
+    return rotated

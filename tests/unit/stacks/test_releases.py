@@ -1,0 +1,323 @@
+"""What the history of a stack stores, and where it takes a rollback."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey import limits
+from covey.derived.releases import is_rolled_out, numbered
+from covey.errors import Conflict, FailedPrecondition, NotFound
+from covey.model.objects import Cluster, LastDeploy, Release, Service
+from covey.model.states import ReleaseKind, UpdateState
+from covey.wording.releases import history_table, outcome_text, target_text
+from manager.control.services import changes
+from manager.control.stacks.rollback import RolledBackStack, roll_back_stack
+from manager.releases.automatic_rollback import roll_back_release
+from manager.releases.records import record_image_changes
+from manager.releases.stacks import services_of, stack_history
+from manager.store.draft import Draft
+from tests.support.planners.scenario import World, spec_with
+from tests.unit.stacks.test_deploy_order import JOB, complete, deployed, failed, running
+
+
+def started(app: str = "") -> World:
+    """Make a cluster with release 1 of an app and a worker. The image `app:bad` crashes."""
+    world = World()
+    world.play("nodes a\nbreak app:bad")
+    world.play(f"deploy app image=app:1 monitor=1s {app}; worker image=w:1 monitor=1s\nrun 2s")
+    return world
+
+
+def history(world: World) -> list[Release]:
+    return stack_history(world.tables, "stack", services_of(world.tables, "stack"))
+
+
+def outcomes(world: World) -> list[str]:
+    return [outcome_text(each) for each in history(world)]
+
+
+def images(world: World) -> list[str]:
+    return running(world) + running(world, "worker")
+
+
+def roll_back(world: World, **options: int) -> RolledBackStack:
+    done = list[RolledBackStack]()
+    world.write(
+        lambda draft: done.append(
+            roll_back_stack(draft, "stack", world.rng, world.now_ns(), "anna", **options)
+        )
+    )
+    world.run(3)
+    return done[0]
+
+
+def update(world: World, name: str, *words: str) -> None:
+    """Update one service, as the control API does for a pipeline or a Docker client."""
+    service, spec = world.service(f"svc-{name}"), spec_with(world.revision(f"svc-{name}").spec, [*words])
+
+    def write(draft: Draft) -> None:
+        changes.update_service(draft, service.id, service.meta.version, spec, world.rng, author="ci")
+        record_image_changes(draft, world.now_ns())
+
+    world.write(write)
+    world.run(3)
+
+
+def set_level(world: World, level: int) -> None:
+    world.write(lambda draft: draft.put(replace(next(iter(draft.all(Cluster))), feature_level=level)))
+
+
+# --- outcomes ---
+
+
+@pytest.mark.parametrize("new_leader", ["", "leader"])
+@pytest.mark.parametrize(
+    ("script", "outcome", "reason"),
+    [
+        ("deploy app image=app:2", "succeeded", ""),
+        ("deploy app replicas=3", "succeeded", ""),
+        ("deploy app replicas=0 image=app:bad", "succeeded", ""),
+        ("deploy new image=n:1 mode=global", "succeeded", ""),
+        ("stop app\ndeploy app image=app:bad", "succeeded", ""),
+        ("deploy app image=app:2 canary=1", "in progress", ""),
+        (f"keep m:1\ndeploy migrate image=m:1 {JOB}", "in progress", ""),
+        ("deploy app image=app:bad", "failed", "app: update paused"),
+        ("deploy app image=app:bad action=rollback", "failed", "app: rolling back update"),
+        ("deploy app image=app:bad action=continue restart-delay=0s", "failed", "app: task app.1 failed"),
+        ("deploy app image=app:bad canary=1", "failed", "app: "),
+        ("deploy new image=app:bad restart-delay=0s", "failed", "new: task new.1 failed"),
+        ("deploy new image=app:bad restart=none", "failed", "new: task new.1 failed"),
+        ("deploy new image=n:1 cpus=99 start-deadline=9s", "failed", "new: not running within 9"),
+        (f"deploy migrate image=app:bad {JOB}", "failed", "migrate: task migrate.0 failed"),
+    ],
+)
+def test_the_leader_records_the_outcome(script: str, outcome: str, reason: str, new_leader: str) -> None:
+    world = started()
+    world.play(f"{script}\n{new_leader}\nrun 20s")
+    assert outcomes(world) == ["succeeded", outcome]
+    last = history(world)[-1]
+    assert last.reason.startswith(reason)
+    assert (bool(last.reason), bool(last.ended_at_ns)) == (bool(reason), outcome != "in progress")
+
+
+@pytest.mark.parametrize(
+    ("script", "outcome"),
+    [
+        ("deploy app image=app:2 canary=1\nrun 2s", "abandoned"),
+        ("deploy app image=app:2 monitor=60s\nrun 2s", "succeeded"),
+        ("deploy app replicas=2\nrun 2s\ndeploy app image=app:2 delay=60s\nrun 2s", "replaced"),
+        ("hold app:2 preparing\ndeploy app image=app:2\nrun 1s", "abandoned"),
+    ],
+)
+def test_a_release_that_is_replaced_before_its_end(script: str, outcome: str) -> None:
+    world = started()
+    world.play(f"{script}\ndeploy app image=app:3")
+    assert outcomes(world)[-2] == outcome
+
+
+def test_a_later_failure_does_not_change_an_outcome() -> None:
+    world = started()
+    world.play("deploy app image=app:2\nrun 3s\nbreak app:2\nfail app.1\nrun 60s")
+    assert outcomes(world) == ["succeeded", "succeeded"]
+
+
+def test_a_release_recovers_if_its_migration_passes_at_the_second_try() -> None:
+    world = failed(app="monitor=1s")
+    world.broken.clear()
+    world.play("deploy\nrun 1s")
+    complete(world)
+    world.run(3)
+    assert outcomes(world)[1:] == ["failed, recovered"]
+
+
+def test_a_held_update_belongs_to_the_release_that_fixes_its_migration() -> None:
+    world = failed(app="monitor=1s")
+    world.play("break app:2\ndeploy migrate image=m:3\nrun 5s")
+    assert outcomes(world)[1:] == ["failed", "failed"]
+    assert history(world)[-1].reason.startswith("app: update paused")
+
+
+def test_the_history_is_bounded_and_goes_with_its_stack() -> None:
+    world, kept = started(), limits.releases_kept_per_stack
+    for tag in range(2, kept + 3):
+        world.play(f"deploy worker image=w:{tag}")
+    for tag in range(2, kept + 3):
+        update(world, "app", f"image=app:{tag}")
+    assert [each.number for each in numbered(history(world))] == list(range(3, kept + 3))
+    assert len(history(world)) == 2 * kept
+    world.play("remove app\nrun 2s")
+    assert history(world)
+    world.play("remove worker\nrun 2s")
+    assert not list(world.tables.all(Release))
+
+
+# --- rollbacks ---
+
+
+def test_a_service_that_keeps_crashing_fails_only_the_release_that_brought_it() -> None:
+    world = started()
+    world.play("deploy worker image=w:2; exporter image=app:bad\nrun 4s")
+    for tag in "34":
+        world.play(f"deploy worker image=w:{tag}\nrun 60s")
+    assert outcomes(world) == ["succeeded", "failed", "succeeded", "succeeded"]
+    done = roll_back(world)
+    assert (done.target, done.risks, images(world)) == (3, (), ["app:1", "w:3"])
+
+
+@pytest.mark.parametrize("failures", [1, 2])
+def test_undoing_more_than_two_deploys_is_a_risk(failures: int) -> None:
+    world = started("action=rollback")
+    for tag in range(failures):
+        world.play(f"deploy app image=app:bad; worker image=w:1{tag}\nrun 4s")
+    world.play("deploy app image=app:2; worker image=w:2\nrun 4s")
+    named = target_text(history(world), 0, world.now_ns())
+    assert named.startswith("Target: release 1 of stack stack")
+    assert named.endswith(f"This undoes releases 2 to {failures + 2}.")
+    assert not roll_back_stack(Draft(world.tables), "stack", world.rng, 1, to=1).risks
+    done = roll_back(world)
+    assert ("--to RELEASE" in "".join(done.risks)) == (failures == 2)
+    assert images(world) == ["app:1", "w:1"]
+
+
+def test_any_release_can_be_chosen_and_a_second_call_changes_nothing() -> None:
+    world = started()
+    world.play("deploy app image=app:2 replicas=2\nrun 4s\ndeploy worker image=w:3\nrun 3s")
+    for to, wanted in ((1, "app:1 w:1"), (3, "app:2 app:2 w:3"), (2, "app:2 app:2 w:1"), (4, "app:1 w:1")):
+        assert not roll_back(world, to=to).notes
+        assert images(world) == wanted.split()
+        assert (history(world)[-1].kind, history(world)[-1].restores) == (ReleaseKind.ROLLBACK, to)
+        for again in (to, 0):
+            roll_back_stack(draft := Draft(world.tables), "stack", world.rng, 1, to=again)
+            assert not draft.transaction()
+    assert set(outcomes(world)) == {"succeeded"}
+
+
+def test_a_target_that_cannot_be_restored_is_refused() -> None:
+    world = started()
+    for tag in range(2, limits.revisions_kept_per_service + 4):
+        world.play(f"deploy worker image=w:{tag}\nrun 2s")
+    with pytest.raises(FailedPrecondition, match="revision 1 of worker is no longer kept"):
+        roll_back(world, to=1)
+    with pytest.raises(NotFound, match="no release 99; `covey stack history stack`"):
+        roll_back(world, to=99)
+    with pytest.raises(Conflict, match="a deploy has just made release 13"):
+        roll_back(world, last_release=12)
+
+
+@pytest.mark.parametrize("to", [0, 1])
+@pytest.mark.parametrize("app", ["app:1", "app:2"])
+def test_an_image_that_another_client_has_changed_is_listed_and_stays(app: str, to: int) -> None:
+    world = started()
+    world.play(f"deploy app image={app}; worker image=w:2\nrun 3s")
+    update(world, "worker", "replicas=2")
+    update(world, "app", "image=app:3")
+    first, second = history_table(history(world), world.now_ns()).splitlines()[1:3]
+    assert (first.split()[0], first.split()[-4:]) == ("-", ["ci", "succeeded", "app", "app:3"])
+    assert second.strip() == "image changed outside a deploy"
+    assert len(history(world)) == 3
+    (risk,) = roll_back(world, to=to).risks
+    assert "service app got the image app:3 after release 2" in risk
+    assert images(world) == ["app:3", "w:1", "w:1"]
+
+
+def test_a_rollback_says_if_it_returns_to_an_image_of_a_pipeline() -> None:
+    world = started()
+    update(world, "app", "image=app:2")
+    world.play("deploy app image=app:3\nrun 3s")
+    assert roll_back(world).notes == (
+        "Service app goes back to the image app:2, which it got after release 1",
+    )
+
+
+@pytest.mark.parametrize("image", ["etcd", "rabbitmq"])
+def test_more_databases_than_those_with_dumps_are_skipped(image: str) -> None:
+    world = started()
+    world.play(f"deploy db image={image}:3\nrun 1s\ndeploy db image={image}:4\nrun 7s")
+    assert "Skipped db: it is a database" in roll_back(world).notes[0]
+    assert running(world, "db") == [f"{image}:4"]
+
+
+# --- the records of 0.6.0 ---
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_a_deploy_from_before_the_upgrade_is_rolled_back(is_upgraded: bool) -> None:
+    world = World()
+    set_level(world, 6)
+    world.play("nodes a")
+    for tag in "123":
+        world.play(f"deploy app image=app:{tag} monitor=1s; worker image=w:1\nrun 3s")
+    assert not list(world.tables.all(Release))
+    assert world.service("svc-app").last_deploy == LastDeploy(3, changed=True, revision_before=2)
+    set_level(world, 7 if is_upgraded else 6)
+    done = roll_back(world)
+    assert ("until all managers are upgraded" in "".join(done.warnings)) != is_upgraded
+    assert (done.target, images(world)) == (2, ["app:2", "w:1"])
+    assert outcomes(world) == ["unknown", "unknown", "succeeded" if is_upgraded else "unknown"]
+    set_level(world, 7)
+    roll_back(world)
+    assert images(world) == ["app:2", "w:1"]
+    roll_back(world, to=3)
+    assert images(world) == ["app:3", "w:1"]
+
+
+def test_an_old_record_of_many_merged_deploys_is_a_risk() -> None:
+    world = World()
+    set_level(world, 6)
+    world.play("nodes a\n" + "".join(f"deploy app image=app:{tag}\nrun 1s\n" for tag in "1234"))
+    merged = LastDeploy(2, changed=True, revision_before=1, failed_before=2)
+    world.write(lambda draft: draft.put(replace(draft.get(Service, "svc-app"), last_deploy=merged)))
+    set_level(world, 7)
+    assert "undoes 3 deploys" in roll_back(world).risks[0]
+    assert running(world) == ["app:1"]
+
+
+# --- what a planner can do with a release ---
+
+
+def watch(world: World) -> None:
+    world.write(lambda draft: draft.put(replace(history(world)[-1], is_watched=True)))
+
+
+def fail(world: World) -> Release:
+    number = history(world)[-1].number
+    world.write(lambda draft: roll_back_release(draft, history(world)[-1], "errors", world.rng, 1))
+    world.run(4)
+    return next(each for each in history(world) if each.number == number)
+
+
+def test_a_watched_release_succeeds_only_when_the_watch_ends() -> None:
+    world = started()
+    world.play("deploy app image=app:2")
+    watch(world)
+    world.run(5)
+    assert (outcomes(world)[-1], is_rolled_out(history(world)[-1])) == ("in progress", True)
+    world.write(lambda draft: draft.put(replace(history(world)[-1], is_watched=False)))
+    world.run(1)
+    assert outcomes(world)[-1] == "succeeded"
+
+
+def test_a_planner_rolls_back_one_release_without_its_job_and_database() -> None:
+    world = deployed(app="monitor=1s")
+    world.play("deploy db image=postgres:16 monitor=1s; worker image=w:1 monitor=1s\nrun 2s")
+    world.play("break x:1\ndeploy worker image=w:2; exporter image=x:1 restart=none\nrun 3s")
+    world.play("deploy app image=app:2 replicas=2; migrate image=m:2; db image=postgres:17")
+    watch(world)
+    world.run(6)
+    release = fail(world)
+    assert (outcomes(world)[-3:], release.reason) == (["failed", "failed", "succeeded"], "errors")
+    assert [note.partition(":")[0] for note in release.notes] == ["Skipped db", "Skipped migrate"]
+    assert images(world) + running(world, "db") == ["app:1", "w:2", "postgres:17"]
+    assert world.service("svc-app").update_status.state is UpdateState.ROLLBACK_COMPLETED
+    assert (history(world)[-1].author, history(world)[-1].restores) == ("covey", 3)
+
+
+def test_a_planner_rolls_back_nothing_if_one_service_cannot_go_back() -> None:
+    world = started("publish=81:80")
+    world.file.services["app"] = replace(
+        world.file.services["app"], endpoint=world.file.services["worker"].endpoint
+    )
+    world.play("deploy worker image=w:2; new image=n:1 publish=81:80")
+    watch(world)
+    world.run(6)
+    assert fail(world).notes == ("Nothing was rolled back: service new has taken a port of app",)
+    assert images(world) == ["app:1", "w:2"]
