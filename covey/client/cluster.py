@@ -283,18 +283,34 @@ class ClusterClient:
         answer = await self._read(ControlService.get_node, pb.GetNodeRequest(node=node))
         return from_message(answer.node, Node)
 
-    async def update_node(self, node_id: str, version: int, spec: NodeSpec) -> Node:
+    async def update_node(
+        self,
+        node_id: str,
+        version: int,
+        spec: NodeSpec,
+        *,
+        warn: Callable[[Sequence[str]], object] = lambda _warnings: None,
+    ) -> Node:
         """Replace a node's spec; raises Conflict if the node changed since `version`."""
         request = pb.UpdateNodeRequest(
             node_id=node_id, version=version, spec=to_message(spec, specs_pb2.NodeSpec)
         )
-        return from_message((await self._change(ControlService.update_node, request)).node, Node)
+        answer = await self._change(ControlService.update_node, request)
+        warn(list(answer.warnings))
+        return from_message(answer.node, Node)
 
-    async def remove_node(self, node_id: str, force: bool = False) -> list[VolumeLocation]:
+    async def remove_node(
+        self,
+        node_id: str,
+        force: bool = False,
+        *,
+        warn: Callable[[Sequence[str]], object] = lambda _warnings: None,
+    ) -> list[VolumeLocation]:
         """Remove a node that is down, or with `force` any worker. Returns its volumes that have data."""
         answer = await self._change(
             ControlService.remove_node, pb.RemoveNodeRequest(node_id=node_id, force=force)
         )
+        warn(list(answer.warnings))
         return [from_message(each, VolumeLocation) for each in answer.volumes]
 
     async def create_service(
@@ -399,9 +415,12 @@ class ClusterClient:
         """Stop all tasks of a service, and keep everything else."""
         await self._change(ControlService.stop_service, pb.StopServiceRequest(service_id=service_id))
 
-    async def start_service(self, service_id: str) -> None:
+    async def start_service(
+        self, service_id: str, *, warn: Callable[[Sequence[str]], object] = lambda _warnings: None
+    ) -> None:
         """Start a stopped service."""
-        await self._change(ControlService.start_service, pb.StartServiceRequest(service_id=service_id))
+        request = pb.StartServiceRequest(service_id=service_id)
+        warn(list((await self._change(ControlService.start_service, request)).warnings))
 
     async def start_service_empty(self, service_id: str, slot: int | None = None) -> list[Task]:
         """Let the tasks of a service, or of one slot, that wait for their data start without it, and return them."""

@@ -468,6 +468,21 @@ class LastDeploy(Part, frozen=True):
     failed_before: int = 0
 
 
+class Storage(Part, frozen=True):
+    """Where files are kept: at a `path` in a node's `volume`, on a file `server`, or else on the node itself."""
+
+    volume: str = ""
+    server: str = ""
+    path: str = ""
+
+
+class MountedStorage(Part, frozen=True):
+    """A `path` in a container, and what a spec mounts there. The names in `storage` may have templates."""
+
+    path: str = ""
+    storage: Storage = Storage()
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -516,6 +531,8 @@ class Service(Part, frozen=True):
     """The `unloaded` slots whose health checks begin only after the load."""
     one_off: Annotated[bool, Option(since=6)] = False
     """Repeats what its spec says, for readers of changes, which come without revisions. Older ones lack it."""
+    left_files: Annotated[tuple[MountedStorage, ...], Option(since=7)] = ()
+    """The data that changes of its mounts have taken from it, until somebody accepts that."""
 
 
 class Scaling(Part, frozen=True):
@@ -581,13 +598,16 @@ class MountInspection(Part, frozen=True):
 
     `database_targets` are the targets of the mounts that hold that database's files, and `unreadable_targets` those of
     the mounts that the node may not read. The task `runs_server` if it runs that database's server program.
-    `other_server` is the name of a task that runs a server on the same files.
+    `other_server` is the name of a task that runs a server on the same files. The mounts at `file_targets` are no
+    directories, and those at `shared_targets` are on a file server or in memory.
     """
 
     database_targets: tuple[str, ...] = ()
     unreadable_targets: tuple[str, ...] = ()
     runs_server: bool = False
     other_server: str = ""
+    file_targets: tuple[str, ...] = ()
+    shared_targets: tuple[str, ...] = ()
 
 
 class TaskStatus(Part, frozen=True):
@@ -802,6 +822,8 @@ class VolumeClaim(Part, frozen=True):
     constraints: tuple[str, ...] = ()
     addresses: Annotated[tuple[str, ...], Option(since=6)] = ()
     """Of a volume with the slot in its name: the addresses that the slot's last task had on overlay networks."""
+    mounts: Annotated[tuple[MountedStorage, ...], Option(since=7)] = ()
+    """Where the slot's last task had the copy, unless as an anonymous volume. It outlasts the service's specs."""
 
 
 class VolumeMove(Part, frozen=True):

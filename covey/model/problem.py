@@ -39,6 +39,7 @@ class ProblemKind(StrEnum):
     ROUTE_FAILING = "route-failing"
     ROUTE_CERTIFICATE = "route-certificate"
     NETWORK_BLOCKED = "network-blocked"
+    DATA_SPLIT = "data-split"
     DATA_LEFT = "data-left"
     NODE_CONDITION = "node-condition"
     OLDER_NODES = "older-nodes"

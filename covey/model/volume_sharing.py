@@ -10,6 +10,9 @@ from .states import PublishMode
 SHARED, SEPARATE = "shared", "separate"
 EXCLUSIVE = "exclusive"
 """Declares a server that needs its files for itself, like the databases that Covey knows."""
+USE_SEPARATE = (
+    "set --volume-sharing separate (x-volume-sharing in a stack file) if separate copies are intended"
+)
 
 
 def volume_sharing(text: str) -> str:

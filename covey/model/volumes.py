@@ -57,7 +57,7 @@ def local_mounts(spec: ServiceSpec) -> tuple[Mount, ...]:
         if mount.kind is MountKind.VOLUME
         and mount.source
         and not is_shared(mounted_type(mount.volume_options))
-        and not _uses(mount, ".Task.ID", ".Task.Name")
+        and not is_of_one_task(mount)
     )
 
 
@@ -118,6 +118,11 @@ def depends_on_node(mount: Mount) -> bool:
     return _uses(mount, ".Node.")
 
 
+def is_of_one_task(mount: Mount) -> bool:
+    """Tell whether the volume of a mount has another name for each task."""
+    return _uses(mount, ".Task.ID", ".Task.Name")
+
+
 def is_common(mount: Mount) -> bool:
     """Tell whether the volume of a mount has the same name in all tasks of a service."""
     return not _uses(mount, ".Task.", ".Node.")
@@ -126,7 +131,7 @@ def is_common(mount: Mount) -> bool:
 def writable_volumes(spec: ServiceSpec) -> list[Mount]:
     """Return the writable mounts of the volumes that a task passes on to its successor, also those on file servers."""
     named = (each for each in spec.task.container.mounts if each.kind is MountKind.VOLUME and each.source)
-    return [each for each in named if not (each.read_only or _uses(each, ".Task.ID", ".Task.Name"))]
+    return [each for each in named if not (each.read_only or is_of_one_task(each))]
 
 
 def _uses(mount: Mount, *prefixes: str) -> bool:

@@ -2,8 +2,8 @@
 
 * `listing`: `find_problems` calls every finder, links consequences to their causes, and sorts.
 * `facts`: what finders read. The store of a manager and the tables of a dashboard both provide it.
-* `backups`, `managers`, `nodes`, `services`, `routes`, `stored_data`, `pause`, `notifications`: the finders.
-  `manager_facts` is what a manager knows of the others, and `failures` says which failed tasks still count.
+* `backups`, `managers`, `nodes`, `services`, `service_data`, `routes`, `stored_data`, `pause`, `notifications`: the
+  finders. `manager_facts` is what a manager knows of the others, and `failures` says which failed tasks still count.
 
 A new kind of problem needs a name in `covey.model.problem`, a function from `ProblemFacts` to problems, a line in
 `listing.FINDERS`, and a row in docs/reference/problems.md.
@@ -13,5 +13,6 @@ Rules:
 * What is under way and has met no obstacle, such as a deploy, is no problem. A problem may still be over in seconds,
   and those of nodes pause during an election. Whoever sends messages waits before both the first and the last one.
 * Only `ClusterProblem.detail` may quote what an agent says of a task: that may hold output, or values of variables.
-* Finders run every few seconds. Only those of services read tasks, and these skip `ProblemFacts.sound_services`.
+* Finders run every few seconds. Only those of services read tasks: they skip `ProblemFacts.sound_services`, or
+  the services without mounts.
 """

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 
-from . import backups, managers, nodes, notifications, pause, routes, services, stored_data
+from . import backups, managers, nodes, notifications, pause, routes, service_data, services, stored_data
 from .facts import Finder, ProblemFacts
 
 ADVICE_FINDERS: tuple[Finder, ...] = (
@@ -32,7 +32,10 @@ FINDERS: tuple[Finder, ...] = (
     nodes.down,
     nodes.invalid_certificates,
     nodes.audits,
+    service_data.left_copies,  # before the services, whose problem with the same key names the task
     services.of_services,
+    service_data.left_mounts,
+    service_data.split_files,
     routes.failing,
     routes.certificates,
     routes.blocked_networks,

@@ -539,10 +539,12 @@ class UpdateNodeRequest(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.NodeSpec, _Mapping]] = ...) -> None: ...
 
 class UpdateNodeResponse(_message.Message):
-    __slots__ = ("node",)
+    __slots__ = ("node", "warnings")
     NODE_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     node: _objects_pb2.Node
-    def __init__(self, node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PlanNodeUpdateRequest(_message.Message):
     __slots__ = ("update",)
@@ -577,10 +579,12 @@ class RemoveNodeRequest(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
 
 class RemoveNodeResponse(_message.Message):
-    __slots__ = ("volumes",)
+    __slots__ = ("volumes", "warnings")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
-    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CreateServiceRequest(_message.Message):
     __slots__ = ("spec", "resolve_image", "docker_wording", "stopped")
@@ -769,8 +773,10 @@ class StartServiceRequest(_message.Message):
     def __init__(self, service_id: _Optional[str] = ...) -> None: ...
 
 class StartServiceResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("warnings",)
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CreateOneOffRequest(_message.Message):
     __slots__ = ("spec", "resolve_image", "leased", "like_service_id", "docker_wording")

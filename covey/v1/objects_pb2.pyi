@@ -409,7 +409,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -437,6 +437,7 @@ class Service(_message.Message):
     LAST_DEPLOY_FIELD_NUMBER: _ClassVar[int]
     ONE_OFF_FIELD_NUMBER: _ClassVar[int]
     UNCHECKED_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FILES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -464,7 +465,8 @@ class Service(_message.Message):
     last_deploy: LastDeploy
     one_off: bool
     unchecked: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ...) -> None: ...
+    left_files: _containers.RepeatedCompositeFieldContainer[MountedStorage]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ...) -> None: ...
 
 class LastDeploy(_message.Message):
     __slots__ = ("number", "changed", "revision_before", "rolled_back", "pruned", "failed_before")
@@ -683,16 +685,20 @@ class TaskStatus(_message.Message):
     def __init__(self, state: _Optional[_Union[_types_pb2.TaskState, str]] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., at_ns: _Optional[int] = ..., exit_code: _Optional[int] = ..., pid: _Optional[int] = ..., health: _Optional[_Union[_types_pb2.HealthState, str]] = ..., reason: _Optional[str] = ..., image_volumes: _Optional[bool] = ..., paused: _Optional[bool] = ..., limits_hit: _Optional[_Union[LimitsHit, _Mapping]] = ..., database: _Optional[str] = ..., kept_unhealthy: _Optional[bool] = ..., inspection: _Optional[_Union[MountInspection, _Mapping]] = ...) -> None: ...
 
 class MountInspection(_message.Message):
-    __slots__ = ("database_targets", "unreadable_targets", "runs_server", "other_server")
+    __slots__ = ("database_targets", "unreadable_targets", "runs_server", "other_server", "file_targets", "shared_targets")
     DATABASE_TARGETS_FIELD_NUMBER: _ClassVar[int]
     UNREADABLE_TARGETS_FIELD_NUMBER: _ClassVar[int]
     RUNS_SERVER_FIELD_NUMBER: _ClassVar[int]
     OTHER_SERVER_FIELD_NUMBER: _ClassVar[int]
+    FILE_TARGETS_FIELD_NUMBER: _ClassVar[int]
+    SHARED_TARGETS_FIELD_NUMBER: _ClassVar[int]
     database_targets: _containers.RepeatedScalarFieldContainer[str]
     unreadable_targets: _containers.RepeatedScalarFieldContainer[str]
     runs_server: bool
     other_server: str
-    def __init__(self, database_targets: _Optional[_Iterable[str]] = ..., unreadable_targets: _Optional[_Iterable[str]] = ..., runs_server: _Optional[bool] = ..., other_server: _Optional[str] = ...) -> None: ...
+    file_targets: _containers.RepeatedScalarFieldContainer[str]
+    shared_targets: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, database_targets: _Optional[_Iterable[str]] = ..., unreadable_targets: _Optional[_Iterable[str]] = ..., runs_server: _Optional[bool] = ..., other_server: _Optional[str] = ..., file_targets: _Optional[_Iterable[str]] = ..., shared_targets: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LimitsHit(_message.Message):
     __slots__ = ("oom_kills", "oom_at_ns", "throttled", "drain_ms", "grace_ms")
@@ -919,16 +925,36 @@ class RevokedData(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., digests: _Optional[_Iterable[bytes]] = ..., versions: _Optional[int] = ...) -> None: ...
 
 class VolumeClaim(_message.Message):
-    __slots__ = ("service", "slot", "constraints", "addresses")
+    __slots__ = ("service", "slot", "constraints", "addresses", "mounts")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     SLOT_FIELD_NUMBER: _ClassVar[int]
     CONSTRAINTS_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    MOUNTS_FIELD_NUMBER: _ClassVar[int]
     service: str
     slot: int
     constraints: _containers.RepeatedScalarFieldContainer[str]
     addresses: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, service: _Optional[str] = ..., slot: _Optional[int] = ..., constraints: _Optional[_Iterable[str]] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
+    mounts: _containers.RepeatedCompositeFieldContainer[MountedStorage]
+    def __init__(self, service: _Optional[str] = ..., slot: _Optional[int] = ..., constraints: _Optional[_Iterable[str]] = ..., addresses: _Optional[_Iterable[str]] = ..., mounts: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ...) -> None: ...
+
+class Storage(_message.Message):
+    __slots__ = ("volume", "server", "path")
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    SERVER_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    volume: str
+    server: str
+    path: str
+    def __init__(self, volume: _Optional[str] = ..., server: _Optional[str] = ..., path: _Optional[str] = ...) -> None: ...
+
+class MountedStorage(_message.Message):
+    __slots__ = ("path", "storage")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    STORAGE_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    storage: Storage
+    def __init__(self, path: _Optional[str] = ..., storage: _Optional[_Union[Storage, _Mapping]] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
     __slots__ = ("id", "to_node_id", "renewals")

@@ -13,7 +13,6 @@ from covey.model.volumes import REPLACED, UNMOUNTED, VANISHED
 
 from . import text
 from .backups import last_backup_text
-from .volume_copies import claimants
 
 HEADERS = ("NODE", "VOLUME NAME", "DRIVER", "CREATED", "USED BY")
 TEMPLATE_HEADERS: Mapping[str, Any] = {
@@ -116,16 +115,10 @@ def where(item: NodeVolume) -> str:
 
 
 def forgotten_lines(node: str, volumes: Sequence[VolumeLocation]) -> Iterator[str]:
-    """Say which data has left the cluster with a node, and who goes on without it."""
+    """Say which data has left the cluster with a node."""
     if volumes:
         names = ", ".join(f"{each.name} (old copy)" if each.superseded else each.name for each in volumes)
         yield f"the cluster no longer tracks the volumes of {node}, whose files stay on that host: {names}"
-    for each in volumes:
-        if slots := claimants(each):
-            yield (
-                f"{', '.join(slots)} will start without the data of {each.name}: with an empty "
-                "volume, unless another node has a copy"
-            )
 
 
 def _row(item: NodeVolume, now_ns: int, whole: bool) -> tuple[str, ...]:

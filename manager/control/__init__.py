@@ -2,6 +2,7 @@
 
 * `covey.validation` checks specs by themselves.
 * `feasible` refuses services that cannot run on the nodes that exist.
+* `data_check` finds what a change does to data, and `risks` turns that into warnings or a refusal.
 * `dryrun` shows what a change would do; `diagnostics` explains what services wait for.
 * `visible` takes keys and credentials out of the objects that callers get.
 * `clusters`, `nodes` and `rebalancing` change a draft of the store as a request asks. `control_server` serves these

@@ -22,6 +22,7 @@ from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
 from manager.control import clusters, nodes, rebalancing
+from manager.control.data_check.check import check_change
 from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.networks.network_server import GetAppliedVersions, NetworkServer
 from manager.control.paging import split_pages
@@ -169,25 +170,35 @@ class ControlServer:
     ) -> pb.PlanNodeUpdateResponse:
         change = self._node_change(request.update)
         rng, now_ns = Random(self._rng.getrandbits(64)), time.time_ns()  # noqa: S311  of ids that nobody keeps
-        return await self._copy_worker.run(
+        change(draft := Draft(self._store))
+        risks = check_change(draft, accepted=caller.accepts_risk, plan=True)
+        plan = await self._copy_worker.run(
             lambda tables, is_cancelled: plan_node_update(tables, change, rng, now_ns, is_cancelled)
         )
+        plan.warnings.extend(risks)
+        return plan
 
     async def _update_node(self, request: pb.UpdateNodeRequest, caller: Caller) -> pb.UpdateNodeResponse:
-        node = await self._store.update(self._node_change(request))
-        return pb.UpdateNodeResponse(node=to_message(node, objects_pb2.Node))
+        change = self._node_change(request)
+        node, risks = await self._store.update(
+            lambda draft: (change(draft), check_change(draft, accepted=caller.accepts_risk))
+        )
+        return pb.UpdateNodeResponse(node=to_message(node, objects_pb2.Node), warnings=risks)
 
     async def _remove_node(self, request: pb.RemoveNodeRequest, caller: Caller) -> pb.RemoveNodeResponse:
         name = name_of_node(self._store, request.node_id)
-        volumes = await self._store.update(
-            lambda draft: nodes.remove_node(draft, request.node_id, request.force)
+        volumes, risks = await self._store.update(
+            lambda draft: (
+                nodes.remove_node(draft, request.node_id, request.force),
+                check_change(draft, accepted=caller.accepts_risk),
+            )
         )
         if volumes:
             log.warning(
                 "node %s was removed with the volumes %s", name, listed([each.name for each in volumes])
             )
         return pb.RemoveNodeResponse(
-            volumes=[to_message(each, objects_pb2.VolumeLocation) for each in volumes]
+            volumes=[to_message(each, objects_pb2.VolumeLocation) for each in volumes], warnings=risks
         )
 
     # --- tasks ---

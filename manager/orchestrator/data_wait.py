@@ -42,6 +42,7 @@ from manager.store.lookup import get_cluster
 from manager.store.view import BY_NAME
 from manager.volumes.awaited_backups import awaited_by, describe_wait
 from manager.volumes.inventory import lost_volumes
+from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.sharing import VolumeSharing
 
 from .service_context import ServiceContext
@@ -140,7 +141,10 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
         return  # the task waits no longer, and is about to be replaced
     missing = _data_on_silent_node(ctx, task)
     if missing is not None:
-        remedy, wait_ns = f"start {missing.node_name} again", _wait_ns(ctx, task, missing)
+        remedy = (
+            rejoined_text(ctx.plan.draft, ctx.service.name, missing) or f"start {missing.node_name} again"
+        )
+        wait_ns = _wait_ns(ctx, task, missing)
         text = waiting_text(ctx.service.name, missing, "down", remedy, wait_ns, node_is_up=False)
         volumes = ctx.volumes[task.revision_id]
         if doubt := volumes.doubt_text(volumes.find(task)):

@@ -147,8 +147,9 @@ class Orchestrator:
         location = after or before
         assert isinstance(location, VolumeLocation), "a change has a before or an after"
         self._changed_nodes.add(location.node_id)
-        is_in_doubt = copy_state(location) in IN_DOUBT
-        copies = self._view.find(VolumeLocation, BY_VOLUME, location.name) if is_in_doubt else ()
+        # A new copy that has files already may be that of a host that has joined again.
+        concerns_others = copy_state(location) in IN_DOUBT or (before is None and location.used)
+        copies = self._view.find(VolumeLocation, BY_VOLUME, location.name) if concerns_others else ()
         for name in sorted({claim.service for each in (location, *copies) for claim in each.claims}):
             self._mark_named(name)
 

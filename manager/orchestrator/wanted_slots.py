@@ -12,6 +12,7 @@ from covey.model.reasons import TaskReason
 from covey.model.states import Availability, NodeState, ServiceModeKind, TaskState
 from covey.model.volumes import writes_files
 from manager.volumes.claims import claimed_slots
+from manager.volumes.sharing import VolumeSharing
 
 from .plan_context import PlanContext
 from .service_context import ServiceContext, fits
@@ -84,11 +85,15 @@ def _removal_order(ctx: ServiceContext) -> list[Slot]:
     the service, so that the rest is spread evenly; among equals those that do not run, then the highest numbers. Promoted
     canaries stay longer than old tasks.
 
-    Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data.
+    Slots with volumes go by their numbers alone. So fewer replicas always mean the same slots, with the same data. Only
+    if the copies are declared as separate, and are not those of databases or members, slots that do not serve go first.
     """
     slots = list(ctx.slots.values())
     if ctx.volumes and claimed_slots(ctx.plan.draft, ctx.service):
-        return sorted(slots, key=lambda slot: slot.key, reverse=True)
+        are_alike = VolumeSharing(ctx.plan.draft, ctx.service).is_dispensable
+        return sorted(
+            slots, key=lambda s: (are_alike and not any(map(ctx.serves, s.live)), s.key), reverse=True
+        )
     tasks_on: Counter[str] = Counter()
     ranked: list[tuple[int, bool, int, Slot]] = []
     running_on = {slot.key: _running_on(slot) for slot in slots}

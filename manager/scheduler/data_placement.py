@@ -21,7 +21,7 @@ Replicas that share a volume (`manager.volumes.sharing`) stay together, and the 
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from copy import copy as shallow_copy
 
 from msgspec.structs import replace
@@ -34,11 +34,13 @@ from covey.model.states import Availability, DataState, NodeState
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.volumes import claims
+from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.service_volumes import SlotData
 from manager.volumes.unfinished_restores import unfinished_for_task
 
 from .feasibility import fits_once_stopped
 from .filters import Reason
+from .folder_affinity import FOLDER_IS_THERE, FolderAffinity
 from .node_set import NodeInfo, NodeSet
 from .pending_reason import explain
 from .placement import Placer, describe_choice, reject
@@ -75,6 +77,7 @@ class DataPlacer:
         self._group = group
         self._volumes = group.volumes
         self._partners = partners
+        self._folders = FolderAffinity(group, nodes, writer)
         self._placed: list[Task] = []
         self._starting = dict[str, Task]()  # the first replica, by node, while others wait for it
         self._no_node_text = ""  # why no node can take a task of this group; computed when first needed
@@ -96,7 +99,7 @@ class DataPlacer:
                 self._place_elsewhere(task, data, "it cannot run on the node that has its earlier data")
             elif text := self._volumes.unknown_data_text:
                 self._writer.explain(task, text)
-            elif not self._join_partners(task):
+            elif not (self._stays_with_folder(task) or self._join_partners(task)):
                 unbound.append(task)
         self._place_unbound(unbound)
         return self._placed
@@ -136,6 +139,7 @@ class DataPlacer:
                 remedy = ", or ".join(
                     filter(None, (remedy, "allow separate copies (--volume-sharing separate)"))
                 )
+            remedy = rejoined_text(self._draft, self._group.service.name, missing) or remedy
             is_up = self._volumes.node_of(copy).status.state is NodeState.READY
             text = waiting_text(
                 self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up
@@ -185,7 +189,10 @@ class DataPlacer:
 
     def _place_elsewhere(self, task: Task, data: SlotData, why: str) -> None:
         taken = self._volumes.taken_nodes(task)
-        if any(self._try(task, data, ids - taken, why) for ids in self._fallback_nodes(task, data)):
+        fallbacks = self._volumes.fallback_nodes(
+            task, data, frozenset(self._nodes.nodes), self._spare_nodes(task)
+        )
+        if any(self._try(task, data, ids - taken, why) for ids in fallbacks):
             return
         # Commands warn when they put two servers on the same files. Nothing would warn when a node fails.
         has_lost_node = task.missing_data is not None or bool(self._volumes.claimed(task))
@@ -221,16 +228,6 @@ class DataPlacer:
                 self._assign(task, data, info, "its data is there")
                 return True
         return False
-
-    def _fallback_nodes(self, task: Task, data: SlotData) -> Iterator[frozenset[str]]:
-        """Yield the sets of fallback nodes for a task that cannot go to its data, the best first."""
-        yield frozenset(copy.node_id for copy in self._volumes.claimed(task))
-        yield frozenset(copy.node_id for copies in data.copies for copy in copies)
-        yield from self._volumes.sharing.preferred_nodes()
-        yield from self._spare_nodes(task)
-        everywhere = frozenset(self._nodes.nodes)
-        yield everywhere - self._volumes.nodes_with_files(task)
-        yield everywhere
 
     def _spare_nodes(self, task: Task) -> tuple[frozenset[str], frozenset[str]]:
         """Return `ServiceVolumes.spare_nodes`. An empty copy does not draw a task to a service that it avoids."""
@@ -305,6 +302,12 @@ class DataPlacer:
         text = f"waits until {name} is ready, because they share volume {volume} (see --volume-sharing)"
         self._writer.explain(task, text, TaskReason.AWAITS_FIRST_REPLICA)
         return True
+
+    def _stays_with_folder(self, task: Task) -> bool:
+        """Assign a task without data in volumes to the node with its folder, or let it wait. Returns whether it did."""
+        if (info := self._folders.node_for(task)) is None:
+            return self._folders.waits(task)
+        return self._try(task, _NO_DATA, frozenset((info.node.id,)), FOLDER_IS_THERE)
 
     def _join_partners(self, task: Task) -> bool:
         """Assign a task without data to a node that suits its partners (`volume_partners`). Returns whether it did.

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from covey.model.missing_data import awaited_data
+from covey.model.missing_data import awaited_data, left_data
 from covey.model.names import node_name
 from covey.model.objects import Endpoint, MissingData, Task, TaskStatus, Timeline
 from covey.model.reasons import TaskReason, with_reason
@@ -60,7 +60,7 @@ class PlanWriter:
                 placed = replace(placed, files_left_on=node_name(group.files_node))
             if group.owner is not None:
                 placed = replace(placed, owner_id=group.owner.id)
-            has_waited = task.missing_data is not None and group.volumes is None  # for a backup
+            has_waited = task.missing_data and group.volumes is None and not left_data(task)  # for a backup
             self._draft.put(replace(placed, missing_data=None) if has_waited else placed)
             if on_networks:
                 for endpoint in self._draft.find(Endpoint, BY_TASK, task.id):

@@ -18,6 +18,7 @@ from manager.volumes.unfinished_restores import unfinished_for_task
 from .data_placement import DataPlacer
 from .demand import Demand, Reservation, demand_of, occupies_node
 from .feasibility import must_move_for_sidecars
+from .folder_affinity import FolderAffinity
 from .node_set import NodeSet
 from .pending_reason import explain, explain_bound
 from .placement import Placer, describe_choice, find_better_node, reject
@@ -321,6 +322,10 @@ class Scheduler:
         if group.volumes is not None:
             self._plan_with_volumes(draft, writer, key, group, list(pending))
             return
+        if (folders := FolderAffinity(group, self._nodes, writer)).applies:
+            pending = iter(folders.place(list(pending), self._forget))
+            if key not in self._pending:
+                return
         tasks = list(islice(pending, writer.left + 1))  # thousands may follow
         if not tasks or writer.left <= 0:
             self._tried[key] = self._nodes.version

@@ -13,6 +13,8 @@ A task *follows* a copy, and the copy *binds* the task, if the task has to run o
 * `cluster_restore`: finds the data on nodes that a restored backup of the cluster does not know of.
 * `awaited_backups`: the data that the services with backups wait for in a restored cluster.
 * `unfinished_restores`: keeps tasks off the volumes of a restore that has replaced only some of them.
+* `held_files`: the files that a slot has now, also in folders that it does not claim.
+* `rejoined_hosts`: the copies of a host that has become a new node.
 * `data_notes`: what users are told of a service whose tasks wait for their data, or went on without it.
 * `inventory`: updates the locations from an agent's report of its volumes.
 * `moves`: the leases of moves, and how one is called off. The rest is in `manager.control.volumes`.

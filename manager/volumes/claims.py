@@ -22,7 +22,7 @@ from covey.model.states import DataState, SilenceState, TaskState
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import is_folder
 from manager.store.draft import Draft
-from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 from . import copies
 from .cluster_restore import note_heard, settle
@@ -58,6 +58,7 @@ def assign(
             # `left_by` causes a note to users (`data_notes`). Folders get none, as no command could clear it.
             draft.put(copies.with_left_by(present, volumes.service.name))
     claim(draft, volumes, task, node)
+    _note_mounts(draft, volumes, task)
     for location in volumes.locations(task, node):
         begins_copy = location.name in found_elsewhere and not _has_data_or_other_claims(location, volumes)
         used = copies.borrowed(location, begins_copy=True) if begins_copy else location
@@ -68,6 +69,15 @@ def assign(
         missing = _end_doubts(draft, volumes, task, node, data) or missing
     volumes.forget()
     return missing
+
+
+def _note_mounts(draft: Draft, volumes: ServiceVolumes, task: Task) -> None:
+    """Record in each claim of a task's slot where the task mounts that copy, if at all."""
+    for location in draft.find(VolumeLocation, BY_SLOT, (volumes.service.name, task.slot)):
+        own, mounts = volumes.claim_of(location, task), volumes.mounts_of(location, task)
+        if own is not None and own.mounts != mounts:
+            claims = tuple(replace(each, mounts=mounts) if each == own else each for each in location.claims)
+            draft.put(copies.with_claims_amended(location, claims))
 
 
 def _given_up(volumes: ServiceVolumes, task: Task, node: Node, data: SlotData) -> MissingData | None:

@@ -239,7 +239,7 @@ def confirmed(copy: VolumeLocation, *, is_empty: bool = False) -> VolumeLocation
 
 
 def with_claims_amended(copy: VolumeLocation, claims: Iterable[VolumeClaim]) -> VolumeLocation:
-    """The same slots claim the copy, with other names, constraints or addresses."""
+    """The same slots claim the copy, with other names, constraints, addresses or mounts."""
     return _checked(None, copy, replace(copy, claims=tuple(claims)))
 
 

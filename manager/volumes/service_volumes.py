@@ -1,6 +1,6 @@
 """Finds the copies of volumes that the tasks of one revision have to follow."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
@@ -12,6 +12,7 @@ from covey.model.names import node_name
 from covey.model.objects import (
     Cluster,
     MissingData,
+    MountedStorage,
     Node,
     Revision,
     Service,
@@ -22,8 +23,10 @@ from covey.model.objects import (
 )
 from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import DataState, NodeState, TaskState
+from covey.model.storage import mounted_storage
 from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow, unheard_text
 from covey.model.volumes import (
+    ANONYMOUS_LABEL,
     claimed_folders,
     depends_on_node,
     has_members,
@@ -128,6 +131,12 @@ class ServiceVolumes:
             self._view.get(VolumeLocation, location_id(node.id, name)) for name in self.names(task, node)
         )
         return [location for location in found if location is not None]
+
+    def mounts_of(self, location: VolumeLocation, task: Task) -> tuple[MountedStorage, ...]:
+        """Say where a task mounts a copy, other than as an anonymous volume."""
+        node, named = self.node_of(location), (e for e in self._mounts if ANONYMOUS_LABEL not in e.labels)
+        own = (each for each in named if volume_name(each, self.spec, task, node) == location.name)
+        return tuple(filter(None, map(mounted_storage, own)))
 
     def claim_of(self, location: VolumeLocation, task: Task) -> VolumeClaim | None:
         """Return the claim of a task's slot to a volume."""
@@ -292,6 +301,17 @@ class ServiceVolumes:
             filled = filter(has_local_data, spare)
             self._spare[names] = frozenset(e.node_id for e in filled), frozenset(e.node_id for e in spare)
         return self._spare[names]
+
+    def fallback_nodes(
+        self, task: Task, data: SlotData, among: frozenset[str], spare: Iterable[frozenset[str]]
+    ) -> Iterator[frozenset[str]]:
+        """Yield the sets of nodes for a task that cannot go to its data, the best first. See `spare_nodes`."""
+        yield among.intersection(copy.node_id for copy in self.claimed(task))
+        yield among.intersection(copy.node_id for copies in data.copies for copy in copies)
+        yield from (among & each for each in self.sharing.preferred_nodes())
+        yield from (among & each for each in spare)
+        yield among - self.nodes_with_files(task)
+        yield among
 
     def nodes_with_files(self, task: Task) -> frozenset[str]:
         """Find the nodes on which a task would not start empty."""

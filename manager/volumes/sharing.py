@@ -141,6 +141,11 @@ class VolumeSharing:
         return server if len(slots) < 2 or len({node_id for node_id, _ in slots}) > 1 else None
 
     @property
+    def is_dispensable(self) -> bool:
+        """Whether one replica's copy is as good as another's: declared as separate, and not of a database or a member."""
+        return self.mode == SEPARATE and not (self.server or has_members(self.spec))
+
+    @property
     def spec_for_waits(self) -> ServiceSpec:
         """The spec that decides the data wait: gathered replicas wait like a single one."""
         if not self.gathered:

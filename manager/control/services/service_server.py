@@ -20,6 +20,7 @@ from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from manager.control.data_check.check import check_change
 from manager.control.diagnostics.explainer import Explainer
 from manager.control.dryrun.dry_runner import DryRunner, WriteChange
 from manager.control.paging import split_pages
@@ -98,15 +99,15 @@ class ServiceServer:
         )
         check_member(self._store, spec.labels)
 
-        def create(draft: Draft) -> Service:
+        def create(draft: Draft) -> tuple[Service, list[str]]:
             author, wording = self._author(draft, caller), request.docker_wording
             service = changes.create_service(draft, spec, self._rng, author, docker_wording=wording)
             if request.stopped:
                 changes.stop_service(draft, service.id)
-            return service
+            return service, check_change(draft, accepted=caller.accepts_risk)
 
-        service = await self._store.update(create)
-        warnings += port_warnings(self._store, spec)
+        service, risks = await self._store.update(create)
+        warnings += [*risks, *port_warnings(self._store, spec)]
         return pb.CreateServiceResponse(service_id=service.id, warnings=warnings)
 
     async def _update_service(
@@ -123,7 +124,7 @@ class ServiceServer:
         if (present := self._store.get(Service, request.service_id)) is not None:
             check_member(self._store, spec.labels, current_revision(self._store, present).spec.labels)
 
-        def update(draft: Draft) -> None:
+        def update(draft: Draft) -> list[str]:
             changes.update_service(
                 draft,
                 request.service_id,
@@ -136,8 +137,9 @@ class ServiceServer:
                 docker_wording=request.docker_wording,
             )
             record_image_changes(draft, time.time_ns())
+            return check_change(draft, accepted=caller.accepts_risk, named=[spec.name])
 
-        await self._store.update(update)
+        warnings += await self._store.update(update)
         if spec.autoscale is not None and (service := self._store.get(Service, request.service_id)):
             warnings += kept_replicas_warnings(spec, current_revision(self._store, service).spec)
         return pb.UpdateServiceResponse(warnings=warnings)
@@ -186,6 +188,7 @@ class ServiceServer:
             )
             record_image_changes(draft, time.time_ns())
             warnings = rollback_warnings(draft, specs(), before)
+            warnings += check_change(draft, accepted=caller.accepts_risk or request.automatic)
             return pb.RollBackServiceResponse(revision=restored[0].number, warnings=warnings)
 
         return await self._store.update(roll_back)
@@ -209,12 +212,12 @@ class ServiceServer:
     async def _start_service(
         self, request: pb.StartServiceRequest, caller: Caller
     ) -> pb.StartServiceResponse:
-        def start(draft: Draft) -> None:
+        def start(draft: Draft) -> list[str]:
             check_no_unfinished_restore(draft, changes.get_service(draft, request.service_id))
             changes.start_service(draft, request.service_id)
+            return check_change(draft, accepted=caller.accepts_risk)
 
-        await self._store.update(start)
-        return pb.StartServiceResponse()
+        return pb.StartServiceResponse(warnings=await self._store.update(start))
 
     async def _start_service_empty(
         self, request: pb.StartServiceEmptyRequest, caller: Caller
@@ -225,6 +228,8 @@ class ServiceServer:
 
     async def _plan_service(self, request: pb.PlanServiceRequest, caller: Caller) -> pb.PlanServiceResponse:
         write_change, warnings = await self._change_to_plan(request)
+        write_change(draft := Draft(self._store), self._rng)
+        risks = check_change(draft, accepted=caller.accepts_risk, plan=True)
         result = await self._dry_runner.run(write_change)
         before = result.before if result.before is not None else ServiceSpec()
         names = {network.id: network.spec.name for network in self._store.all(Network)}
@@ -234,8 +239,8 @@ class ServiceServer:
         return pb.PlanServiceResponse(
             steps=result.steps[: limits.plan_steps_max],
             changes=[to_message(change, pb.FieldChange) for change in found],
-            warnings=[*result.warnings, *warnings, *_left_out(len(result.steps))],
-            harms=result.harms,
+            warnings=[*risks, *result.warnings, *warnings, *_left_out(len(result.steps))],
+            harms=[*risks, *result.harms],
             rollout=result.rollout,
             lingering=result.lingering,
             notes=result.notes,

@@ -1,33 +1,25 @@
-"""Warns of tasks that write to the same files, and of volumes that get several copies. Pure."""
+"""Advises on how tasks share their volumes. What would cost data is the concern of `manager.control.data_check`. Pure."""
 
-from collections import defaultdict
 from collections.abc import Iterator
 
 from covey.derived.database_servers import OWN_VOLUMES, Evidence, database_server, writable_mounts
+from covey.derived.split_volumes import MountingService, find_splits, may_split, split_words
+from covey.derived.stable_revision import stable_revision
 from covey.model.names import listed
-from covey.model.objects import Node, Service, Task
+from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind, UpdateOrder
 from covey.model.task_changes import needs_new_tasks
-from covey.model.volume_doubts import copies_to_follow
-from covey.model.volume_sharing import SEPARATE, SHARED, most_replicas, spreading_rule
+from covey.model.volume_doubts import NodeNames, copies_to_follow
+from covey.model.volume_sharing import SEPARATE, SHARED, USE_SEPARATE, most_replicas, spreading_rule
 from covey.model.volumes import (
-    depends_on_node,
     has_members,
-    is_common,
-    is_in_memory,
     local_mounts,
-    mounted_type,
-    volume_name,
     writable_volumes,
 )
 from manager.store.lookup import name_of_node
-from manager.store.view import BY_NAME, View
+from manager.store.view import BY_NAME, BY_SERVICE, BY_VOLUME, View
 from manager.volumes.sharing import VolumeSharing, detects_databases, placed
-
-_USE_SEPARATE = (
-    "set --volume-sharing separate (x-volume-sharing in a stack file) if separate copies are intended"
-)
 
 
 def volume_warnings(
@@ -46,33 +38,12 @@ def volume_warnings(
     replaces = before is not None and (force or needs_new_tasks(before, spec))
     overlaps = replaces and (spec.rollback if is_rollback else spec.update).order is UpdateOrder.START_FIRST
     texts = list(_order_warnings(view, sharing, before, overlaps=overlaps))
-    if before is not None:
-        texts += _renaming_warnings(sharing, before)
     if before is not None and most_replicas(spec) <= most_replicas(before):
         known = set(_placement_warnings(view, VolumeSharing(view, service, before)))
     else:
         known = set[str]()
     texts += [each for each in _placement_warnings(view, sharing) if each not in known]
     return [f"service {spec.name}: {text}" for text in texts]
-
-
-def _renaming_warnings(sharing: VolumeSharing, before: ServiceSpec) -> Iterator[str]:
-    """Warn where a new, empty volume takes the place of one with data. The first replica stands for all."""
-    first = Task(service_id=sharing.service.id, slot=1)
-
-    def names(spec: ServiceSpec) -> dict[str, str]:
-        mounts = (each for each in local_mounts(spec) if not (each.read_only or depends_on_node(each)))
-        return {each.target: volume_name(each, spec, first, Node()) for each in mounts}
-
-    had = names(before)
-    for target, new in names(sharing.spec).items():
-        old = had.get(target, new)
-        if copies_to_follow(sharing.copies(old)) and not copies_to_follow(sharing.copies(new)):
-            yield (
-                f"{target} now uses the new volume {new}, and its data stays in volume {old}; to keep using the data, "
-                f"roll back, or stop the service and copy it (covey volume backup {old} > FILE, then covey volume "
-                f"restore {new} FILE)"
-            )
 
 
 def _order_warnings(
@@ -116,24 +87,23 @@ def _placement_warnings(view: View, sharing: VolumeSharing) -> Iterator[str]:
             if (others := sharing.partners(name)) and not any(each.shared for each in sharing.copies(name)):
                 yield (
                     f"a global service gets a separate copy of volume {name} on each node, so not all of its tasks see "
-                    f"the files of {others[0].name}; use a volume on a file server, or {_USE_SEPARATE}"
+                    f"the files of {others[0].name}; use a volume on a file server, or {USE_SEPARATE}"
                 )
-    if replicas > 1 and not spec.mode.kind.job and sharing.server and not has_members(spec):
-        for mount in filter(is_common, writable_volumes(spec)):
-            is_local = mount.source in sharing.common or "{{" in mount.source
-            if not (is_local or is_in_memory(mounted_type(mount.volume_options))):
-                yield _same_files_text(spec, "on all nodes", mount.source)
     for name, writes in sharing.common.items():
         holders = {each.node_id for each in copies_to_follow(sharing.copies(name))}
-        if replicas and holders and nodes and not holders & nodes and sharing.mode != SEPARATE:
+        is_checked = sharing.server or any(
+            c.service == spec.name for e in sharing.copies(name) for c in e.claims
+        )
+        if replicas and holders and nodes and not (holders & nodes or is_checked or sharing.mode == SEPARATE):
             yield (
                 f"its constraints exclude node {_names(view, holders)}, which has volume {name}, so new tasks may get a "
-                f"separate copy; change the constraints, move the volume (covey volume move), or {_USE_SEPARATE}"
+                f"separate copy; change the constraints, move the volume (covey volume move), or {USE_SEPARATE}"
             )
         if replicas < 2 or (spec.mode.kind.job and holders):
             continue
         if writes and sharing.server and not has_members(spec):
-            yield from _database_warnings(sharing, name, len(nodes))
+            if replicas > len(nodes) and spec.task.placement.max_replicas_per_node != 1:
+                yield f"replicas on the same node share volume {name}, so only one of them can run; {OWN_VOLUMES}"
         elif name in sharing.gathered and sharing.mode == SHARED and (rule := spreading_rule(spec)):
             yield f"--volume-sharing shared keeps all replicas on one node, but {rule} prevents that; remove one of them"
         elif sharing.mode or len(nodes) < 2:
@@ -160,61 +130,26 @@ def _separate_copies_text(sharing: VolumeSharing, name: str) -> str:
     gather = "" if cannot_share else "set --volume-sharing shared to keep them on one node, "
     return (
         f"replicas on different nodes get separate copies of volume {name}, which are not synchronized{cause}; "
-        f"{gather}use a volume on a file server, or {_USE_SEPARATE}"
+        f"{gather}use a volume on a file server, or {USE_SEPARATE}"
     )
 
 
-def _database_warnings(sharing: VolumeSharing, name: str, nodes: int) -> Iterator[str]:
-    spec = sharing.spec
-    if sharing.mode != SEPARATE and nodes > 1:
-        yield (
-            f"replicas of a database get separate copies of volume {name} on different nodes, which are not "
-            f"synchronized; {OWN_VOLUMES}, or {_USE_SEPARATE}"
-        )
-    if most_replicas(spec) > nodes and spec.task.placement.max_replicas_per_node != 1:
-        yield _same_files_text(spec, "on the same node", name)
-
-
-def _same_files_text(spec: ServiceSpec, where: str, name: str) -> str:
-    server = database_server(spec)
-    waits = server and server.is_certain and name in {each.source for each in server.mounts}
-    outcome = "only one of them starts" if waits else "can corrupt a database in it"
-    return f"replicas {where} share volume {name}, and {outcome}; {OWN_VOLUMES}"
-
-
 def sharing_notes(view: View, service: Service) -> list[str]:
-    """Say which running tasks have the files of one database, and which shared volumes have several copies in use."""
-    sharing = VolumeSharing(view, service)
-    if service.update_status.state.unfinished or not sharing.common:
+    """Say which of a service's volumes and folders are split, as the cluster's problems do."""
+    spec = stable_revision(view, service).spec
+    if not may_split(service, spec):
         return []
-    tasks, servers = placed(sharing.tasks), defaultdict[tuple[str, str], set[int]](set)
-    if len({each.source for each in writable_volumes(sharing.spec)}) == sum(sharing.common.values()):
-        for task in tasks:
-            if task.status.database:
-                servers[task.node_id, task.status.database].add(task.slot)
-    texts = [
-        f"{len(slots)} replicas on node {name_of_node(view, node_id)} write to the same files of {database}, which can "
-        f"corrupt them; {OWN_VOLUMES}"
-        for (node_id, database), slots in sorted(servers.items())
-        if len(slots) > 1
-    ]
-    for name in sharing.wanted:
-        others = {each.name for each in sharing.partners(name)}
-        nodes = {
-            each.node_id for each in sharing.copies(name) if any(c.service in others for c in each.claims)
-        }
-        own = {task.node_id for task in tasks}
-        if len(own) > 1 or (own and nodes and not own & nodes):
-            remedy = f"merge their files and choose one (covey volume use {name} --node NODE --from NODE)"
-            if sharing.server and sharing.common[name] and not has_members(sharing.spec):
-                remedy = OWN_VOLUMES
-            elif sharing.obstacle or not (own | nodes) <= sharing.allowed_nodes:
-                remedy = "use a volume on a file server"
-            texts.append(
-                f"volume {name} has separate copies on nodes {_names(view, own | nodes)}, which are not synchronized; "
-                f"{remedy}, or {_USE_SEPARATE}"
-            )
-    return [f"service {service.name}: {text}" for text in texts]
+    names = {each.source for each in spec.task.container.mounts}
+    ids = {service.id, *(each.service_id for name in names for each in view.find(Revision, BY_VOLUME, name))}
+    specs = (
+        (each, stable_revision(view, each).spec) for id in sorted(ids) if (each := view.get(Service, id))
+    )
+    users = (
+        MountingService(s, each, view.find(Task, BY_SERVICE, s.id)) for s, each in specs if may_split(s, each)
+    )
+    shared = {name for name in names if any(e.shared for e in view.find(VolumeLocation, BY_VOLUME, name))}
+    own = (each for each in find_splits(users, shared) if any(u.service.id == service.id for u in each.users))
+    return ["; ".join(split_words(each, NodeNames(view.all(Node)))) for each in own]
 
 
 def _names(view: View, node_ids: set[str]) -> str:

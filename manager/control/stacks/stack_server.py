@@ -26,6 +26,7 @@ from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from manager.control.data_check.check import check_change
 from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
@@ -86,12 +87,12 @@ class StackServer:
         warnings += unread
         author = author_of(self._store, caller, self._node_id)
         if request.plan:
-            planned = self._write(Draft(self._store), stack, author)
+            planned = self._write(Draft(self._store), stack, author, accepted=caller.accepts_risk, plan=True)
             tasks = await self._plan_tasks(
                 planned.parts, lambda draft, rng: deploy_stack(draft, stack, rng, time.time_ns()).parts
             )
             return _response(planned.parts, [*warnings, *planned.warnings], tasks)
-        done = await self._commit(stack, author)
+        done = await self._commit(stack, author, accepted=caller.accepts_risk)
         parts = [part for each in done for part in each.parts]
         response = _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
         response.release = max(each.release for each in done) if stores_releases(self._store) else 0
@@ -118,14 +119,17 @@ class StackServer:
             risks = warn_or_refuse(draft, done.risks, accepted=caller.accepts_risk, plan=request.plan)
             return replace(done, warnings=(*risks, *done.warnings))
 
+        def write_checked(draft: Draft) -> tuple[RolledBackStack, list[str]]:
+            return write(draft), check_change(draft, accepted=caller.accepts_risk, plan=request.plan)
+
         if request.plan:
-            done = write(Draft(self._store))
+            done, risks = write_checked(Draft(self._store))
             tasks = await self._plan_tasks(done.parts, lambda draft, rng: write(draft, rng).parts)
         else:
-            done, tasks = await self._store.update(write), None
+            (done, risks), tasks = await self._store.update(write_checked), None
         steps = _response(done.parts, (), tasks).steps
         return pb.RollBackStackResponse(
-            steps=steps, warnings=done.warnings, notes=done.notes, target=done.target
+            steps=steps, warnings=[*risks, *done.warnings], notes=done.notes, target=done.target
         )
 
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:
@@ -228,15 +232,22 @@ class StackServer:
         declared = {spec.name: paths for spec, paths in zip(stack.services, found, strict=True)}
         return replace(stack, image_volumes=declared), sorted(warnings)
 
-    async def _commit(self, stack: WantedStack, author: str) -> list[Deployment]:
+    async def _commit(self, stack: WantedStack, author: str, *, accepted: bool) -> list[Deployment]:
         """Change everything at once, if a log entry can hold it."""
         done, parts = list[Deployment](), parts_of(stack)
         # What cannot be done must not be half done, and only the whole shows what moves from one part to another.
-        warnings = self._write(Draft(self._store), stack, author).warnings if len(parts) > 1 else ()
+        warnings = (
+            self._write(Draft(self._store), stack, author, accepted=accepted).warnings
+            if len(parts) > 1
+            else ()
+        )
         for each in parts:
             part = replace(each, continues=stack.continues or any(earlier.release for earlier in done))
             try:
-                done.append(await self._store.update(partial(self._write, stack=part, author=author)))
+                write = partial(
+                    self._write, stack=part, author=author, accepted=accepted, is_part=len(parts) > 1
+                )
+                done.append(await self._store.update(write))
             except CoveyError as error:
                 if not done and isinstance(error, Refused):
                     raise reworded(error, f"{error}\nNothing was changed") from error
@@ -248,8 +259,23 @@ class StackServer:
                 ) from error
         return [*done, Deployment((), warnings)]
 
-    def _write(self, draft: Draft, stack: WantedStack, author: str) -> Deployment:
-        return deploy_stack(draft, stack, self._rng, time.time_ns(), author)
+    def _write(
+        self,
+        draft: Draft,
+        stack: WantedStack,
+        author: str,
+        *,
+        accepted: bool,
+        plan: bool = False,
+        is_part: bool = False,
+    ) -> Deployment:
+        """Write a stack, and check what that does to data. The risks of a part were reported for the whole."""
+        done, named = (
+            deploy_stack(draft, stack, self._rng, time.time_ns(), author),
+            [e.name for e in stack.services],
+        )
+        risks = check_change(draft, accepted=accepted, plan=plan or is_part, named=named)
+        return done if is_part else replace(done, warnings=(*risks, *done.warnings))
 
     async def _plan_tasks(
         self, planned: Sequence[DeployedPart], change: Callable[[Draft, Random], Sequence[DeployedPart]]

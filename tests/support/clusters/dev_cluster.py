@@ -268,6 +268,7 @@ class DevCluster:
             spec = replace(  # an update keeps what is None
                 wanted.cluster,
                 rebalance_after_ns=wanted.cluster.rebalance_after_ns or 0,
+                refuse_risky_changes=bool(wanted.cluster.refuse_risky_changes),
                 new_node_routes_denied=bool(wanted.cluster.new_node_routes_denied),
                 routes=replace(wanted.cluster.routes or RouteSettings(), proxy_protocol=ProxyProtocol()),
             )

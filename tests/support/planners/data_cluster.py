@@ -1,5 +1,6 @@
 """A cluster of the planners with services that have volumes."""
 
+from collections.abc import Callable
 from typing import Any
 
 from msgspec.structs import replace
@@ -7,8 +8,11 @@ from msgspec.structs import replace
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.missing_data import awaited_data
 from covey.model.objects import Cluster, Node, Task, VolumeLocation, location_id
+from covey.model.risks import Risk
 from covey.model.specs import ClusterSpec, DataWait, Mount, ServiceSpec
 from covey.model.states import Availability, MountKind, TaskState
+from manager.control.data_check.check import check_change, find_risks
+from manager.store.draft import Draft
 from tests.support.planners.planner_cluster import PlannerCluster
 from tests.support.planners.scenario import FRESH, spec_with
 
@@ -58,6 +62,25 @@ class DataCluster(PlannerCluster):
         self.only("a", "b", "c")
         assert self.where(service_id) == ["c"]
         return service_id
+
+    def risks_of(self, change: Callable[[], object], **options: Any) -> list[Risk]:
+        """Call a method that changes the cluster, with the check of data in its transactions. Returns the risks."""
+        risks, write = list[Risk](), self.write
+
+        def write_checked(unchecked: Callable[[Draft], object]) -> None:
+            def both(draft: Draft) -> None:
+                unchecked(draft)
+                risks.extend(find_risks(draft))
+                check_change(draft, **{"accepted": False, **options})
+
+            write(both)
+
+        self.write = write_checked
+        try:
+            change()
+        finally:
+            del self.write
+        return risks
 
     def only(self, *names: str) -> None:
         """Pause all other nodes."""

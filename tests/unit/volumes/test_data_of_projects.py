@@ -42,7 +42,10 @@ def test_a_running_task_is_tied_to_its_folder_without_being_replaced(targets: st
     cluster.stop(id)
     cluster.run(1)
     cluster.new_leader()
+    cluster.only("a", "b")
     cluster.stop(id, stopped=False)
+    cluster.run(2)
+    cluster.only("a", "b", "c")
     cluster.run(2)
     assert (cluster.where(id) == ["c"]) is stays
 

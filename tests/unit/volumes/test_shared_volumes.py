@@ -110,8 +110,6 @@ def test_an_uploaded_database_file_does_not_split_a_shared_volume() -> None:
     cluster.scale(app, 3)
     cluster.run(2)
     assert cluster.where(app) == ["a"] * 3
-    (note,) = sharing_notes(cluster.tables, cluster.service(app))
-    assert "3 replicas on node a write to the same files of PostgreSQL" in note
 
 
 def test_an_upgrade_moves_no_task_and_replicas_keep_their_copies() -> None:
@@ -188,15 +186,25 @@ FIRST = "order=start-first"
         (spec("app"), spec("app", "replicas=2"), False, "get separate copies of volume data"),
         (spec("app", "replicas=3"), spec("app", "replicas=2"), False, ""),
         (spec("app"), spec("app", "replicas=2", sharing="separate"), True, ""),
-        (spec("app"), spec("app", "replicas=2", NFS), True, ""),
-        (spec("app"), spec("app", "replicas=2", NFS, database="redis"), False, "on all nodes share"),
-        (spec("app"), spec("app", "replicas=2", mount("data-{{.Task.Slot}}")), False, "new volume data-1"),
+        (spec("app", "", NFS), spec("app", "replicas=2", NFS), True, ""),
+        (spec("app", "", NFS), spec("app", "replicas=2", NFS, database="redis"), False, "on all nodes share"),
+        (
+            spec("app"),
+            spec("app", "replicas=2", mount("data-{{.Task.Slot}}")),
+            False,
+            "the empty volume data-1",
+        ),
         (spec("app"), spec("app", "replicas=2"), True, "depend on that one node"),
         (spec("app"), spec("app", "replicas=2", sharing="shared"), True, ""),
         (spec("app"), one_per_node(spec("app", "replicas=2")), True, "--replicas-max-per-node"),
-        (spec("app"), spec("app", "constraint=node.hostname==c"), False, "exclude node a"),
+        (
+            spec("app"),
+            spec("app", "constraint=node.hostname==c"),
+            False,
+            "leave its data in volume data on node a",
+        ),
         (spec("app"), spec("app", "replicas=2", database="redis"), True, "replicas of a database"),
-        (spec("app"), spec("app", "replicas=4", DATA, "separate", "redis"), True, "only one of them starts"),
+        (spec("app"), spec("app", "replicas=4", DATA, "separate", "redis"), True, "only one of them can run"),
     ],
 )
 def test_warnings(before: ServiceSpec, after: ServiceSpec, has_proxy: bool, expected: str) -> None:
@@ -205,10 +213,12 @@ def test_warnings(before: ServiceSpec, after: ServiceSpec, has_proxy: bool, expe
         cluster.create(spec("proxy", "", READ))
     cluster.create(before)
     cluster.run(1)
-    assert [expected in each for each in volume_warnings(cluster.tables, after, before)] == [True] * bool(
-        expected
-    )
-    assert volume_warnings(cluster.tables, after, after) == []
+    for had, is_change in ((before, True), (after, False)):
+        warnings = volume_warnings(cluster.tables, after, had)
+        warnings += [
+            each.text for each in cluster.risks_of(lambda: cluster.update("svc-app", lambda _: after))
+        ]
+        assert [expected in each for each in warnings] == [True] * bool(expected and is_change)
 
 
 def test_an_unknown_mode_is_refused() -> None:
@@ -248,8 +258,10 @@ def test_replicas_that_belong_apart_start_together_on_different_nodes(
 ) -> None:
     cluster = DataCluster()
     cluster.holds = lambda task, state: state is TaskState.RUNNING  # each needs its peers to become healthy
-    ids = [cluster.create(each) for each in (app, spec("uploader", "", READ), *others)]
-    assert "separate copies of volume data" in "".join(volume_warnings(cluster.tables, app, None))
+    specs, ids = (app, spec("uploader", "", READ), *others), list[str]()
+    risks = cluster.risks_of(lambda: ids.extend(map(cluster.create, specs)))
+    warnings = [*volume_warnings(cluster.tables, app, None), *(each.text for each in risks)]
+    assert "separate copies of volume data" in "".join(warnings)
     cluster.run(3)
     assert sorted(task.node_id for task in cluster.live(ids[0])) == ["a", "b", "c"]
     assert not any(map(cluster.waiting, ids))

@@ -218,7 +218,8 @@ def test_mounts_without_data_of_their_own_bind_nobody(unbound: Mount) -> None:
     cluster.set_node("c", NodeState.DOWN)
     cluster.run(1)
     (task,) = cluster.running(id)
-    assert (task.node_id, task.missing_data) == ("a", None)
+    left = task.missing_data and task.missing_data.volume
+    assert (task.node_id, left) == ("a", "/srv" if unbound.kind is MountKind.BIND else None)
 
 
 def test_a_slot_whose_first_task_never_started_is_free() -> None:

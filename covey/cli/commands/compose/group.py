@@ -199,6 +199,7 @@ def stop(ctx: click.Context, take_over: bool, keys: Sequence[str]) -> None:
 @compose.command(epilog=example("covey compose start", "covey compose start web"))
 @take_over_option
 @_services
+@accept_risk_option
 @click.pass_context
 def start(ctx: click.Context, take_over: bool, keys: Sequence[str]) -> None:
     """Start the stopped services of the project."""

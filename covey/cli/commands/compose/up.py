@@ -304,7 +304,7 @@ async def _started(cluster: ClusterClient, step: StackStep, recreates: bool) -> 
     detail = await cluster.get_service(step.id)
     service, spec = detail.service, detail.revision.spec
     if service.stopped:
-        await cluster.start_service(service.id)
+        await cluster.start_service(service.id, warn=print_warnings)
         echo(f"Started service {step.name}", err=True)
         return step
     if step.replaces_tasks or service.hold:

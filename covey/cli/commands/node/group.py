@@ -338,7 +338,7 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
                 found = await find_node(cluster, host, name)
                 spec = update_node_spec(found.spec, chosen)
                 warnings = await drain_warnings(cluster, replace(found, spec=spec)) if drains else []
-                changed = await cluster.update_node(found.id, found.meta.version, spec)
+                changed = await cluster.update_node(found.id, found.meta.version, spec, warn=print_warnings)
                 print_warnings(warnings)
                 return changed
 
@@ -469,7 +469,8 @@ def set_address(host: Host, /, **options: Any) -> None:
 def rm(host: Host, nodes: tuple[str, ...], force: bool) -> None:
     """Remove one or more nodes from the cluster. Their certificates become invalid.
 
-    The cluster forgets their volumes, and names those that have data. Tasks that waited for them start without it.
+    The cluster forgets their volumes, and names those that have data. Tasks that waited for them start without it;
+    a cluster that refuses risky changes needs --accept-risk for that.
     """
     from covey.wording.volumes import forgotten_lines  # here, because `covey node ls` needs none of it
 
@@ -478,7 +479,8 @@ def rm(host: Host, nodes: tuple[str, ...], force: bool) -> None:
 
             async def remove(name: str) -> str:
                 found = await find_node(cluster, host, name)
-                print_warnings(forgotten_lines(node_name(found), await cluster.remove_node(found.id, force)))
+                volumes = await cluster.remove_node(found.id, force, warn=print_warnings)
+                print_warnings(forgotten_lines(node_name(found), volumes))
                 return name
 
             await for_each(nodes, remove)

@@ -58,13 +58,14 @@ def stop(host: Host, services: tuple[str, ...], quiet: bool, detach: bool) -> No
 )
 @_quiet
 @detach
+@accept_risk_option
 @click.pass_obj
 def start(host: Host, services: tuple[str, ...], empty: bool, quiet: bool, detach: bool) -> None:
     """Start one or more stopped services."""
 
     async def act(cluster: ClusterClient, name: str) -> WaitTarget:
         service = (await cluster.get_service(name)).service
-        await cluster.start_service(service.id)
+        await cluster.start_service(service.id, warn=print_warnings)
         return WaitTarget(service.id, service.name)
 
     _act_on(

@@ -1,0 +1,17 @@
+"""The one check of what a change does to data, for every request and for `--plan`. Pure.
+
+It compares the view before a change with the draft after it, in the change's transaction, and asks one question: which
+files will each slot have at each path, and are they the ones that it has now? Its results are `covey.model.risks.Risk`s.
+
+* `check`: finds the services that a draft concerns, and turns their risks into warnings or a refusal.
+* `slot_files`: slots that will have other, older or no files. `manager.volumes.held_files` says what they have now.
+* `forecast`: which slots a service will have, and which node and files each will get.
+* `servers`: databases that get a second copy, or share the files on a file server.
+* `texts`: what each risk is called, and its remedy.
+
+Invariants:
+
+* A risk is reported once, by the change that causes it. What would happen without the change is not its risk.
+* What the user has declared or asked for is no risk: `separate`, a limited `--data-wait`, a restore, `compose up -V`.
+* Planners never call this, so nothing automatic is refused.
+"""

@@ -1,0 +1,86 @@
+"""Checks a draft, and records which files its services leave."""
+
+from collections.abc import Collection, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from covey.derived.stable_revision import current_revision
+from covey.model.objects import MountedStorage, Node, Revision, Service, Task, VolumeLocation
+from covey.model.risks import Risk
+from covey.model.storage import storage_at
+from manager.control.risks import warn_or_refuse
+from manager.store.draft import Draft
+from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, View
+
+from .servers import server_risks
+from .slot_files import slot_risks
+
+LEFT_FILES_MAX = 16  # the newest ones are kept, for each service
+
+
+def check_change(
+    draft: Draft, *, accepted: bool, plan: bool = False, named: Collection[str] = ()
+) -> list[str]:
+    """Return the warnings for all that a draft does to data, or refuse it. Call it last in a request's transaction.
+
+    A change that is `accepted` is not refused, and neither is a `plan`. It also accepts what the services that it has
+    `named` have left before.
+    """
+    risks = find_risks(draft)
+    warnings = warn_or_refuse(draft, [each.text for each in risks], accepted=accepted, plan=plan)
+    settled = set(named if accepted else ())
+    for name in sorted(settled.union(each.service for each in risks if each.left is not None)):
+        own = [each for each in risks if each.service == name]
+        _record_left_files(draft, name, own, forgets_earlier=name in settled)
+    return warnings
+
+
+def find_risks(draft: Draft) -> list[Risk]:
+    """List what a draft does to data, compared with its base."""
+    risks = list[Risk]()
+    for service in _concerned(draft):
+        of_slots = list(slot_risks(draft.base, draft, service))
+        risks += of_slots
+        risks += server_risks(draft.base, draft, service, {each.path for each in of_slots})
+    return risks
+
+
+def _concerned(draft: Draft) -> list[Service]:
+    """List the services with mounts that the draft changes or starts, or that use a node that it changes."""
+    ids = set[str]()
+    for change in draft.changes():
+        match change.before, change.after:
+            case (_, Revision(service_id=id)) | (Service(stopped=True), Service(stopped=False, id=id)):
+                ids.add(id)
+            case (Node(id=id), _):
+                ids.update(_on_node(draft.base, id))
+            case _:
+                pass
+    services = (each for id in ids if (each := draft.get(Service, id)) and not each.pending_delete)
+    return sorted((each for each in services if _may_have_data(draft, each)), key=lambda each: each.name)
+
+
+def _on_node(view: View, node_id: str) -> Iterator[str]:
+    yield from (task.service_id for task in view.find(Task, BY_NODE, node_id))
+    names = {claim.service for copy in view.find(VolumeLocation, BY_NODE, node_id) for claim in copy.claims}
+    yield from (service.id for name in names for service in view.find(Service, BY_NAME, name))
+
+
+def _may_have_data(draft: Draft, service: Service) -> bool:
+    if current_revision(draft, service).spec.one_off is not None:
+        return False
+    has_mounts = any(each.spec.task.container.mounts for each in draft.find(Revision, BY_SERVICE, service.id))
+    return has_mounts or bool(draft.find(VolumeLocation, BY_SERVICE, service.name))
+
+
+def _record_left_files(draft: Draft, name: str, risks: Sequence[Risk], *, forgets_earlier: bool) -> None:
+    """Add the files that a service no longer mounts. A return to files that it had left only removes their entry."""
+    for service in draft.find(Service, BY_NAME, name):
+        spec = current_revision(draft, service).spec
+        kept = [each for each in service.left_files if storage_at(spec, each.path) != each.storage]
+        returned = {each.path for each in service.left_files if each not in kept}
+        new = (
+            MountedStorage(each.path, each.left) for each in risks if each.left and each.path not in returned
+        )
+        left = tuple(dict.fromkeys((*(() if forgets_earlier else kept), *new)))[-LEFT_FILES_MAX:]
+        draft.put(replace(service, left_files=left))

@@ -1,0 +1,114 @@
+"""Says which slots a service will have, and where each will find its files. It asks the scheduler's own sources."""
+
+from collections.abc import Sequence
+from functools import cached_property
+from itertools import chain
+from typing import NamedTuple
+
+from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.stable_revision import current_revision
+from covey.model.missing_data import data_wait_ns
+from covey.model.objects import Node, Service, Storage, Task
+from covey.model.specs import FOREVER_NS, Mount
+from covey.model.states import Availability, TaskState
+from covey.model.storage import storage_at
+from covey.model.task_changes import needs_new_tasks
+from covey.model.volume_sharing import most_replicas
+from covey.model.volumes import volume_name
+from manager.store.lookup import get_cluster
+from manager.store.view import BY_SERVICE, View
+from manager.volumes.claims import claimed_slots
+from manager.volumes.held_files import HeldFiles, SlotHistory
+from manager.volumes.service_volumes import SlotData, volumes_of
+from manager.volumes.sharing import VolumeSharing
+
+
+class Outcome(NamedTuple):
+    """What a slot will have at a path. It `leaves` the node with its files for one of `nodes`; there may be none yet."""
+
+    storage: Storage | None
+    leaves: bool = False
+    nodes: frozenset[str] = frozenset()
+
+
+class Forecast:
+    """What the planners will make of the current revision of a service."""
+
+    def __init__(self, view: View, service: Service) -> None:
+        revision = current_revision(view, service)
+        self.view, self.service, self.spec = view, service, revision.spec
+        self.sharing = VolumeSharing(view, service)
+        self._volumes = volumes_of(view, service, revision)
+
+    def slots(self, history: SlotHistory) -> Sequence[SlotKey]:
+        """List the slots that will run and may have data. A service without replicas keeps the data of all of them."""
+        kind, claimed = self.spec.mode.kind, [SlotKey(n) for n in claimed_slots(self.view, self.service)]
+        if kind.everywhere:
+            return [each for each in history.last_tasks if each.node_id in self.sharing.allowed_nodes]
+        if kind.job:
+            return list(history.last_tasks) or claimed[:1]
+        tasks = self.view.find(Task, BY_SERVICE, self.service.id)
+        present = {slot_key(kind, t) for t in tasks if t.desired_state < TaskState.REMOVE and not t.canary}
+        return list(dict.fromkeys(chain(sorted(present), claimed)))[: most_replicas(self.spec) or None]
+
+    def storage(self, slot: SlotKey, path: str, node_id: str) -> Storage | None:
+        """Return where a slot will keep the files at a path, if it runs on this node."""
+        node = self.view.get(Node, node_id or slot.node_id) or Node(id=node_id)
+
+        def source_of(mount: Mount) -> str:
+            return volume_name(mount, self.spec, self.task(slot), node)
+
+        return storage_at(self.spec, path, source_of)
+
+    def outcome(self, slot: SlotKey, held: HeldFiles, history: SlotHistory) -> Outcome:
+        """Say what becomes of the files that a slot has."""
+        storage = self.storage(slot, held.path, held.node_id)
+        if storage != held.storage or not held.node_id or self.spec.mode.kind.everywhere:
+            return Outcome(storage)
+        data = self.data(slot)
+        if held.copy is not None and any(held.copy.id == copy.id for each in data.copies for copy in each):
+            return Outcome(storage)  # it waits for them, if need be
+        nodes = self._next_nodes(slot, data, held, history)
+        return Outcome(storage) if held.node_id in nodes else Outcome(storage, leaves=True, nodes=nodes)
+
+    def data(self, slot: SlotKey) -> SlotData:
+        """Return the copies that a slot has to follow."""
+        return SlotData((), ()) if self._volumes is None else self._volumes.find(self.task(slot))
+
+    def task(self, slot: SlotKey) -> Task:
+        """Return a stand-in for the next task of a slot."""
+        return Task(service_id=self.service.id, slot=slot.number, node_id=slot.node_id)
+
+    @cached_property
+    def _open_nodes(self) -> frozenset[str]:
+        nodes = filter(None, (self.view.get(Node, id) for id in self.sharing.allowed_nodes))
+        return frozenset(each.id for each in nodes if each.spec.availability is Availability.ACTIVE)
+
+    def _next_nodes(
+        self, slot: SlotKey, data: SlotData, held: HeldFiles, history: SlotHistory
+    ) -> frozenset[str]:
+        """Find the nodes for a slot that no claim binds to the node with its files."""
+        if data.copies:
+            return data.nodes or frozenset((held.node_id,))  # with volumes on several nodes, it only waits
+        if held.copy is None and self._keeps_folder(slot, held.node_id, history):
+            return frozenset((held.node_id,))
+        nodes = self._open_nodes or self.sharing.allowed_nodes
+        if self._volumes is None:
+            return nodes
+        task = self.task(slot)
+        fallbacks = self._volumes.fallback_nodes(task, data, nodes, self._volumes.spare_nodes(task))
+        return next(filter(None, fallbacks), nodes)
+
+    def _keeps_folder(self, slot: SlotKey, node_id: str, history: SlotHistory) -> bool:
+        """Tell whether a slot stays with a folder that it does not claim (`manager.scheduler.folder_affinity`).
+
+        One that would not wait for a volume either is expected to leave a node that is drained.
+        """
+        node, spec = self.view.get(Node, node_id), history.spec_of(slot)
+        if node is None or node_id not in self.sharing.allowed_nodes:
+            return False
+        is_replaced = (
+            node.spec.availability is Availability.DRAIN or spec is None or needs_new_tasks(spec, self.spec)
+        )
+        waits = data_wait_ns(get_cluster(self.view).spec, self.spec, node) == FOREVER_NS
+        return node_id in self._open_nodes or not (self._open_nodes and is_replaced and waits)

@@ -1,0 +1,106 @@
+"""Finds the databases that will get a second, separate copy, or a second server on the files of a file server."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from covey.derived.database_servers import database_server
+from covey.derived.slot_key import SlotKey
+from covey.derived.stable_revision import current_revision
+from covey.model.objects import Service, Storage, Task, VolumeLocation
+from covey.model.risks import Risk, RiskKind
+from covey.model.specs import Mount
+from covey.model.storage import is_on_file_server, may_hold_data, storage_of
+from covey.model.volume_doubts import copies_to_follow
+from covey.model.volume_sharing import SEPARATE, most_replicas
+from covey.model.volumes import is_common
+from manager.store.view import BY_SERVICE, BY_VOLUME, View
+
+from . import texts
+from .forecast import Forecast
+
+
+class _Files(NamedTuple):
+    """The files of a database server that have the same name in all of its replicas."""
+
+    mount: Mount
+    storage: Storage
+    is_remote: bool
+
+
+class _Danger(NamedTuple):
+    """A risk, and how many copies or servers it is about."""
+
+    risk: Risk
+    number: int
+
+
+def server_risks(before: View, after: View, service: Service, reported: set[str]) -> Iterator[Risk]:
+    """Yield what a change adds to the copies and servers of a service's database. Its `reported` paths are skipped."""
+    earlier = before.get(Service, service.id)
+    known = {} if earlier is None else dict(_dangers(Forecast(before, earlier)))
+    for key, (risk, count) in _dangers(Forecast(after, service)):
+        is_new = key not in known or count > known[key].number
+        if is_new and not (count == 1 and risk.path in reported):
+            yield risk
+
+
+def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]]:
+    view, spec, name = forecast.view, forecast.spec, forecast.service.name
+    if spec.mode.kind.job or not forecast.sharing.server:
+        return
+    nodes = forecast.sharing.allowed_nodes
+    servers = len(nodes) if spec.mode.kind.everywhere else most_replicas(spec)
+
+    def danger(kind: RiskKind, files: _Files, text: str, count: int = 1) -> _Danger:
+        return _Danger(Risk(kind, name, (), files.mount.target, text), count)
+
+    for files in _files_of(view, forecast.service) if servers else ():
+        storage = files.storage
+        if files.is_remote:
+            if servers > 1:
+                text = texts.replicas_share(name, storage)
+                yield (storage, name), danger(RiskKind.SHARED_FILES, files, text, servers)
+            for other in () if forecast.service.stopped else _other_servers(view, forecast.service, storage):
+                text = texts.services_share(name, other, storage)
+                yield (storage, other.id), danger(RiskKind.SHARED_FILES, files, text)
+        elif forecast.sharing.mode != SEPARATE:
+            if (copies := min(servers, len(nodes))) > 1:
+                text = texts.replicas_split(name, storage)
+                yield (storage, name), danger(RiskKind.SECOND_COPY, files, text, copies)
+            elif holders := _out_of_reach(forecast, storage):
+                text = texts.starts_elsewhere(view, name, storage, holders)
+                yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text)
+
+
+def _files_of(view: View, service: Service) -> Iterator[_Files]:
+    spec, tasks = current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
+    server = database_server(spec, tasks)
+    for mount in filter(is_common, server.mounts if server else ()):
+        is_data = may_hold_data(mount) and all(may_hold_data(mount, task) for task in tasks)
+        if is_data and (storage := storage_of(mount, mount.source)) is not None:
+            is_remote = bool(storage.server) or any(is_on_file_server(mount, task) for task in tasks)
+            is_remote = is_remote or any(e.shared for e in view.find(VolumeLocation, BY_VOLUME, mount.source))
+            yield _Files(mount, storage, is_remote)
+
+
+def _other_servers(view: View, service: Service, storage: Storage) -> Iterator[Service]:
+    """Yield the other services that run a server on these files, or will. One that is being removed may still run."""
+    for other in view.all(Service):
+        spec = current_revision(view, other).spec
+        is_other = other.name != service.name and spec.task.container.mounts and not spec.mode.kind.job
+        if is_other and any(each.storage == storage for each in _files_of(view, other)):
+            tasks = view.find(Task, BY_SERVICE, other.id)
+            is_wanted = not (other.pending_delete or other.stopped or other.ended)
+            is_wanted = is_wanted and (spec.mode.kind.everywhere or most_replicas(spec) > 0)
+            if is_wanted or any(each.node_id and not each.status.state.terminal for each in tasks):
+                yield other
+
+
+def _out_of_reach(forecast: Forecast, storage: Storage) -> set[str]:
+    """Return the nodes that have a volume's data, if the service has no copy and cannot run on any of them."""
+    copies = copies_to_follow(forecast.view.find(VolumeLocation, BY_VOLUME, storage.volume))
+    holders = {each.node_id for each in copies if each.used}
+    followed = {copy.name for each in forecast.data(SlotKey(1)).copies for copy in each}
+    is_restored = any(each.restored_on in forecast.sharing.allowed_nodes for each in copies)
+    is_reached = storage.volume in followed or holders & forecast.sharing.allowed_nodes or is_restored
+    return set() if is_reached else holders

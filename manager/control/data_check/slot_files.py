@@ -1,0 +1,127 @@
+"""Finds the slots that will have other, older or no files at a path where they have data."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from covey.derived.slot_key import SlotKey
+from covey.model.objects import Node, Service, VolumeLocation, location_id
+from covey.model.project_data import kept_volumes
+from covey.model.risks import Risk, RiskKind
+from covey.model.specs import FOREVER_NS, ServiceSpec
+from covey.model.storage import mount_at, mounted_storage
+from covey.model.volume_doubts import copies_to_follow
+from covey.model.volumes import writable_volumes
+from manager.store.lookup import get_cluster
+from manager.store.view import BY_VOLUME, View
+from manager.volumes.awaited_backups import awaited_backups
+from manager.volumes.held_files import HeldFiles, SlotHistory
+from manager.volumes.rejoined_hosts import rejoined_as
+
+from . import texts
+from .forecast import Forecast, Outcome
+
+
+def slot_risks(before: View, after: View, service: Service) -> Iterator[Risk]:
+    """Yield the risks of a service's slots. Those with the same kind at one path share a risk."""
+    earlier = before.get(Service, service.id)
+    check = _SlotCheck(
+        before, None if earlier is None else Forecast(before, earlier), Forecast(after, service)
+    )
+    found = defaultdict[tuple[RiskKind, str, bool], list[tuple[SlotKey, HeldFiles, Outcome]]](list)
+    for kind, slot, held, outcome in check.changes():
+        found[kind, held.path, outcome.leaves].append((slot, held, outcome))
+    for (kind, path, leaves), alike in found.items():
+        _, held, outcome = alike[0]
+        slots = tuple(each.number for each, _, _ in alike)
+        if leaves:
+            text = texts.other_node(before, after, service.name, slots, held, outcome, kind)
+        else:
+            text = texts.other_mount(before, service.name, slots, held, outcome, kind)
+        yield Risk(kind, service.name, slots, path, text, None if leaves else held.named)
+
+
+class _SlotCheck:
+    def __init__(self, before: View, without: Forecast | None, after: Forecast) -> None:
+        self._before, self._without, self._after = before, without, after
+        self.history = SlotHistory(before, after.service.name, None if without is None else without.service)
+
+    def changes(self) -> Iterator[tuple[RiskKind, SlotKey, HeldFiles, Outcome]]:
+        without, history = self._without, self.history
+        present = set[SlotKey]() if without is None else set(without.slots(history))
+        for slot in self._after.slots(history):
+            for held in self._held(slot):
+                outcome = self._after.outcome(slot, held, history)
+                if outcome == Outcome(held.storage):
+                    continue
+                if without and slot in present and without.outcome(slot, held, history)[:2] == outcome[:2]:
+                    continue
+                kind = (
+                    self._on_other_node(held, outcome)
+                    if outcome.leaves
+                    else self._in_other_mount(held, outcome)
+                )
+                if kind is not None:
+                    yield kind, slot, held, outcome
+
+    def _held(self, slot: SlotKey) -> Iterator[HeldFiles]:
+        """Yield the data of a slot, and the parts of it that a new mount will hide."""
+        had, all_held = self.history.spec_of(slot), list(self.history.files(slot))
+        yield from (each for each in all_held if not (had and self._is_renewed(had, each.path)))
+        # A new bind mount may be of a file, or a folder that is meant to replace some: only volumes begin empty.
+        for new in writable_volumes(self._after.spec):
+            outer, inner = had and mount_at(had, new.target), mounted_storage(new)
+            if had and outer and inner and not outer.read_only:
+                around = (each for each in all_held if mount_at(had, each.path) == outer)
+                yield from (each.below(inner.path) for each in around if each.path != inner.path)
+
+    def _is_renewed(self, had: ServiceSpec, path: str) -> bool:
+        """Tell whether `covey compose up --renew-anon-volumes` replaces an anonymous volume."""
+        old, new = kept_volumes(had).get(path), kept_volumes(self._after.spec).get(path)
+        return old is not None and new not in (None, old)
+
+    def _in_other_mount(self, held: HeldFiles, outcome: Outcome) -> RiskKind | None:
+        view, storage = self._after.view, outcome.storage
+        if storage is None:
+            return RiskKind.NO_FILES
+        copies = view.find(VolumeLocation, BY_VOLUME, storage.volume)
+        if not storage.volume or storage.volume == held.storage.volume or any(e.shared for e in copies):
+            return RiskKind.OTHER_FILES
+        if not (current := [each for each in copies_to_follow(copies) if each.used]):
+            return RiskKind.NO_FILES
+        if _is_restored(current):
+            return None
+        is_own = any(claim.service == self._after.service.name for each in current for claim in each.claims)
+        return RiskKind.OLDER_FILES if is_own else RiskKind.OTHER_FILES
+
+    def _on_other_node(self, held: HeldFiles, outcome: Outcome) -> RiskKind | None:
+        view, copy = self._after.view, held.copy
+        node = self._before.get(Node, held.node_id)
+        with_files = {copy.restored_on if copy else "", node and rejoined_as(view, node, held.storage)}
+        awaited = {
+            (each.service, each.volume) for each in awaited_backups(view) if each.node_id == held.node_id
+        }
+        if self._may_lose_node() or (copy and (self._after.service.name, copy.name) in awaited):
+            return None
+        if outcome.nodes and outcome.nodes <= with_files:
+            return None
+        if not held.storage.volume:
+            return RiskKind.OTHER_FILES
+        there = (view.get(VolumeLocation, location_id(id, held.storage.volume)) for id in outcome.nodes)
+        if not (filled := [each for each in there if each is not None and each.used]):
+            return RiskKind.NO_FILES
+        return RiskKind.OLDER_FILES if any(each.superseded for each in filled) else RiskKind.OTHER_FILES
+
+    def _may_lose_node(self) -> bool:
+        """Tell whether the user has declared that the service can do without the files on a node."""
+        spec = self._after.spec
+        if self._after.sharing.is_dispensable:
+            return True
+        wait_ns, default = spec.task.placement.data_wait_ns, get_cluster(self._after.view).spec.data_wait
+        if wait_ns is None and default is not None:
+            wait_ns = default.single_ns
+        return wait_ns not in (None, FOREVER_NS)
+
+
+def _is_restored(copies: Sequence[VolumeLocation]) -> bool:
+    """Tell whether a restore has filled a volume, and no service has used it since."""
+    return any(each.restored_ns for each in copies) and not any(e.claims or e.former_claims for e in copies)

@@ -1,0 +1,115 @@
+"""What each risk of a change is called, and how to avoid it."""
+
+from collections.abc import Collection, Sequence
+
+from covey.derived.database_servers import OWN_VOLUMES
+from covey.model.names import listed
+from covey.model.objects import Node, Service, Storage
+from covey.model.risks import RiskKind
+from covey.model.states import NodeState
+from covey.model.storage import storage_text
+from covey.model.volume_doubts import NodeNames
+from covey.model.volume_sharing import USE_SEPARATE
+from manager.store.view import View
+from manager.volumes.held_files import HeldFiles
+
+from .forecast import Outcome
+
+_SLOTS_NAMED_MAX = 3
+
+
+def other_mount(
+    before: View, service: str, slots: Sequence[int], held: HeldFiles, outcome: Outcome, kind: RiskKind
+) -> str:
+    """Say that a path gets another mount, or none."""
+    old, new = held.storage, outcome.storage
+    if new is None:
+        gets = "no volume or folder"
+    elif kind is RiskKind.NO_FILES:
+        gets = f"the empty {storage_text(new)}"
+    else:
+        gets = f"the {'older ' * (kind is RiskKind.OLDER_FILES)}files of {storage_text(new)}"
+    where = f" on node {NodeNames(before.all(Node)).shown(held.node_id)}" if held.node_id else ""
+    remedy = f"mount it at {held.path} as before"
+    if new is not None and new.volume not in ("", old.volume) and old.volume and old.path == new.path == "/":
+        remedy += (
+            f", or first stop the service and copy it (covey volume backup {old.volume} > FILE, then covey volume "
+            f"restore --node NODE {new.volume} FILE)"
+        )
+    elif new is not None:
+        remedy += ", or first stop the service and copy the files"
+    return (
+        f"{_who(service, slots)} will have {gets} at {held.path}, instead of its data in "
+        f"{storage_text(old)}{where}; to keep the data, {remedy}"
+    )
+
+
+def other_node(
+    before: View,
+    after: View,
+    service: str,
+    slots: Sequence[int],
+    held: HeldFiles,
+    outcome: Outcome,
+    kind: RiskKind,
+) -> str:
+    """Say that a slot leaves the node that has its files."""
+    names, volume = NodeNames(before.all(Node)), held.copy.name if held.copy and held.storage.volume else ""
+    node, old = names.shown(held.node_id), before.get(Node, held.node_id)
+    copy = "an older copy" if kind is RiskKind.OLDER_FILES else "another copy"
+    gets = "an empty volume" if kind is RiskKind.NO_FILES else copy if volume else "that node's folder"
+    to = f"node {names.shown(min(outcome.nodes))}" if len(outcome.nodes) == 1 else "another node"
+    remedy = "first copy the folder to the other node"
+    if volume:
+        remedy = f"first move it (covey volume move {volume} --from {names.typed(held.node_id)} --to NODE)"
+    if old is not None and old.status.state is not NodeState.READY:
+        restore = f", or restore a backup first (covey backup ls {service})" if volume else ""
+        remedy = f"start {node} again{restore}"
+    elif after.get(Node, held.node_id) is not None:
+        remedy = f"let the service run on {node}, or {remedy}"
+    return (
+        f"{_who(service, slots)} will start on {to} with {gets} at {held.path}, and leave its data in "
+        f"{storage_text(held.storage)} on node {node}; to keep the data, {remedy}"
+    )
+
+
+def replicas_split(service: str, storage: Storage) -> str:
+    """Say that the replicas of a database will each write to their own copy."""
+    remedy = OWN_VOLUMES if storage.volume else "run one replica"
+    return (
+        f"service {service}: replicas of a database get separate copies of {storage_text(storage)} on different "
+        f"nodes, which are not synchronized; {remedy}, or {USE_SEPARATE}"
+    )
+
+
+def starts_elsewhere(view: View, service: str, storage: Storage, holders: Collection[str]) -> str:
+    """Say that a database cannot run on a node that has its volume."""
+    nodes = listed(sorted(map(NodeNames(view.all(Node)).shown, holders)))
+    return (
+        f"service {service}: its constraints exclude node {nodes}, which has the database in {storage_text(storage)}, "
+        f"so it gets a separate copy; change the constraints, first move the volume (covey volume move "
+        f"{storage.volume} --to NODE), or {USE_SEPARATE}"
+    )
+
+
+def replicas_share(service: str, storage: Storage) -> str:
+    """Say that the replicas of a database all get the files on one file server."""
+    return (
+        f"service {service}: replicas on all nodes share {storage_text(storage)}, and two servers on the same files "
+        f"corrupt a database; {OWN_VOLUMES}"
+    )
+
+
+def services_share(service: str, other: Service, storage: Storage) -> str:
+    """Say that the servers of two services get the files on one file server."""
+    return (
+        f"service {service}: {other.name} runs a database server on {storage_text(storage)} too, and two servers on "
+        f"the same files corrupt them; stop that one first (covey service stop {other.name})"
+    )
+
+
+def _who(service: str, slots: Sequence[int]) -> str:
+    if not all(slots) or len(slots) > _SLOTS_NAMED_MAX:
+        return f"each task of {service}" if not all(slots) else f"each of {len(slots)} tasks of {service}"
+    tasks = listed([f"{service}.{slot}" for slot in slots])
+    return f"task {tasks}" if len(slots) == 1 else f"each of the tasks {tasks}"

@@ -1,0 +1,87 @@
+"""Keeps a slot on the node whose folder it has written to, for as long as that node can take it.
+
+Unlike a claim, this never makes a task wait for a node that is down, drained or full.
+"""
+
+from collections.abc import Callable, Iterable
+
+from msgspec.structs import replace
+
+from covey.derived.slot_key import SlotKey
+from covey.model.missing_data import data_wait_ns
+from covey.model.names import node_name
+from covey.model.objects import MissingData, Node, Task
+from covey.model.specs import FOREVER_NS
+from covey.model.states import DataState, MountKind, ServiceModeKind, UpdateOrder
+from covey.model.storage import may_hold_data, storage_of
+from manager.store.lookup import get_cluster
+from manager.volumes.held_files import HeldFiles, SlotHistory
+
+from .feasibility import fits_once_stopped
+from .node_set import NodeInfo, NodeSet
+from .placement import reject
+from .plan_writer import PlanWriter
+from .task_group import TaskGroup
+
+FOLDER_IS_THERE = "its folder is there"
+
+
+class FolderAffinity:
+    """The last nodes of one group's slots, in one planning pass."""
+
+    def __init__(self, group: TaskGroup, nodes: NodeSet, writer: PlanWriter) -> None:
+        self._group, self._nodes, self._writer = group, nodes, writer
+        spec = group.revision.spec
+        binds = (each for each in spec.task.container.mounts if each.kind is MountKind.BIND)
+        self._folders = [storage_of(each, each.source) for each in binds if may_hold_data(each)]
+        self.applies = (
+            bool(self._folders) and spec.mode.kind is ServiceModeKind.REPLICATED and not spec.one_off
+        )
+        self._history = SlotHistory(group.view, group.service.name, group.service if self.applies else None)
+
+    def node_for(self, task: Task) -> NodeInfo | None:
+        """Return the node with the folders of a task's slot, if it can take the task now."""
+        info = self._last_node(task)
+        return None if info is None or reject(self._group, (info,)) else info
+
+    def waits(self, task: Task) -> bool:
+        """Keep a task pending if only its predecessor, which stops first, is in its way on that node."""
+        info, group = self._last_node(task), self._group
+        if info is None or group.revision.spec.update.order is UpdateOrder.START_FIRST:
+            return False
+        if waits := fits_once_stopped(group, task, info.node):
+            self._writer.explain(
+                task, f"needs the resources of a task that is still stopping on node {info.name}"
+            )
+        return waits
+
+    def place(self, tasks: Iterable[Task], on_placed: Callable[[Task], None]) -> list[Task]:
+        """Assign tasks to the nodes with their folders. Returns those that neither got one nor wait for it."""
+        others = list[Task]()
+        for task in tasks:
+            if self._writer.left > 0 and (info := self.node_for(task)) is not None:
+                self._writer.assign((task,), (info,), self._group, FOLDER_IS_THERE)
+                on_placed(task)
+            elif self._writer.left <= 0 or not self.waits(task):
+                others.append(self._leaving(task))
+        return others
+
+    def _leaving(self, task: Task) -> Task:
+        """Return a task for another node. If it would have waited for a volume, it says which folder it leaves."""
+        held, view = self._held(task), self._group.view
+        node = held and view.get(Node, held.node_id)
+        if (
+            not (held and node)
+            or data_wait_ns(get_cluster(view).spec, self._group.revision.spec) != FOREVER_NS
+        ):
+            return task
+        missing = MissingData(held.storage.path, node.id, node_name(node), DataState.OTHER_COPY)
+        return replace(task, missing_data=missing)
+
+    def _last_node(self, task: Task) -> NodeInfo | None:
+        held = self._held(task)
+        return None if held is None else self._nodes.nodes.get(held.node_id)
+
+    def _held(self, task: Task) -> HeldFiles | None:
+        files = self._history.files(SlotKey(task.slot)) if self.applies and not task.canary else ()
+        return next((e for e in files if e.node_id and not e.copy and e.named in self._folders), None)

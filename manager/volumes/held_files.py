@@ -1,0 +1,124 @@
+"""Finds the files that the slots of a service have now."""
+
+import posixpath
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey.derived.slot_key import SlotKey, slot_key
+from covey.derived.stable_revision import stable_revision
+from covey.model.objects import (
+    MountedStorage,
+    Node,
+    Revision,
+    Service,
+    Storage,
+    Task,
+    VolumeLocation,
+    location_id,
+)
+from covey.model.specs import Mount, ServiceSpec
+from covey.model.states import MountKind
+from covey.model.storage import is_on_file_server, may_hold_data, mounted_storage, storage_of
+from covey.model.volumes import is_folder, volume_name
+from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
+
+from .inventory import may_have_run
+
+
+class HeldFiles(NamedTuple):
+    """The data that a slot has at a `path`. `named` is its `storage` as the spec names it, with templates.
+
+    `node_id` is empty if every node sees the files. `copy` is None then, and for a folder that no slot claims.
+    """
+
+    path: str
+    named: Storage
+    storage: Storage
+    node_id: str = ""
+    copy: VolumeLocation | None = None
+
+    def below(self, path: str) -> "HeldFiles":
+        """Return the part of the files at a path within the mount."""
+        rest = posixpath.relpath(path, self.path)
+        named, storage = (replace(e, path=posixpath.join(e.path, rest)) for e in (self.named, self.storage))
+        return self._replace(path=path, named=named, storage=storage)
+
+
+class SlotHistory:
+    """What the slots of the service with one name have used. `service` is None if there is none now."""
+
+    def __init__(self, view: View, name: str, service: Service | None) -> None:
+        self._view, self._name = view, name
+        self._spec = None if service is None else stable_revision(view, service).spec
+        self.last_tasks: Mapping[SlotKey, Task] = {}
+        """The newest task of each slot that has started. A job has one set of files for all its slots."""
+        if service is not None and self._spec is not None:
+            kind = self._spec.mode.kind
+            ran = (t for t in view.find(Task, BY_SERVICE, service.id) if t.node_id and may_have_run(t))
+            in_order = sorted(ran, key=lambda each: (each.meta.created_at_ns, each.id))
+            self.last_tasks = {slot_key(kind, t): t for t in (in_order[-1:] if kind.job else in_order)}
+
+    def spec_of(self, slot: SlotKey) -> ServiceSpec | None:
+        """Return the spec with which a slot has last run, as far as that is known."""
+        task = self.last_tasks.get(slot)
+        revision = None if task is None else self._view.get(Revision, task.revision_id)
+        return self._spec if revision is None else revision.spec
+
+    def files(self, slot: SlotKey) -> Iterator[HeldFiles]:
+        """Yield the data of a slot: by its last task, or else by its claims."""
+        task, spec = self.last_tasks.get(slot), self.spec_of(slot)
+        claimed = self._claimed(slot)
+        if task is None:
+            own = (
+                (c, each) for each in claimed for c in each.claims if self._is_own(c.service, c.slot, slot)
+            )
+            if recorded := [(mounted, copy) for claim, copy in own for mounted in claim.mounts]:
+                yield from filter(None, (_of_copy(mounted, copy) for mounted, copy in recorded))
+                return
+        for mount in spec.task.container.mounts if spec else ():
+            if spec and may_hold_data(mount, task) and (held := self._held(mount, spec, slot, claimed)):
+                yield held
+
+    def _is_own(self, service: str, number: int, slot: SlotKey) -> bool:
+        is_job = self._spec is not None and self._spec.mode.kind.job
+        return service == self._name and (is_job or number == slot.number)
+
+    def _claimed(self, slot: SlotKey) -> list[VolumeLocation]:
+        if self._spec is not None and self._spec.mode.kind.job:
+            return list(self._view.find(VolumeLocation, BY_SERVICE, self._name))
+        return list(self._view.find(VolumeLocation, BY_SLOT, (self._name, slot.number)))
+
+    def _held(
+        self, mount: Mount, spec: ServiceSpec, slot: SlotKey, claimed: list[VolumeLocation]
+    ) -> HeldFiles | None:
+        task, mounted = self.last_tasks.get(slot), mounted_storage(mount)
+        assert mounted is not None, "it may hold data"
+
+        def source_on(node_id: str) -> str:
+            node = self._view.get(Node, node_id) or Node(id=node_id)
+            return volume_name(mount, spec, task or Task(slot=slot.number), node)
+
+        # A claim follows moves and restores, which the last task does not know of.
+        if copy := next((each for each in claimed if each.name == source_on(each.node_id)), None):
+            return _of_copy(mounted, copy)
+        if task is None:
+            return None
+        source = source_on(task.node_id)
+        held = HeldFiles(mounted.path, mounted.storage, storage_of(mount, source) or mounted.storage)
+        copies = self._view.find(VolumeLocation, BY_VOLUME, source)
+        if held.storage.server or is_on_file_server(mount, task) or any(each.shared for each in copies):
+            return held
+        if mount.kind is MountKind.BIND:
+            return held._replace(node_id=task.node_id) if self._view.get(Node, task.node_id) else None
+        copy = self._view.get(VolumeLocation, location_id(task.node_id, source))
+        return None if copy is None or copy.superseded else _of_copy(mounted, copy)
+
+
+def _of_copy(mounted: MountedStorage, copy: VolumeLocation) -> HeldFiles | None:
+    """Describe a copy as data, unless it has no files. Nodes do not report those of folders."""
+    named = mounted.storage
+    storage = replace(named, volume=copy.name) if named.volume else named
+    has_files = is_folder(copy.name) or (copy.used and not copy.lost)
+    return HeldFiles(mounted.path, named, storage, copy.node_id, copy) if has_files else None

@@ -1,0 +1,32 @@
+"""Recognizes a host that has left the cluster and joined again: it is a new node, with the old one's name and disk."""
+
+from covey.model.names import node_name
+from covey.model.objects import MissingData, Node, Storage, VolumeLocation, location_id
+from covey.model.states import NodeState
+from covey.model.volumes import is_folder
+from manager.store.view import BY_SERVICE, View
+
+
+def rejoined_as(view: View, old: Node, storage: Storage) -> str:
+    """Return the id of the node that has taken the place of `old`, if it has this volume; else nothing.
+
+    Nodes do not report folders, so for one of those the name has to do.
+    """
+    for node in view.all(Node) if old.status.state is not NodeState.READY else ():
+        if node_name(node) == node_name(old) and node.meta.created_at_ns > old.meta.created_at_ns:
+            copy = view.get(VolumeLocation, location_id(node.id, storage.volume))
+            if not storage.volume or (copy is not None and copy.used and not copy.superseded):
+                return node.id
+    return ""
+
+
+def rejoined_text(view: View, service: str, missing: MissingData) -> str:
+    """Say how a waiting task gets to its data on a host that has joined again; empty if none has."""
+    old, name = view.get(Node, missing.node_id), missing.volume
+    if old is None or not (new := rejoined_as(view, old, Storage() if is_folder(name) else Storage(name))):
+        return ""
+    fact = f"{missing.node_name} has joined again as node {new}"
+    if any(is_folder(each.name) for each in view.find(VolumeLocation, BY_SERVICE, service)):
+        command = f"covey service update --constraint-add node.id=={new} {service}"
+        return f"{fact}; if it still has its old disk, run the task there ({command})"
+    return f"{fact}; use its copy (covey volume use {name} --node {new})"

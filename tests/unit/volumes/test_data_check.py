@@ -1,0 +1,394 @@
+"""The one check of changes: what it reports happens, and what it does not report keeps the files."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.errors import FailedPrecondition
+from covey.model.objects import MountInspection, Node
+from covey.model.risks import RiskKind
+from covey.model.specs import ClusterSpec, DataWait, Mount, ServiceMode
+from covey.model.states import Availability, MountKind, NodeState, ServiceModeKind, TaskState
+from covey.model.volumes import ANONYMOUS_LABEL, FOLDERS_LABEL
+from manager.control.nodes import remove_node
+from manager.control.volumes.other_copy import use_volume
+from tests.support.planners.data_cluster import DataCluster, with_constraints, with_mounts
+from tests.support.planners.problems import problems_of
+from tests.support.planners.scenario import FRESH, spec_with
+
+NO_FILES, OLDER, OTHER = RiskKind.NO_FILES, RiskKind.OLDER_FILES, RiskKind.OTHER_FILES
+REFUSING = ClusterSpec(data_wait=DataWait(), refuse_risky_changes=True)
+
+
+def volume(name="data", target="/data", **fields):
+    return Mount(MountKind.VOLUME, name, target, **fields)
+
+
+def folder(source="/srv/data", target="/data", **fields):
+    return Mount(MountKind.BIND, source, target, **fields)
+
+
+def nfs(name="data", export=":/export"):
+    return volume(name, volume_options={"type": "nfs", "device": export, "o": "addr=192.0.2.9,password=x"})
+
+
+def service(words="", *mounts, name="db", sharing="", wait_ns=None, **fields):
+    spec = with_mounts(spec_with(replace(FRESH, name=name, **fields), words.split()), *mounts or [volume()])
+    placement = replace(spec.task.placement, volume_sharing=sharing, data_wait_ns=wait_ns)
+    return replace(spec, task=replace(spec.task, placement=placement))
+
+
+def started(spec, cluster=None):
+    cluster = cluster or DataCluster()
+    cluster.create(spec)
+    cluster.run(3)
+    return cluster
+
+
+def kinds(cluster, change, **options):
+    found = [each.kind for each in cluster.risks_of(change, **options)]
+    cluster.wait(20)
+    return found
+
+
+def updated(cluster, change, id="svc-db", **options):
+    return kinds(cluster, lambda: cluster.update(id, change), **options)
+
+
+def mounting(*mounts):
+    return lambda spec: with_mounts(spec, *mounts)
+
+
+def on(node):
+    return lambda spec: with_constraints(spec, f"node.id=={node}")
+
+
+def removed(cluster, node):
+    cluster.set_node(node, NodeState.DOWN)
+    cluster.run(1)
+    return kinds(cluster, lambda: cluster.write(lambda draft: remove_node(draft, node, force=False)))
+
+
+def inspected(cluster, **found):
+    for task in cluster.running("svc-db"):
+        status = replace(task.status, inspection=MountInspection(**found))
+        cluster.write(lambda draft, task=task, status=status: draft.put(replace(task, status=status)))
+
+
+def problems(cluster):
+    return [f"{each.kind}: {each.text}" for each in problems_of(cluster) if each.kind.startswith("data-")]
+
+
+BOUND = {"type": "none", "o": "bind", "device": "/srv/data"}
+TMPFS = Mount(MountKind.TMPFS, "", "/data")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ([volume()], [volume("renamed")], [NO_FILES]),
+        ([volume()], [], [NO_FILES]),
+        ([volume()], [volume("")], [NO_FILES]),
+        ([volume()], [TMPFS], [NO_FILES]),
+        ([volume()], [volume("data-{{.Task.ID}}")], [NO_FILES]),
+        ([volume()], [volume("data-{{.Task.Slot}}")], [NO_FILES]),
+        ([volume()], [volume(target="/srv")], [NO_FILES]),
+        ([volume(target="/pg/data")], [volume(target="/pg")], [OTHER]),
+        ([volume()], [volume(subpath="part")], [OTHER]),
+        ([volume()], [volume(), volume("new", "/data/uploads")], [NO_FILES]),
+        ([volume()], [folder()], [OTHER]),
+        ([volume()], [nfs()], [OTHER]),
+        ([volume(), volume("b", "/b")], [volume("b"), volume(target="/b")], [OLDER, OLDER]),
+        ([folder()], [folder("/home/other/data")], [OTHER]),
+        ([folder()], [volume()], [NO_FILES]),
+        ([nfs()], [nfs(export=":/other")], [OTHER]),
+        ([volume()], [volume(target="/data/")], []),
+        ([volume()], [volume(read_only=True)], []),
+        ([volume()], [volume(), volume("logs", "/logs"), folder("/etc/app.ini", "/data/app.ini")], []),
+        ([volume(subpath="part", target="/data/part")], [volume()], []),
+        ([folder()], [folder("/srv/./data/")], []),
+        ([folder()], [folder("/srv", "/")], []),
+        ([folder()], [volume("alias", volume_options=BOUND)], []),
+        ([nfs()], [nfs("renamed")], []),
+        ([folder(read_only=True)], [folder("/other", read_only=True)], []),
+        ([folder("/var/run/docker.sock")], [], []),
+        ([volume("")], [volume()], []),
+        ([TMPFS], [volume()], []),
+    ],
+)
+def test_changes_of_mounts(before, after, expected) -> None:
+    cluster = started(service("", *before))
+    assert updated(cluster, mounting(*after)) == expected
+    assert bool(problems(cluster)) == bool(expected)
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == []
+
+
+def test_a_bind_mount_of_a_file_is_no_data() -> None:
+    cluster = started(service("", folder("/home/a/Caddyfile")))
+    inspected(cluster, file_targets=("/data",))
+    assert updated(cluster, mounting(folder("/home/b/Caddyfile"))) == []
+
+
+def test_a_return_gives_the_older_files_and_ends_the_problem() -> None:
+    cluster = started(service())
+    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting(volume("new"))))
+    assert risk.text.startswith(
+        "task db.1 will have the empty volume new at /data, instead of its data in volume data"
+    )
+    cluster.wait(20)
+    (problem,) = problems(cluster)
+    assert "db has left its earlier data in volume data, which was at /data" in problem
+    assert updated(cluster, mounting(volume())) == [OLDER]
+    assert problems(cluster) == []
+
+
+def test_the_flag_accepts_what_was_left_before() -> None:
+    cluster = started(service("", folder()))
+    updated(cluster, mounting(folder("/other")), accepted=True, named=["db"])
+    assert problems(cluster)
+    kinds(cluster, lambda: cluster.write(lambda _: None), accepted=True, named=["db"])
+    assert problems(cluster) == []
+
+
+def test_undoing_an_update_that_never_started_is_no_risk() -> None:
+    cluster = started(service())
+    cluster.holds = lambda task, state: state is TaskState.READY
+    assert updated(cluster, mounting(volume("new"))) == [NO_FILES]
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == [], "it was reported before"
+    assert updated(cluster, mounting(volume())) == []
+
+
+def test_a_volume_that_a_restore_has_filled_is_no_surprise() -> None:
+    cluster = started(service())
+    cluster.volume("b", "new", used=True, restored_ns=1)
+    assert updated(cluster, mounting(volume("new"))) == []
+    assert cluster.where("svc-db") == ["b"]
+
+
+@pytest.mark.parametrize("gone", ["removed", "scaled to 0", "stopped"])
+@pytest.mark.parametrize(
+    ("old", "new", "kind"), [(volume(), volume("new"), NO_FILES), (folder(), folder("/b"), OTHER)]
+)
+def test_a_service_without_tasks_still_has_its_data(gone, old, new, kind) -> None:
+    labels = {FOLDERS_LABEL: "/data"}
+    cluster = started(service("", old, labels=labels))
+    {"removed": cluster.remove, "stopped": cluster.stop}.get(gone, lambda id: cluster.scale(id, 0))("svc-db")
+    cluster.wait(20)
+    if gone == "removed":
+        assert kinds(cluster, lambda: cluster.create(service("", new, labels=labels), "again")) == [kind]
+    else:
+        assert updated(cluster, mounting(new)) == [kind]
+        assert kinds(cluster, lambda: cluster.scale("svc-db", 1)) == []
+
+
+def test_a_service_is_created_again_without_a_risk_also_after_an_earlier_renaming() -> None:
+    cluster = started(service())
+    updated(cluster, mounting(volume("new")))
+    cluster.remove("svc-db")
+    cluster.wait(20)
+    again = service("", volume("new"), volume("cache", "/cache"))
+    assert kinds(cluster, lambda: cluster.create(again, "again")) == []
+
+
+def test_new_anonymous_volumes_of_a_project_were_asked_for() -> None:
+    labels = {ANONYMOUS_LABEL: "", "covey.stack.made-by": "compose"}
+    cluster = started(service("", volume("one", labels=labels)))
+    assert updated(cluster, mounting(volume("two", labels=labels))) == []
+    assert updated(cluster, mounting(volume("named"))) == [NO_FILES]
+
+
+def test_constraints_that_leave_the_data_and_return_to_an_older_copy() -> None:
+    cluster = started(service())
+    assert updated(cluster, on("a")) == []
+    assert updated(cluster, on("b")) == [NO_FILES]
+    cluster.wait(2 * 86_400 / 1000)
+    assert "covey volume use data --node a" in "".join(problems(cluster))
+    assert updated(cluster, on("a")) == [OLDER]
+    assert cluster.where("svc-db") == ["a"]
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        (service(), [NO_FILES]),
+        (service("replicas=3"), [NO_FILES]),
+        (service("constraint=node.id==a", folder()), [OTHER]),
+        (service("", folder(), labels={FOLDERS_LABEL: "/data"}), [OTHER]),
+        (service("", nfs()), []),
+        (service(wait_ns=10**9), []),
+        (service("replicas=3", sharing="separate"), []),
+        (service("replicas=3 image=postgres", sharing="separate"), [NO_FILES]),
+        (service("replicas=3", volume("d-{{.Task.Slot}}"), sharing="separate"), [NO_FILES]),
+        (replace(service(), mode=ServiceMode(ServiceModeKind.GLOBAL)), []),
+    ],
+)
+def test_removing_the_node_with_the_data(spec, expected) -> None:
+    cluster = started(spec)
+    found = removed(cluster, "a")
+    assert [NO_FILES if spec.mode.replicas > 1 else each for each in found] == expected
+
+
+def test_removing_a_node_with_files_that_are_no_longer_mounted_is_no_risk() -> None:
+    cluster = started(service("", folder(), labels={FOLDERS_LABEL: "/data"}))
+    updated(cluster, lambda spec: on("b")(with_mounts(spec, volume())))
+    assert removed(cluster, "a") == []
+
+
+def test_a_slot_stays_with_its_folder_through_updates_and_crashes() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "cpus=1.5", folder())
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == []
+    assert cluster.where(id) == ["c"]
+    cluster.crash(id)
+    cluster.wait(20)
+    assert updated(cluster, mounting(folder(), volume("new", "/new"))) == []
+    assert cluster.where(id) == ["c"]
+
+
+def test_a_task_that_fails_over_without_its_folder_is_a_problem() -> None:
+    cluster = started(service("", folder()))
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.wait(60)
+    assert cluster.where("svc-db") == ["b"]
+    (problem,) = problems(cluster)
+    assert "db.1 started with this node's folder /srv/data: its earlier data is on node a" in problem
+
+
+@pytest.mark.parametrize(
+    ("spec", "shared", "expected"),
+    [
+        (service("", folder()), (), [OTHER]),
+        (service("", folder()), ("/data",), []),
+        (service("constraint=node.id==a", folder()), (), []),
+        (service("replicas=3", folder()), (), []),
+        (service("", folder(), volume("v", "/v")), (), []),
+        (service(), (), []),
+    ],
+)
+def test_a_drain_is_a_risk_only_for_a_task_that_would_not_wait(spec, shared, expected) -> None:
+    cluster = started(spec)
+    inspected(cluster, shared_targets=shared)
+    assert kinds(cluster, lambda: cluster.set_node("a", availability=Availability.DRAIN)) == expected
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        (service("image=postgres"), [RiskKind.SECOND_COPY]),
+        (service("image=postgres", folder()), [RiskKind.SECOND_COPY]),
+        (service(sharing="exclusive"), [RiskKind.SECOND_COPY]),
+        (service("image=postgres", nfs()), [RiskKind.SHARED_FILES]),
+        (service("image=postgres", nfs(), sharing="separate"), [RiskKind.SHARED_FILES]),
+        (service("image=postgres", sharing="separate"), []),
+        (service("image=postgres", volume("d-{{.Task.Slot}}")), []),
+        (service("image=postgres constraint=node.id==a"), []),
+        (service(), []),
+    ],
+)
+def test_a_second_replica_of_a_database(spec, expected) -> None:
+    cluster = started(spec)
+    assert kinds(cluster, lambda: cluster.scale("svc-db", 2)) == expected
+    assert ["data-split: the database in" in each for each in problems(cluster)] == [True] * expected.count(
+        RiskKind.SECOND_COPY
+    )
+    assert (
+        updated(
+            cluster,
+            lambda spec: spec_with(
+                spec, ["image=postgres:18" if "postgres" in spec.task.container.image else "image=next"]
+            ),
+        )
+        == []
+    )
+    assert kinds(cluster, lambda: cluster.scale("svc-db", 1)) == []
+    assert problems(cluster) == []
+
+
+def test_another_service_on_the_files_of_a_database() -> None:
+    cluster = started(service("image=postgres"))
+    assert kinds(cluster, lambda: cluster.create(service("image=postgres", name="here"))) == []
+    away = service("image=postgres constraint=node.id==b", name="away")
+    assert kinds(cluster, lambda: cluster.create(away)) == [RiskKind.SECOND_COPY]
+    assert "separate copies on nodes a, b" in "".join(problems(cluster))
+
+
+def test_two_services_on_a_file_server_unless_one_is_stopped() -> None:
+    cluster = started(service("image=postgres", nfs()))
+    assert kinds(cluster, lambda: cluster.create(service("", nfs(), name="backup"))) == []
+    cluster.stop("svc-db")
+    cluster.wait(20)
+    assert kinds(cluster, lambda: cluster.create(service("image=postgres", nfs("alias"), name="new"))) == []
+    assert kinds(cluster, lambda: cluster.stop("svc-db", stopped=False)) == [RiskKind.SHARED_FILES]
+
+
+def test_split_uploads_are_a_problem_until_they_are_declared() -> None:
+    cluster = started(service("replicas=3", volume(), volume("logs", "/logs")))
+    started(service("", volume(read_only=True), name="nginx"), cluster)
+    (problem,) = problems(cluster)
+    assert "volume data of db, nginx has separate copies" in problem
+    assert "covey service update --volume-sharing separate db" in problem
+    updated(cluster, lambda _: service("replicas=3", volume(), volume("logs", "/logs"), sharing="separate"))
+    assert problems(cluster) == []
+
+
+def test_a_refusal_changes_nothing_and_names_the_way_out() -> None:
+    cluster = started(service(), DataCluster(REFUSING))
+    index = cluster.tables.index
+    with pytest.raises(
+        FailedPrecondition, match=r"(?s)task db\.1 will have .*\nThis cluster refuses.*--accept-risk"
+    ):
+        updated(cluster, mounting(volume("new")))
+    assert cluster.tables.index == index
+    assert updated(cluster, mounting(volume("new")), accepted=True) == [NO_FILES]
+
+
+@pytest.mark.parametrize(
+    ("spec", "stays"),
+    [
+        (service("replicas=2", sharing="separate"), [2]),
+        (service("replicas=2"), [1]),
+        (service("replicas=2 image=postgres", sharing="separate"), [1]),
+        (service("replicas=2", volume("d-{{.Task.Slot}}"), sharing="separate"), [1]),
+    ],
+)
+def test_scaling_down_keeps_the_slot_that_serves_only_if_copies_are_dispensable(spec, stays) -> None:
+    cluster = started(spec)
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.run(1)
+    cluster.scale("svc-db", 1)
+    cluster.run(3)
+    assert [each.slot for each in cluster.live("svc-db")] == stays
+
+
+def rejoined(cluster):
+    cluster.set_node("a", NodeState.DOWN)
+    cluster.run(1)
+    old = cluster.tables.get(Node, "a")
+    cluster.node("a2", cpus=2, memory=1 << 30)
+    cluster.describe("a2", hostname="a", feature_level=old.description.feature_level)
+    cluster.volume("a2", "data", used=True)
+    cluster.run(3)
+    (waiting,) = cluster.waiting("svc-db")
+    return waiting.status.err
+
+
+def test_a_host_that_joins_again_gets_a_remedy_that_works() -> None:
+    cluster = started(service())
+    assert "covey volume use data --node a2" in rejoined(cluster)
+    cluster.write(lambda draft: use_volume(draft, "data", "a2", "", cluster.rng, cluster.now_ns()))
+    cluster.wait(20)
+    assert cluster.where("svc-db") == ["a2"]
+    assert removed(cluster, "a") == []
+
+
+def test_removing_the_old_node_of_such_a_host_is_no_risk() -> None:
+    cluster = started(service())
+    rejoined(cluster)
+    assert removed(cluster, "a") == []
+    assert cluster.where("svc-db") == ["a2"]
+
+
+def test_a_folder_on_such_a_host_is_reached_by_a_constraint() -> None:
+    cluster = started(service("", folder(target="/f"), volume(), labels={FOLDERS_LABEL: "/f"}))
+    assert "covey service update --constraint-add node.id==a2 db" in rejoined(cluster)
+    assert updated(cluster, on("a2")) == []
+    assert cluster.where("svc-db") == ["a2"]
