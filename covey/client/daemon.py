@@ -138,14 +138,8 @@ class DaemonClient:
 
         A host with several addresses advertises `preferred_address`, unless another argument chooses one.
         """
-        if encrypt_networks and not (info := await self.info()).feature_level:
-            raise FailedPrecondition(
-                f"coveyd {info.version} does not support --encrypt-networks; upgrade and restart it first"
-            )
-        if refuse_risky_changes and (info := await self.info()).feature_level < RISKY_CHANGES.level:
-            raise FailedPrecondition(
-                f"coveyd {info.version} does not support --risky-changes; upgrade and restart it first"
-            )
+        await self._require("--encrypt-networks", 1, is_used=encrypt_networks)
+        await self._require(RISKY_CHANGES.name, RISKY_CHANGES.level, is_used=refuse_risky_changes)
         request = pb.InitRequest(
             advertise_address=advertise_address,
             listen_address=listen_address,
@@ -167,6 +161,13 @@ class DaemonClient:
         timeout_s = limits.membership_timeout_s + limits.manager_starting_ms / 1000
         answer = await self._channel.call(NodeDaemonService.init, request, timeout_s=timeout_s)
         return from_message(answer, Initialised)
+
+    async def _require(self, option: str, level: int, *, is_used: bool) -> None:
+        """Refuse an option that a coveyd below this feature level would ignore."""
+        if is_used and (info := await self.info()).feature_level < level:
+            raise FailedPrecondition(
+                f"coveyd {info.version} does not support {option}; upgrade and restart it first"
+            )
 
     async def join(
         self,

@@ -19,15 +19,20 @@ LEFT_FILES_MAX = 16  # the newest ones are kept, for each service
 
 
 def check_change(
-    draft: Draft, *, accepted: bool, plan: bool = False, named: Collection[str] = ()
+    draft: Draft,
+    *,
+    accepted: bool,
+    plan: bool = False,
+    named: Collection[str] = (),
+    others: Sequence[str] = (),
 ) -> list[str]:
     """Return the warnings for all that a draft does to data, or refuse it. Call it last in a request's transaction.
 
     A change that is `accepted` is not refused, and neither is a `plan`. It also accepts what the services that it has
-    `named` have left before.
+    `named` have left before. `others` are the texts of its further risks, so that one refusal names all.
     """
     risks = find_risks(draft)
-    warnings = warn_or_refuse(draft, [each.text for each in risks], accepted=accepted, plan=plan)
+    warnings = warn_or_refuse(draft, [*others, *(each.text for each in risks)], accepted=accepted, plan=plan)
     settled = set(named if accepted else ())
     for name in sorted(settled.union(each.service for each in risks if each.left is not None)):
         own = [each for each in risks if each.service == name]

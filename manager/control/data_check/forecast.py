@@ -23,7 +23,7 @@ from manager.volumes.service_volumes import SlotData, volumes_of
 from manager.volumes.sharing import VolumeSharing
 
 
-class Outcome(NamedTuple):
+class NextFiles(NamedTuple):
     """What a slot will have at a path. It `leaves` the node with its files for one of `nodes`; there may be none yet."""
 
     storage: Storage | None
@@ -60,16 +60,16 @@ class Forecast:
 
         return storage_at(self.spec, path, source_of)
 
-    def outcome(self, slot: SlotKey, held: HeldFiles, history: SlotHistory) -> Outcome:
+    def outcome(self, slot: SlotKey, held: HeldFiles, history: SlotHistory) -> NextFiles:
         """Say what becomes of the files that a slot has."""
         storage = self.storage(slot, held.path, held.node_id)
         if storage != held.storage or not held.node_id or self.spec.mode.kind.everywhere:
-            return Outcome(storage)
+            return NextFiles(storage)
         data = self.data(slot)
         if held.copy is not None and any(held.copy.id == copy.id for each in data.copies for copy in each):
-            return Outcome(storage)  # it waits for them, if need be
+            return NextFiles(storage)  # it waits for them, if need be
         nodes = self._next_nodes(slot, data, held, history)
-        return Outcome(storage) if held.node_id in nodes else Outcome(storage, leaves=True, nodes=nodes)
+        return NextFiles(storage) if held.node_id in nodes else NextFiles(storage, leaves=True, nodes=nodes)
 
     def data(self, slot: SlotKey) -> SlotData:
         """Return the copies that a slot has to follow."""

@@ -19,7 +19,7 @@ from . import texts
 from .forecast import Forecast
 
 
-class _Files(NamedTuple):
+class _DatabaseFiles(NamedTuple):
     """The files of a database server that have the same name in all of its replicas."""
 
     mount: Mount
@@ -51,7 +51,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
     nodes = forecast.sharing.allowed_nodes
     servers = len(nodes) if spec.mode.kind.everywhere else most_replicas(spec)
 
-    def danger(kind: RiskKind, files: _Files, text: str, count: int = 1) -> _Danger:
+    def danger(kind: RiskKind, files: _DatabaseFiles, text: str, count: int = 1) -> _Danger:
         return _Danger(Risk(kind, name, (), files.mount.target, text), count)
 
     for files in _files_of(view, forecast.service) if servers else ():
@@ -72,7 +72,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
                 yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text)
 
 
-def _files_of(view: View, service: Service) -> Iterator[_Files]:
+def _files_of(view: View, service: Service) -> Iterator[_DatabaseFiles]:
     spec, tasks = current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
     server = database_server(spec, tasks)
     for mount in filter(is_common, server.mounts if server else ()):
@@ -80,7 +80,7 @@ def _files_of(view: View, service: Service) -> Iterator[_Files]:
         if is_data and (storage := storage_of(mount, mount.source)) is not None:
             is_remote = bool(storage.server) or any(is_on_file_server(mount, task) for task in tasks)
             is_remote = is_remote or any(e.shared for e in view.find(VolumeLocation, BY_VOLUME, mount.source))
-            yield _Files(mount, storage, is_remote)
+            yield _DatabaseFiles(mount, storage, is_remote)
 
 
 def _other_servers(view: View, service: Service, storage: Storage) -> Iterator[Service]:

@@ -18,7 +18,7 @@ from manager.volumes.held_files import HeldFiles, SlotHistory
 from manager.volumes.rejoined_hosts import rejoined_as
 
 from . import texts
-from .forecast import Forecast, Outcome
+from .forecast import Forecast, NextFiles
 
 
 def slot_risks(before: View, after: View, service: Service) -> Iterator[Risk]:
@@ -27,7 +27,7 @@ def slot_risks(before: View, after: View, service: Service) -> Iterator[Risk]:
     check = _SlotCheck(
         before, None if earlier is None else Forecast(before, earlier), Forecast(after, service)
     )
-    found = defaultdict[tuple[RiskKind, str, bool], list[tuple[SlotKey, HeldFiles, Outcome]]](list)
+    found = defaultdict[tuple[RiskKind, str, bool], list[tuple[SlotKey, HeldFiles, NextFiles]]](list)
     for kind, slot, held, outcome in check.changes():
         found[kind, held.path, outcome.leaves].append((slot, held, outcome))
     for (kind, path, leaves), alike in found.items():
@@ -45,13 +45,13 @@ class _SlotCheck:
         self._before, self._without, self._after = before, without, after
         self.history = SlotHistory(before, after.service.name, None if without is None else without.service)
 
-    def changes(self) -> Iterator[tuple[RiskKind, SlotKey, HeldFiles, Outcome]]:
+    def changes(self) -> Iterator[tuple[RiskKind, SlotKey, HeldFiles, NextFiles]]:
         without, history = self._without, self.history
         present = set[SlotKey]() if without is None else set(without.slots(history))
         for slot in self._after.slots(history):
             for held in self._held(slot):
                 outcome = self._after.outcome(slot, held, history)
-                if outcome == Outcome(held.storage):
+                if outcome == NextFiles(held.storage):
                     continue
                 if without and slot in present and without.outcome(slot, held, history)[:2] == outcome[:2]:
                     continue
@@ -79,7 +79,7 @@ class _SlotCheck:
         old, new = kept_volumes(had).get(path), kept_volumes(self._after.spec).get(path)
         return old is not None and new not in (None, old)
 
-    def _in_other_mount(self, held: HeldFiles, outcome: Outcome) -> RiskKind | None:
+    def _in_other_mount(self, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
         view, storage = self._after.view, outcome.storage
         if storage is None:
             return RiskKind.NO_FILES
@@ -93,7 +93,7 @@ class _SlotCheck:
         is_own = any(claim.service == self._after.service.name for each in current for claim in each.claims)
         return RiskKind.OLDER_FILES if is_own else RiskKind.OTHER_FILES
 
-    def _on_other_node(self, held: HeldFiles, outcome: Outcome) -> RiskKind | None:
+    def _on_other_node(self, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
         view, copy = self._after.view, held.copy
         node = self._before.get(Node, held.node_id)
         with_files = {copy.restored_on if copy else "", node and rejoined_as(view, node, held.storage)}

@@ -13,13 +13,13 @@ from covey.model.volume_sharing import USE_SEPARATE
 from manager.store.view import View
 from manager.volumes.held_files import HeldFiles
 
-from .forecast import Outcome
+from .forecast import NextFiles
 
 _SLOTS_NAMED_MAX = 3
 
 
 def other_mount(
-    before: View, service: str, slots: Sequence[int], held: HeldFiles, outcome: Outcome, kind: RiskKind
+    before: View, service: str, slots: Sequence[int], held: HeldFiles, outcome: NextFiles, kind: RiskKind
 ) -> str:
     """Say that a path gets another mount, or none."""
     old, new = held.storage, outcome.storage
@@ -50,7 +50,7 @@ def other_node(
     service: str,
     slots: Sequence[int],
     held: HeldFiles,
-    outcome: Outcome,
+    outcome: NextFiles,
     kind: RiskKind,
 ) -> str:
     """Say that a slot leaves the node that has its files."""

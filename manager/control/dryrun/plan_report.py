@@ -127,7 +127,10 @@ class PlanReport:
                     )
 
     def _data_warnings(self, service: Service) -> list[str]:
-        """Say which tasks would start without their data, and which wait for it although no step shows them."""
+        """Say which tasks wait for their data although no step shows them, and whose wait would run out.
+
+        What the change itself does to data is reported by `manager.control.data_check`.
+        """
         texts = list[tuple[Task, str]]()
         for task in self._latest.values():
             if awaited_data(task) and task.id not in self._made:
@@ -136,7 +139,7 @@ class PlanReport:
                 node_exists = self._view.get(Node, left.node_id) is not None
                 if waited := self._waited.get(slot_key(self._kind, task)):
                     texts.append((task, waited))
-                texts.append((task, left_text(left, node_exists=node_exists, verb="would start")))
+                    texts.append((task, left_text(left, node_exists=node_exists, verb="would start")))
         return notes(service, texts)
 
     def _why_stopped(self, task: Task, service: Service) -> str:

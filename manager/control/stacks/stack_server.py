@@ -30,7 +30,6 @@ from manager.control.data_check.check import check_change
 from manager.control.dryrun.dry_runner import DryRunner
 from manager.control.files.changes import check_file
 from manager.control.networks.settings import check_settings
-from manager.control.risks import warn_or_refuse
 from manager.control.services.backup_notes import has_new_backups
 from manager.control.services.changes import with_credentials
 from manager.control.services.details import author_of
@@ -116,20 +115,17 @@ class StackServer:
         def write(draft: Draft, rng: Random = self._rng) -> RolledBackStack:
             name, to, last = request.name, request.to, request.last_release
             done = roll_back_stack(draft, name, rng, time.time_ns(), author, to=to, last_release=last)
-            risks = warn_or_refuse(draft, done.risks, accepted=caller.accepts_risk, plan=request.plan)
+            risks = check_change(draft, accepted=caller.accepts_risk, plan=request.plan, others=done.risks)
             return replace(done, warnings=(*risks, *done.warnings))
 
-        def write_checked(draft: Draft) -> tuple[RolledBackStack, list[str]]:
-            return write(draft), check_change(draft, accepted=caller.accepts_risk, plan=request.plan)
-
         if request.plan:
-            done, risks = write_checked(Draft(self._store))
+            done = write(Draft(self._store))
             tasks = await self._plan_tasks(done.parts, lambda draft, rng: write(draft, rng).parts)
         else:
-            (done, risks), tasks = await self._store.update(write_checked), None
+            done, tasks = await self._store.update(write), None
         steps = _response(done.parts, (), tasks).steps
         return pb.RollBackStackResponse(
-            steps=steps, warnings=[*risks, *done.warnings], notes=done.notes, target=done.target
+            steps=steps, warnings=done.warnings, notes=done.notes, target=done.target
         )
 
     def _checked(self, request: pb.DeployStackRequest) -> WantedStack:

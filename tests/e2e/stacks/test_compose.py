@@ -188,3 +188,19 @@ def test_up_and_run_build_what_is_missing(shop: Folder, tmp_path: Path) -> None:
         assert "No changes" in shop.compose("up", "-d", "--build")
     shop.compose("down")
     remove_name(shop.dev, "shop-app:latest")
+
+
+@pytest.mark.campaign
+def test_a_deploy_from_another_checkout_names_the_folder_with_the_data(shop: Folder, tmp_path: Path) -> None:
+    (tmp_path / "colleague").mkdir()
+    other = Folder(shop.dev, tmp_path / "colleague")
+    for each in (shop, other):
+        each.write(DB.replace("'data:/data'", "'./rows:/data'"))
+    (shop.path / "rows").mkdir()
+    shop.covey("stack", "deploy", "-c", "compose.yaml", "shop")
+    said = other.covey("stack", "deploy", "-c", "compose.yaml", "shop", code=1).stderr
+    assert f"the service has its files in {shop.path}/rows now" in said
+    (other.path / "rows").mkdir()
+    said = other.covey("stack", "deploy", "-c", "compose.yaml", "shop").stderr
+    assert f"instead of its data in folder {shop.path}/rows" in said
+    assert f"has left its earlier data in folder {shop.path}/rows" in shop.dev.covey("cluster", "status")

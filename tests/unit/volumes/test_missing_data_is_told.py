@@ -256,12 +256,12 @@ def test_a_copy_that_is_only_superseded_is_no_emergency() -> None:
     assert (progress(cluster).detail.left_data, metric(cluster, "covey_service_data_left_behind")) == ((), {})
 
 
-def test_a_plan_warns_of_constraints_that_would_start_a_task_empty() -> None:
+def test_a_plan_leaves_what_a_change_does_to_data_to_the_check() -> None:
     cluster = DataCluster()
     cluster.deploy_on_c()
-    away = planned(cluster, lambda spec: with_constraints(spec, "node.hostname==b"))
-    assert f"task db.1 would start with an empty volume data: {BACK}" in away
-    assert "volume" not in planned(cluster, lambda spec: spec_with(spec, ["image=web:2"]))
+    assert "volume" not in planned(cluster, lambda spec: with_constraints(spec, "node.hostname==b"))
+    (risk,) = cluster.risks_of(lambda: cluster.change(DB, "constraint=node.hostname==b"))
+    assert risk.text.startswith("task db.1 will start on node b with an empty volume")
 
 
 def test_a_plan_that_outlasts_a_wait_tells_of_both() -> None:

@@ -20,8 +20,8 @@ from covey.errors import InvalidArgument, NotFound
 from covey.model import predefined
 from covey.model.names import listed, node_name
 from covey.model.specs import Mount, ServiceSpec, files_of
-from covey.model.stacks import StackSpecs
-from covey.model.states import ServiceModeKind
+from covey.model.stacks import StackSpecs, stack_of
+from covey.model.states import MountKind, ServiceModeKind
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import HostPaths
 from covey.wording.text import enum_text
@@ -128,12 +128,23 @@ async def check_relative_binds(host: Host, name: str, loaded: LoadedStack, specs
             if not missing:
                 return
     unless = f", except possibly an unreachable one ({listed(silent)})" if silent else ""
-    remedy = (
-        "a deploy copies no files: create it on the nodes, or use a volume, configs, or COPY in the image"
-    )
+    in_use = await _mounted_folders(host, name)
+
+    def remedy(path: tuple[str, ...]) -> str:
+        if (folder := in_use.get((path[1], path[-1]))) and folder not in missing:
+            return (
+                f"the service has its files in {folder} now, so deploy from the same folder as before, or write that "
+                "path in the file; a new folder would be empty"
+            )
+        return (
+            "a deploy copies no files: create it on the nodes, or use a volume, configs, or COPY in the image"
+        )
+
     problems = tuple(
         Problem(
-            loaded.problems.place_of(path), ".".join(path[:-1]), f"no node has {source}{unless}; {remedy}"
+            loaded.problems.place_of(path),
+            ".".join(path[:-1]),
+            f"no node has {source}{unless}; {remedy(path)}",
         )
         for source, path in binds
         if source in missing
@@ -141,3 +152,15 @@ async def check_relative_binds(host: Host, name: str, loaded: LoadedStack, specs
     if not silent:
         raise StackError(problems)
     print_warnings(map(str, problems))
+
+
+async def _mounted_folders(host: Host, stack: str) -> dict[tuple[str, str], str]:
+    """Return the sources of the bind mounts that the services of a stack have now, by key and target."""
+    async with connect(host) as cluster:
+        specs = [each.revision.spec for each in await cluster.services()]
+    return {
+        (spec.name.removeprefix(f"{stack}_"), mount.target): mount.source
+        for spec in specs
+        for mount in spec.task.container.mounts
+        if stack_of(spec.labels) == stack and mount.kind is MountKind.BIND
+    }
