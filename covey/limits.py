@@ -423,6 +423,7 @@ container_log_bytes_min = 64 * 1024  # smaller files would be replaced faster th
 container_log_files_max = 100
 container_create_timeout_s = 60.0
 seccomp_profile_chars_max = 64 * 1024  # Docker's own has 12,000
+user_namespace_ids = 250_000_000  # users and groups in a user namespace have lower numbers
 volume_mount_timeout_s = 30.0  # how long a file server may take to answer
 volume_unmount_timeout_s = 10.0  # the agent waits no longer; the kernel goes on
 container_log_overrun = 4  # how many times its size limit a log may reach while no agent rotates it

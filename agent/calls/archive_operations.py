@@ -18,6 +18,7 @@ from covey.archives.unpacking import Unpacking, UnpackRules, remove_below
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.io.own_thread import OwnThread
 from covey.io.rooted_paths import open_below
+from covey.io.user_namespaces import creating_as, id_shift
 from covey.model.names import container_name
 from covey.v1.archives_pb2 import ArchiveWritten, PathStatus, ReadArchive, WriteArchive
 from covey.v1.containers_pb2 import ContainerMount, FileChange, FileChangeList
@@ -166,7 +167,10 @@ def _read(files: _Files, asked: ReadArchive) -> Generator[NodeCallResponse, None
                 status.mode
             )
             name = asked.name or ("." if whole else status.name)
-            for data in batches(Packing(place, os.fsencode(name), asked.sparse, asked.one_mount).pieces()):
+            packing = Packing(
+                place, os.fsencode(name), asked.sparse, asked.one_mount, id_shift=id_shift(root)
+            )
+            for data in batches(packing.pieces()):
                 for at in range(0, len(data), limits.archive_message_bytes):
                     yield NodeCallResponse(data=data[at : at + limits.archive_message_bytes])
         finally:
@@ -185,6 +189,7 @@ class _Writing:
     def open(self) -> None:
         """Open the container's files, and remove what is to go. Raises an error if the folder is not there."""
         root = self._open.enter_context(self._files.open_root())
+        self._open.enter_context(creating_as(shift := id_shift(root)))
         place = self._files.open(root, self._asked.path, follow_link=True)
         self._open.callback(os.close, place)
         self._files.require_mounts(root, self._asked.path)
@@ -201,6 +206,7 @@ class _Writing:
             owner=None if self._asked.inherit_owners else owner,
             inherit_owners=self._asked.inherit_owners,
             privileged=True,
+            id_shift=shift,
         )
         self.unpacking = Unpacking(root, os.fsencode(self._asked.path), rules)
         self._open.callback(self.unpacking.close)

@@ -57,6 +57,7 @@ class Sandbox:
 
     It is `self_managed` once a container that can change it has been started in it (`agent.network.self_managed`).
     While it is `closed`, it accepts connections only from loopback.
+    With `user_namespace`, its network namespace is owned by a new one of those, in which its container runs.
     """
 
     task_id: str
@@ -69,6 +70,7 @@ class Sandbox:
 
     self_managed: bool = False
     closed: bool = False
+    user_namespace: bool = False
 
     def place_of(self, network_id: str) -> int:
         """The number of its interface to a network."""

@@ -33,9 +33,10 @@ class RemoveNetns:
 
 @dataclass(frozen=True, slots=True)
 class CreateNetns:
-    """Create an empty namespace."""
+    """Create an empty namespace, perhaps with a user namespace that owns it."""
 
     netns: str
+    user_namespace: bool = False
 
 
 @dataclass(frozen=True, slots=True)

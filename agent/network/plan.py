@@ -34,7 +34,11 @@ def plan(have: Namespaces, want: Namespaces, unbound: Collection[str] = ()) -> l
         if name not in want or name in unbound:
             steps += _remove_netns(name, have.get(name))
     base = {name: have[name] if name in have and name not in unbound else NEW_NETNS for name in want}
-    steps += [ops.CreateNetns(name) for name in want if name not in have or name in unbound]
+    steps += [
+        ops.CreateNetns(name, want[name].user_namespace)
+        for name in want
+        if name not in have or name in unbound
+    ]
     removed = _links_to_remove(base, want)
     for name, links in removed.items():
         steps += [

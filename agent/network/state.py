@@ -141,6 +141,8 @@ class Netns:
     sysctls: Mapping[str, str] = field(default_factory=dict[str, str])
     # only read back: addresses that have lost the route to their subnet, which the kernel adds with them
     unrouted: frozenset[Address] = frozenset()
+    # only in the desired state: a new user namespace owns it
+    user_namespace: bool = False
 
 
 LOOPBACK_DOWN = Link("lo", LinkKind.LOOPBACK, up=False)

@@ -465,7 +465,8 @@ class Runtime(Protocol):
         """Open the container's root directory, with all that is mounted in it, for the time of the block.
 
         Opening blocks. Do it in a thread that ends after the block, because the thread's mount namespace may change. The
-        files of a container that has ended can only be read, and its secrets and configs are gone.
+        files of a container that has ended can only be read, and its secrets and configs are gone. While one runs in a
+        user namespace, their owners are shifted (`covey.io.user_namespaces.id_shift`).
         """
         ...
 

@@ -117,8 +117,9 @@ class AssignmentCache:
             if revision.spec.one_off is None or self.networks[network_id].spec.ingress:
                 attachments.append(Attachment(self.networks[network_id], endpoints[network_id]))
         ports = tuple(p for p in revision.spec.endpoint.ports if p.publish_mode is PublishMode.HOST)
+        userns = bool(revision.spec.task.container.userns_mode)
         if kind == predefined.NONE:
-            return Sandbox(task.id, loopback_only=True, closed=task.unloaded)
+            return Sandbox(task.id, loopback_only=True, closed=task.unloaded, user_namespace=userns)
         on_bridge = kind == predefined.BRIDGE and len(revision.spec.task.networks) > 1
         return Sandbox(
             task.id,
@@ -128,6 +129,7 @@ class AssignmentCache:
             host_mode_allow_list(revision),
             on_bridge,
             closed=task.unloaded,
+            user_namespace=userns,
         )
 
 

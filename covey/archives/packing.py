@@ -29,6 +29,7 @@ _KINDS = {
     stat.S_IFBLK: ArchivedKind.BLOCK_DEVICE,
 }
 _PATH_BYTES_MAX = 4095  # of the kernel, so a file with a longer one could not be unpacked
+_NOBODY = 65534  # what the kernel shows for an owner that a user namespace lacks
 _SECTOR_BYTES = 512  # the unit of st_blocks, whatever the file system's own
 
 
@@ -61,6 +62,7 @@ class Packing:
     one_mount: bool = False
     exact: bool = False
     without: Collection[str] = ()
+    id_shift: int = 0  # of the owners, in a user namespace
     _links: dict[tuple[int, int], bytes] = field(default_factory=dict)
     _shrunk: bytes = b""
 
@@ -128,9 +130,11 @@ class Packing:
             kind = _KINDS.get(stat.S_IFMT(status.st_mode))
             if kind is None:
                 return
-            entry = ArchiveEntry(
-                path, kind, stat.S_IMODE(status.st_mode), status.st_uid, status.st_gid, status.st_mtime_ns
+            uid, gid = (
+                id - self.id_shift if id >= self.id_shift else _NOBODY
+                for id in (status.st_uid, status.st_gid)
             )
+            entry = ArchiveEntry(path, kind, stat.S_IMODE(status.st_mode), uid, gid, status.st_mtime_ns)
             if status.st_nlink > 1 and kind is not ArchivedKind.FOLDER:
                 first = self._links.setdefault((status.st_dev, status.st_ino), path)
                 if first is not path:

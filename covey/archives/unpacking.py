@@ -44,6 +44,7 @@ class UnpackRules:
     - `keep_kinds`: refuse to replace a folder by something else, and the other way round.
     - `keep_owners`: files belong to whom the archive says. Else to `owner`, or without one, to us.
     - `inherit_owners`: without these, a file keeps the owner of the one that it replaces, or gets that of its folder.
+    - `id_shift` is added to the owners of the archive and to `owner`, for a user namespace.
     - `privileged`: make devices and programs with setuid. Else the former are left out, as always without Linux.
     - `exact`: the folder becomes the copy of a volume. It gets the owner, mode and time of the entry `.`, and every file
       all of its extended attributes. The archive must be whole (see `TarReader`), and name no file by an absolute path
@@ -56,6 +57,7 @@ class UnpackRules:
     privileged: bool = False
     exact: bool = False
     inherit_owners: bool = False
+    id_shift: int = 0
 
 
 class Unpacking:
@@ -240,7 +242,7 @@ class Unpacking:
     def _set_owner(self, entry: ArchiveEntry, chown: Callable[[int, int], None]) -> None:
         if owner := (entry.uid, entry.gid) if self._rules.keep_owners else self._rules.owner:
             try:
-                chown(*owner)
+                chown(*(id + self._rules.id_shift for id in owner))
             except PermissionError:
                 if os.geteuid() == 0:
                     raise

@@ -3,6 +3,7 @@
 import click
 
 from covey.parse import devices
+from covey.validation.user_namespace import userns_mode
 
 from .option_rows import RepeatedOption, SingleOption
 from .options import BoundedInt, ParsedType
@@ -49,6 +50,12 @@ SINGLE_DEVICE_OPTIONS = (
         "--ipc",
         _NAMESPACE,
         "With host, share the IPC and /dev/shm of the node, which must allow it. [default: private]",
+    ),
+    SingleOption(
+        "--userns",
+        ParsedType("mode", userns_mode),
+        "With private, run in a user namespace, whose users have no rights on the node. Files keep their owners. "
+        "[default: host]",
     ),
     SingleOption(
         "--blkio-weight",

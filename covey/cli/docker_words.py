@@ -139,7 +139,7 @@ FLAGS = {
         ),
         **{flag: _OF_RUN[flag] for flag in ("--blkio-weight-device", "--device-cgroup-rule")},
         "--mac-address": DockerFlag("it is derived from the IP address; for a fixed one, use --ip"),
-        **dict.fromkeys(("--uts", "--userns", "--cgroupns", "--cgroup-parent"), _ISOLATED),
+        **dict.fromkeys(("--uts", "--cgroupns", "--cgroup-parent"), _ISOLATED),
         "-c": DockerFlag("write --cpu-shares"),
         "--cpu-quota": DockerFlag("use --cpus"),
         **dict.fromkeys(

@@ -24,7 +24,7 @@ _CONTAINER: Headings = {
     "Jobs": "schedule max-concurrent time-limit",
     "Logs": "log-*",
     "Security and access to the node": "read-only no-new-privileges cap-* security-opt sysctl device privileged "
-    "pid ipc",
+    "pid ipc userns",
     OTHER_OPTIONS: "quiet",
 }
 SERVICE: Headings = {

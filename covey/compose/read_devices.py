@@ -9,6 +9,7 @@ from typing import Any
 
 from covey.errors import InvalidArgument
 from covey.parse.devices import namespace_mode
+from covey.validation.user_namespace import userns_mode
 
 from .items import Reader, StackItem, count, each, part, size, text, truth
 from .stack import ComposeBlkio, ComposeDeviceRate
@@ -51,6 +52,7 @@ DEVICE_KEYS: Mapping[str, Reader] = {
     "privileged": _or_warning(truth, False),
     "pid": _NAMESPACE,
     "ipc": _NAMESPACE,
+    "userns_mode": _or_warning(lambda item: userns_mode(text(item)), ""),
     "blkio_config": part(
         ComposeBlkio,
         {

@@ -107,7 +107,6 @@ NO_EFFECT: Mapping[str, str] = {
     "runtime": "leave it out",
     "storage_opt": "leave it out",
     "use_api_socket": "mount /var/run/docker.sock",
-    "userns_mode": "leave it out",
     "uts": "leave it out",
     "volumes_from": "name the same volumes in both services",
     "volume_driver": "write it in the volumes of the stack",

@@ -373,6 +373,7 @@ class ComposeService(ComposePart, frozen=True):
     privileged: Annotated[bool, PassThrough("privileged")] = False
     pid: Annotated[str, PassThrough("pid_mode")] = ""
     ipc: Annotated[str, PassThrough("ipc_mode")] = ""
+    userns_mode: Annotated[str, PassThrough("userns_mode")] = ""
     blkio_config: ComposeBlkio = ComposeBlkio()
     time_limit: str = field(default="", name=TIME_LIMIT.key)
     allow_from: str = field(default="", name=ALLOW_FROM.key)

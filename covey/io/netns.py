@@ -25,6 +25,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
+from .user_namespaces import owned_network_namespace
+
 R = TypeVar("R")
 
 _CLONE_NEWNET = 0x40000000
@@ -37,12 +39,19 @@ _libc = ctypes.CDLL(None, use_errno=True)
 _entering = ThreadPoolExecutor(max_workers=1, thread_name_prefix="netns")
 
 
-def create(path: Path) -> None:
-    """Make a new, empty namespace and bind it to `path`. Raises FileExistsError if the path is taken."""
+def create(path: Path, *, user_namespace: bool = False) -> None:
+    """Make a new, empty namespace and bind it to `path`. Raises FileExistsError if the path is taken.
+
+    With `user_namespace`, a new one of those owns it.
+    """
     path.parent.mkdir(parents=True, exist_ok=True)
     os.close(os.open(path, os.O_RDONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o444))
     try:
-        _outside_main_thread(lambda: _unshare_onto(path))
+        if user_namespace:
+            with owned_network_namespace() as source:
+                _mount_at(source, path)
+        else:
+            _outside_main_thread(lambda: _unshare_onto(path))
     except BaseException:
         path.unlink(missing_ok=True)
         raise
@@ -191,9 +200,13 @@ def _setns(descriptor: int) -> None:
 
 def _unshare_onto(path: Path) -> None:
     with _inside(_unshare):
-        if _libc.mount(os.fsencode(_OWN), os.fsencode(path), b"none", _MS_BIND, None) != 0:
-            number = ctypes.get_errno()
-            raise OSError(number, os.strerror(number), str(path))
+        _mount_at(_OWN, path)
+
+
+def _mount_at(source: str, path: Path) -> None:
+    if _libc.mount(os.fsencode(source), os.fsencode(path), b"none", _MS_BIND, None) != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number), str(path))
 
 
 def _unshare() -> None:

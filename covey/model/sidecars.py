@@ -97,6 +97,8 @@ def owner_fault(spec: ServiceSpec, name: str) -> str:
     """Say why a service cannot have sidecars, and the remedy; empty if it can."""
     if spec.task.network_of:
         return f"{name} is a sidecar itself; let all sidecars name the service that owns the network"
+    if spec.task.container.userns_mode:
+        return f"{name} has a user namespace, which sidecars cannot share; leave out userns"
     why = why_not_single(spec)
     return (
         why

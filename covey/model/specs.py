@@ -326,6 +326,8 @@ class ContainerSpec(Spec, frozen=True):
     device_write_bps: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
     device_read_iops: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
     device_write_iops: Annotated[tuple[DeviceRate, ...], Option(since=3)] = ()
+    userns_mode: Annotated[str, Option(since=7, label="userns", docker="UsernsMode")] = ""
+    """With `private`, it runs in a user namespace."""
 
 
 class GenericResource(Spec, frozen=True):

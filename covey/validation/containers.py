@@ -39,6 +39,7 @@ from .errors import (
     is_address,
     is_word,
 )
+from .user_namespace import check_user_namespace
 
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 _SYSCTL = re.compile(r"[a-z0-9_-]+(?:[./][a-z0-9_*-]+)+", re.IGNORECASE)
@@ -90,6 +91,7 @@ def check_container(spec: ServiceSpec) -> None:
         _check_health(container.health)
     check_references(container)
     _check_isolation(container)
+    check_user_namespace(spec)
     check_devices(container)
     if container.log is not None:
         with checking("log-opt"):

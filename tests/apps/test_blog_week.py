@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from covey.io.user_namespaces import FIRST_ID
 from tests.apps.app_cluster import DevAppCluster
 from tests.apps.blog import Blog
 from tests.apps.sample import traffic
@@ -48,3 +49,20 @@ def test_the_blog_returns_from_the_trash(dev: DevAppCluster, tmp_path: Path) -> 
     blog.covey(*said.rpartition("to get them back: covey ")[2].split())
     blog.up()
     blog.check_data()
+
+
+def test_the_blog_runs_in_user_namespaces(dev: DevAppCluster, tmp_path: Path) -> None:
+    blog = Blog(dev, tmp_path)
+    blog.edit("compose.yaml", "    restart:", "    userns_mode: private\n    restart:")
+    blog.up()
+    blog.install()
+    for mode, first_id in (("private", FIRST_ID), ("host", 0), ("private", FIRST_ID)):
+        blog.covey("service", "update", "--userns", mode, "blog_db")
+        assert blog.covey("exec", "blog_db", "cat", "/proc/self/uid_map").split()[1] == str(first_id)
+        for _ in range(3):
+            blog.post()
+            blog.upload()
+        blog.check_data()
+    files = [each for node in dev.config.nodes for each in (dev.paths.state(node) / "volumes").rglob("*")]
+    assert files
+    assert [each for each in files if each.lstat().st_uid >= FIRST_ID] == []

@@ -54,6 +54,7 @@ _SAMPLES: dict[str, Any] = {
     "apparmor_profile": "unconfined",
     "pid_mode": "host",
     "ipc_mode": "host",
+    "userns_mode": "private",
 }
 
 
@@ -153,6 +154,7 @@ _NOT_OF_DOCKERS_SERVICES = {  # `docker service update` keeps their values
         "privileged",
         "pid_mode",
         "ipc_mode",
+        "userns_mode",
         "blkio_weight",
     ),
     *("device_read_bps", "device_write_bps", "device_read_iops", "device_write_iops"),

@@ -135,6 +135,7 @@ def _without_virtual_ips(facts: NetworkFacts, sandbox: Sandbox) -> Netns:
         nft_tables={table.name: table for table in returning.tables},
         sysctls=task_sysctls(facts.host, ipv6=Family.IPV6 in families)
         | macvlan.announcing_sysctls(sandbox, ipv6=Family.IPV6 in families),
+        user_namespace=sandbox.user_namespace,
     )
 
 

@@ -86,10 +86,10 @@ def _settings(channels: NetnsChannels, steps: Sequence[NetworkOperation]) -> Non
 def _apply_one(channels: NetnsChannels, step: NetworkOperation) -> None:
     try:
         match step:
-            case ops.CreateNetns(name):
+            case ops.CreateNetns(name, user_namespace):
                 path = channels.path(name)
                 assert path is not None, "the node's own namespace is never made"
-                netns.create(path)
+                netns.create(path, user_namespace=user_namespace)
             case ops.RemoveNetns(name):
                 path = channels.path(name)
                 assert path is not None, "the node's own namespace is never removed"

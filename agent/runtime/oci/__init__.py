@@ -24,6 +24,7 @@ Also here:
   (`cdi_yaml.py` those in YAML).
 * `docker_socket.py` decides what a task gets that binds Docker's socket; `command_spec.py` what commands inherit.
 * `memory_files.py` keeps secrets and configs in memory; `secret_variables.py` gives some to processes as variables.
+* `idmapped_mounts.py` gives a container in a user namespace its files.
 * `node_hosts.py` adds the node's /etc/hosts to that of a container on the node's network.
 * `interpreter.py` refuses a command whose interpreter or loader is missing.
 * `io/kept_store.py` keeps the files of one-off tasks from one container to the next, and `io/kept_logs.py` their logs.

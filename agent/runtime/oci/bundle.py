@@ -109,6 +109,11 @@ class Bundle(Struct, frozen=True, gc=False):
         return self.directory / "config.json"
 
     @property
+    def plain_config(self) -> Path:
+        """What takes the place of `config` once the container is created, if that is a link."""
+        return self.directory / "config.plain.json"
+
+    @property
     def variables(self) -> Path:
         """A link to the values of the container's secret variables, if it has any."""
         return self.directory / "variables.json"

@@ -43,6 +43,7 @@ from .container_handle import ContainerHandle
 from .docker_socket import GatewaySockets
 from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_garbage
 from .host_info import HostInfo, probe_host
+from .idmapped_mounts import remove_staged
 from .io.attach_socket import attached
 from .io.bind_sources import BindSources, require_mounted
 from .io.conmon import conmon_argv, explain, launch, not_created, record_created, reopen_log, start_by_fifo
@@ -231,7 +232,9 @@ class OciRuntime:
                     stdin_once=container.spec.stdin_once,
                 )
                 pid = await launch(argv, bundle.directory, self._place_conmon)
-                if container.secret_variables:
+                if container.spec.userns_mode:
+                    await asyncio.to_thread(remove_staged, bundle)
+                if container.secret_variables or container.spec.userns_mode:
                     await asyncio.to_thread(withdraw_values, bundle, self._runtime_root / bundle.id)
                 record = await asyncio.to_thread(record_created, bundle, record, container, pid)
             except (CoveyError, OSError) as error:
@@ -470,6 +473,7 @@ class OciRuntime:
             return self._preparation.prepare(container, bundle, kept)
         except BaseException:
             if not existed:
+                remove_staged(bundle)
                 self._volume_mounts.release(container.id)
                 self._memory_files.remove(bundle.id)
                 unmount(bundle.rootfs)

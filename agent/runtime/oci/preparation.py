@@ -17,8 +17,10 @@ from msgspec.structs import replace
 
 from agent.runtime.node_volumes import volume_names
 from agent.runtime.runtime import HOST_NETNS, Container
+from covey import limits
 from covey.errors import AlreadyExists, InvalidArgument, Unavailable
 from covey.io.unix_socket import is_served
+from covey.io.user_namespaces import FIRST_ID
 from covey.model.seccomp import parse_profile
 from covey.model.specs import Mount, TmpfsOptions
 from covey.model.states import MountKind
@@ -27,6 +29,7 @@ from .bundle import Bundle, ContainerNotes, ContainerRecord, RecordedPhase
 from .devices import block_io, find_devices
 from .docker_socket import DOCKER_SOCKET, GatewaySockets, SocketLink, replace_sockets
 from .host_info import HostInfo
+from .idmapped_mounts import StagedMounts
 from .io.apparmor import UNCONFINED, AppArmor
 from .io.programs import find_init
 from .io.volume_mounts import VolumeMounts
@@ -130,16 +133,34 @@ class Preparation:
             files.upper.chmod(0o755)  # the container's own root directory, whatever our umask
         layers = container.layers or (str(bundle.exit_dir),)  # an image without layers is an empty directory
         bundle.lower.write_bytes(msgspec.json.encode(layers))
-        durable = container.owner is not None and not container.owner.is_temporary
-        mount_overlay(layers, bundle.layers, files.upper, files.work, bundle.rootfs, durable=durable)
+        durable, is_mapped = (
+            container.owner is not None and not container.owner.is_temporary,
+            container.spec.userns_mode,
+        )
+        # For a user namespace it is mounted twice: volumes are filled from one that shows the owners on disk.
+        mount_overlay(
+            layers, bundle.layers, files.upper, files.work, bundle.rootfs, durable=durable and not is_mapped
+        )
         self._link_sockets(links, bundle.rootfs)
-        return self._specify(container, bundle, record, init)
+        spec, staged = self._specify(container, bundle, record, init), None
+        if is_mapped:
+            mounts = StagedMounts(bundle, container.netns)
+            staged = mounts.stage(spec, layers, files, self._memory_files.root, durable=durable)
+        values = {each.name: each.value for each in container.secret_variables}
+        write_specification(bundle, spec, values, self._memory_files, staged)
+        bundle.notes.write_bytes(msgspec.json.encode(_notes(container)))
+        if "hooks" in spec:
+            record = replace(record, has_hooks=True)
+            bundle.write_record(record)
+        return record
 
     def _specify(
         self, container: Container, bundle: Bundle, record: ContainerRecord, init: str
-    ) -> ContainerRecord:
-        """Write the runtime specification of a container whose root is mounted."""
+    ) -> dict[str, object]:
+        """Return the runtime specification of a container whose root is mounted."""
         identity = self._identity(container, bundle.rootfs)
+        if container.spec.userns_mode:
+            _check_user_namespace(container, identity)
         devices = find_devices(container, identity, self._cdi_dirs)
         profile = container.spec.apparmor_profile or (UNCONFINED if container.spec.privileged else "")
         spec = specification(
@@ -156,9 +177,6 @@ class Preparation:
             devices=devices,
             block_io=block_io(container.spec, self._host),
         )
-        values = {each.name: each.value for each in container.secret_variables}
-        write_specification(bundle, spec, values, self._memory_files)
-        bundle.notes.write_bytes(msgspec.json.encode(_notes(container)))
         for what in clamped(container.spec.ulimits, self._host.rlimit_hard):
             _log.warning(
                 "container %s: ulimit %s: this host does not allow a higher limit", container.id, what
@@ -168,10 +186,7 @@ class Preparation:
                 "container %s: blkio-weight has no effect: this kernel does not support I/O weights",
                 container.id,
             )
-        if devices.hooks:
-            record = replace(record, has_hooks=True)
-            bundle.write_record(record)
-        return record
+        return spec
 
     def _link_sockets(self, links: Sequence[SocketLink], rootfs: Path) -> None:
         """Make links to the gateway's sockets. They have the group of the socket, as many images look at it."""
@@ -218,7 +233,9 @@ class Preparation:
             bundle.volumes_filled.touch()
         for file in container.files:
             _check_target(file.target, container, bundle.rootfs)
-        return out + self._memory_files.write(container.id, container.files)
+        shift = FIRST_ID if container.spec.userns_mode else 0  # ramfs has no idmapped mounts
+        owned = [replace(each, uid=each.uid + shift, gid=each.gid + shift) for each in container.files]
+        return out + self._memory_files.write(container.id, owned)
 
     def _mount(self, mount: Mount, number: int, bundle: Bundle) -> BoundMount:
         access = "ro" if mount.read_only else "rw"
@@ -258,6 +275,19 @@ def _network_files(owner: Bundle) -> list[BoundMount]:
     """The very files that another container has, so that what a VPN client writes there counts for its sidecars."""
     mounts = msgspec.json.decode(owner.config.read_bytes(), type=_SpecifiedMounts).mounts
     return [each for each in mounts if each.destination in ("/etc/resolv.conf", "/etc/hosts")]
+
+
+def _check_user_namespace(container: Container, user: ContainerUser) -> None:
+    """Refuse what only the node knows of: the image's user, and the devices behind generic resources."""
+    owners = (id for each in container.files for id in (each.uid, each.gid))
+    if (highest := max(user.uid, user.gid, *user.groups, *owners)) >= limits.user_namespace_ids:
+        raise InvalidArgument(
+            f"a user namespace has no user or group {highest}; use one below {limits.user_namespace_ids}"
+        )
+    if container.devices:
+        raise InvalidArgument(
+            f"a user namespace cannot have the device {container.devices[0].source}; use --userns host"
+        )
 
 
 def _never_mounts(container: Container) -> bool:

@@ -19,20 +19,26 @@ import msgspec
 from .bundle import Bundle
 from .memory_files import MemoryFiles
 
-_PLAIN = "config.plain.json"
-
 
 def write_specification(
-    bundle: Bundle, spec: Mapping[str, Any], values: Mapping[str, str], memory: MemoryFiles
+    bundle: Bundle,
+    spec: Mapping[str, Any],
+    values: Mapping[str, str],
+    memory: MemoryFiles,
+    staged: Mapping[str, Any] | None = None,
 ) -> None:
-    """Write the specification from which the OCI runtime creates a container with these secret variables."""
-    if not values:
+    """Write the specification from which the OCI runtime creates a container with these secret variables.
+
+    If there is a `staged` one (`idmapped_mounts.py`), the runtime gets that. It too is replaced by `spec` afterwards.
+    """
+    if not values and staged is None:
         bundle.config.write_bytes(msgspec.json.encode(spec))
         return
-    bundle.file(_PLAIN).write_bytes(msgspec.json.encode(spec))
-    whole = {**spec, "process": _with(spec["process"], values)}
+    bundle.plain_config.write_bytes(msgspec.json.encode(spec))
+    whole = {**(staged or spec), "process": _with(spec["process"], values)}
     for link, content in ((bundle.variables, values), (bundle.config, whole)):
-        link.symlink_to(memory.add(bundle.id, link.name, msgspec.json.encode(content)))
+        if content:
+            link.symlink_to(memory.add(bundle.id, link.name, msgspec.json.encode(content)))
 
 
 def withdraw_values(bundle: Bundle, runtime_state: Path) -> None:
@@ -40,7 +46,7 @@ def withdraw_values(bundle: Bundle, runtime_state: Path) -> None:
 
     crun copies it into its folder `runtime_state`, and would keep that after the container's end. runc does not.
     """
-    plain, whole = bundle.file(_PLAIN), bundle.config.readlink()
+    plain, whole = bundle.plain_config, bundle.config.readlink()
     if (copy := runtime_state / bundle.config.name).exists():
         copy.write_bytes(plain.read_bytes())
     os.replace(plain, bundle.config)

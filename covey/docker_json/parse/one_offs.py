@@ -1,6 +1,6 @@
 """The body of `POST /containers/create`, which `docker run` sends, as the spec of a one-off task."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
 from msgspec import field
@@ -35,6 +35,7 @@ from covey.parse import addresses, mounts, ports
 from covey.parse.container import restart_policy
 from covey.parse.devices import device_of, namespace_mode
 from covey.parse.security import security_option
+from covey.validation.user_namespace import userns_mode
 
 from ..common import DockerDriver, DockerPart
 from ..container_networks import DockerEndpointIpam, DockerPortBinding
@@ -285,6 +286,7 @@ def _with_devices(spec: ContainerSpec, config: DockerWantedHostConfig) -> Contai
         if spec.pid_mode.startswith(CONTAINER)
         else _namespace("PidMode (--pid)", spec.pid_mode),
         ipc_mode=_namespace("IpcMode (--ipc)", spec.ipc_mode),
+        userns_mode=_namespace("UsernsMode (--userns)", spec.userns_mode, userns_mode),
         device_read_bps=rates(config.BlkioDeviceReadBps),
         device_write_bps=rates(config.BlkioDeviceWriteBps),
         device_read_iops=rates(config.BlkioDeviceReadIOps),
@@ -296,9 +298,9 @@ def _device(wanted: DockerDevice) -> Device:
     return device_of(wanted.PathOnHost, wanted.PathInContainer, wanted.CgroupPermissions)
 
 
-def _namespace(name: str, mode: str) -> str:
+def _namespace(name: str, mode: str, parse: Callable[[str], str] = namespace_mode) -> str:
     try:
-        return namespace_mode(mode)
+        return parse(mode)
     except InvalidArgument as error:
         raise InvalidArgument(f"{name} {error}") from None
 

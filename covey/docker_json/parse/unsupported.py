@@ -18,14 +18,13 @@ OF_RESOURCES = (
 OF_HOST_CONFIG = (
     *OF_RESOURCES,
     *("annotations", "cgroup", "cgroupnsmode", "links", "maskedpaths", "readonlypaths", "runtime"),
-    *("storageopt", "usernsmode", "utsmode", "volumedriver", "volumesfrom"),
+    *("storageopt", "utsmode", "volumedriver", "volumesfrom"),
 )
 OF_ENDPOINT = ("links", "macaddress", "driveropts")
 
 _AS_IT_IS: Mapping[str, object] = {
     "memoryswappiness": -1,
     "cgroupnsmode": "private",
-    "usernsmode": "host",
     "volumedriver": "local",
     "runtime": "runc",
     "shell": ["/bin/sh", "-c"],

@@ -137,6 +137,7 @@ SAMPLES_OF_KEYS: dict[str, Any] = {
     "extra_hosts": ["db:10.0.0.9"],
     "pid": "host",
     "ipc": "host",
+    "userns_mode": "private",
     "sysctls": {"net.core.somaxconn": "9"},
 }
 

@@ -27,6 +27,13 @@ _READ_BYTES = 64 * 1024
 _OVERFLOW_PAUSE_S = 0.01  # a command that writes more than is kept is slowed down
 
 
+def _pipe() -> tuple[int, int]:
+    """A pipe that any holder can open as /dev/stdout: in a user namespace, the OCI runtime cannot change its owner."""
+    ends = os.pipe2(os.O_CLOEXEC)
+    os.fchmod(ends[0], 0o666)
+    return ends
+
+
 class CommandOutput:
     """Keeps the beginning and the end of what comes through a pipe. Long output is read slowly."""
 
@@ -38,7 +45,7 @@ class CommandOutput:
     @contextmanager
     def follow(self) -> Iterator[int]:
         """Yield the end to write to, which is closed after the block. Read from the other end, until `close`."""
-        self._fd, writing = os.pipe2(os.O_CLOEXEC)
+        self._fd, writing = _pipe()
         os.set_blocking(self._fd, False)
         asyncio.get_running_loop().add_reader(self._fd, self._read)
         try:
@@ -103,7 +110,7 @@ class CommandStreams:
         ends = list[int]()
         try:
             for _ in range(3):
-                ends += os.pipe2(os.O_CLOEXEC)
+                ends += _pipe()
         except OSError:
             for fd in ends:
                 os.close(fd)

@@ -242,6 +242,8 @@ def record_created(
 ) -> ContainerRecord:
     """Record the processes of a new container. It blocks: call it in a thread."""
     require_interpreter(Path(f"/proc/{pid}/root"), container)
+    if container.spec.userns_mode:
+        _open_up_pipes(pid)
     conmon_pid = bundle.read_pid(bundle.conmon_pid)
     record = msgspec.structs.replace(
         record,
@@ -254,6 +256,13 @@ def record_created(
     bundle.write_record(record)
     keep_current(bundle, record)
     return record
+
+
+def _open_up_pipes(pid: int) -> None:
+    """Let a container open its streams as /dev/stdout. In a user namespace, the OCI runtime cannot change their owner."""
+    for stream in (Path(f"/proc/{pid}/fd/{number}") for number in range(3)):
+        if stream.is_fifo():
+            stream.chmod(0o666)
 
 
 async def start_by_fifo(fifo: Path, pidfd: int) -> str:

@@ -6,6 +6,7 @@ container has started; and conmon writes the exit code when it has ended. So thi
 
 import stat
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
@@ -79,7 +80,9 @@ def _read(bundle: Bundle, *, sizes: bool) -> ContainerFacts | None:
 
 
 def read_specification(bundle: Bundle) -> StoredSpecification:
-    """Read a container's OCI specification. Until the container is created, that has its secret variables."""
+    """Read a container's OCI specification. It has neither secret variables nor staged mounts."""
+    with suppress(FileNotFoundError):
+        return msgspec.json.decode(bundle.plain_config.read_bytes(), type=StoredSpecification)
     return msgspec.json.decode(bundle.config.read_bytes(), type=StoredSpecification)
 
 

@@ -133,9 +133,6 @@ class KeptStore:
         specification, notes = await asyncio.to_thread(
             lambda: (read_specification(bundle), read_notes(bundle))
         )
-        secret = {each.name for each in container.secret_variables}
-        env = tuple(each for each in specification.process.env if each.partition("=")[0] not in secret)
-        specification = replace(specification, process=replace(specification.process, env=env))
         anonymous = (
             m.source for m in container.mounts if m.source == anonymous_volume_name(owner.id, m.target)
         )

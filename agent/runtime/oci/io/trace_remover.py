@@ -9,6 +9,7 @@ from agent.runtime.node_trash import Disposal
 from agent.runtime.oci import cgroups
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.host_info import HostInfo
+from agent.runtime.oci.idmapped_mounts import remove_staged
 from agent.runtime.oci.memory_files import MemoryFiles
 from agent.runtime.oci.mounts import unmount
 from covey.errors import Unavailable
@@ -77,6 +78,7 @@ class TraceRemover:
         left = cgroups.remove(self.host.trees, cgroup) if cgroup else []
         if left:
             return left
+        remove_staged(bundle)
         self.memory_files.remove(bundle.id)
         unmount(bundle.rootfs)
         self.volume_mounts.release(bundle.id)

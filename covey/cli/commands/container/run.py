@@ -51,7 +51,7 @@ _FIRST = (
     *("--init", "--read-only", "--no-new-privileges", "--pull", "--log-driver", "--stop-signal"),
     *("--health-cmd", "--health-interval", "--health-timeout", "--health-retries", "--health-start-period"),
     *("--health-start-interval", "--no-healthcheck"),
-    *("--device", "--privileged", "--pid", "--ipc", "--blkio-weight"),
+    *("--device", "--privileged", "--pid", "--ipc", "--userns", "--blkio-weight"),
     *("--device-read-bps", "--device-write-bps", "--device-read-iops", "--device-write-iops"),
 )
 """The options of services that the help lists first, with Docker's names for them. All others of the container follow."""

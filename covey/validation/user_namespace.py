@@ -1,0 +1,49 @@
+"""The option that runs a container in a user namespace, and what it cannot be combined with."""
+
+import re
+from typing import Final
+
+from covey.errors import InvalidArgument
+from covey.model import predefined
+from covey.model.node_access import HOST, flags_text, needs_of
+from covey.model.specs import ServiceSpec
+from covey.model.states import MountKind
+
+_PRIVATE: Final = "private"
+_DOCKER_SOCKET = re.compile(r"(/+var)?/+run/+docker\.sock/*")
+
+
+def userns_mode(text: str) -> str:
+    """Parse the value of `--userns`. Returns `private`, or nothing for the users of the node."""
+    if text not in (_PRIVATE, HOST, ""):
+        raise InvalidArgument(f"{text!r} is not a mode of user namespaces; use {_PRIVATE} or {HOST}")
+    return text if text == _PRIVATE else ""
+
+
+def check_user_namespace(spec: ServiceSpec) -> None:
+    """Refuse settings that would not work in a user namespace, or would undo it."""
+    mode = spec.task.container.userns_mode
+    if mode not in ("", _PRIVATE):
+        raise InvalidArgument(
+            f"userns {mode!r} is not a mode; use {_PRIVATE}, or leave it out", field="userns"
+        )
+    if mode and (conflict := _conflict(spec)):
+        raise InvalidArgument(
+            f"userns {mode} cannot be combined with {conflict}; leave one out", field="userns"
+        )
+
+
+def _conflict(spec: ServiceSpec) -> str:
+    container = spec.task.container
+    if needs := needs_of(container):
+        return flags_text(needs)
+    if predefined.kind_of(spec.task.networks) == predefined.HOST:
+        return "--network host"
+    if spec.task.network_of:
+        return f"the network of {spec.task.network_of}, as a sidecar"
+    for mount in container.mounts:
+        if mount.kind is MountKind.BIND and _DOCKER_SOCKET.fullmatch(mount.source):
+            return f"{mount.source}, which controls the cluster (unlike /var/run/docker-read-only.sock)"
+        if mount.propagation not in ("", "private", "rprivate"):
+            return f"bind-propagation={mount.propagation} at {mount.target}"
+    return ""
