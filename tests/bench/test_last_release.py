@@ -11,7 +11,7 @@ from subprocess import check_output
 
 import pytest
 
-from devcluster import nodes
+from devcluster import cluster, nodes
 from devcluster.cluster_config import DevClusterConfig
 from tests.bench import aged_node
 from tests.bench import test_aged_node as aged
@@ -77,6 +77,30 @@ def test_one_node(release: Release, table: Benchmark) -> None:
             variables = {} if swarm.name == NOW else release.variables
             command, host = ["-P", "-m", "covey.cli", "service", "ls"], f"unix://{swarm.paths.socket('m1')}"
             table.add("`covey service ls`: CPU time", swarm.name, "ms", cpu_ms(command, host, **variables))
+            swarm.remove(service)
+
+
+def test_user_namespaces(release: Release, table: Benchmark) -> None:
+    table.workload = (
+        f"A service on an overlay network is scaled from 0 to {MANY} tasks, also with `--userns private`."
+    )
+    with both(release, DevClusterConfig(managers=1, workers=0)) as swarms:
+        now, old = swarms
+        for swarm, column in [(now, NOW), (old, LAST), (now, f"{NOW}, in user namespaces")] * RUNS:
+            service = swarm.request("POST", "/services/create", swarm.spec(0))["ID"]
+            if column != swarm.name:
+                cluster.covey(swarm.paths, "m1", "service", "update", "--detach", "--userns=private", service)
+            wait_idle(swarms)
+            stop = swarm.stopwatch()
+            swarm.update(
+                f"/services/{service}", lambda spec: spec["Mode"]["Replicated"].update(Replicas=MANY)
+            )
+            cost = stop(swarm.wait_running(service, MANY))
+            table.add(f"start {MANY} tasks", column, "s", cost.wall_s)
+            table.add(f"start {MANY} tasks: CPU time", column, "s", cost.cpu_s)
+            assert {os.stat(f"/proc/{pid}").st_uid != 0 for pid in swarm.containers()} == {
+                column != swarm.name
+            }
             swarm.remove(service)
 
 

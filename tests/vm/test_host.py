@@ -1,7 +1,11 @@
 """What needs Debian's kernel: limits, AppArmor, NFS, firewalls. The tests share one cluster, in their order."""
 
+import shlex
+
 import pytest
 
+from covey.io.user_namespaces import FIRST_ID
+from tests.support.data.sample_databases import MARIADB
 from tests.vm.conftest import ADDRESS, Vm
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(4 * 3600)]
@@ -9,6 +13,13 @@ WEB, TOOLS = "localhost:5000/demo/web:1", "localhost:5000/demo/tools:1"
 ANSWERS = f"curl -sf -m 5 http://{ADDRESS}:8080/cgi-bin/index.cgi"
 PROFILE = "cat /proc/$(pgrep -xo httpd)/attr/current"
 CGROUP = "/sys/fs/cgroup/$(cut -d: -f3 /proc/$(pgrep -xo httpd)/cgroup)"
+PUSH_MARIADB = """.venv/bin/python -c '
+from pathlib import Path
+from devcluster.images import oci_layout, samples
+from tests.support.data.sample_databases import MARIADB
+sample = samples.Sample("test/mariadb", "1", MARIADB.image())
+oci_layout.write(sample.image, Path("/var/tmp", sample.folder), sample.tag, compression=0)
+samples.push(sample.reference, Path("/var/tmp"), "localhost:5000", [])'"""
 
 
 @pytest.mark.parametrize("runtime", ["runc", "crun"])
@@ -32,6 +43,30 @@ def test_containers_have_limits_and_a_profile(vm: Vm, runtime: str) -> None:
 def test_the_profiles_deny_what_they_should(vm: Vm) -> None:
     files = " ".join(f"tests/integration/runtime/test_oci_{each}.py" for each in ("apparmor", "confinement"))
     assert "skipped" not in vm.run(f".venv/bin/python -m pytest -q --timeout 900 {files}")
+
+
+@pytest.mark.parametrize("runtime", ["runc", "crun"])
+def test_containers_run_in_user_namespaces(vm: Vm, runtime: str) -> None:
+    vm.run(f"dpkg-divert --local --rename {'--add' if runtime == 'runc' else '--remove'} /usr/bin/crun")
+    vm.run(".venv/bin/python -m pytest -q --timeout 900 tests/integration/runtime/test_oci_user_namespace.py")
+
+
+def test_a_database_keeps_its_rows_in_and_out_of_a_user_namespace(vm: Vm) -> None:
+    def inside(script: str) -> str:
+        return f"covey exec db sh -c {shlex.quote(script)}"
+
+    vm.run(PUSH_MARIADB)
+    options = [f"--env={name}={value}" for name, value in MARIADB.env.items()]
+    options += [f"--mount=source=db,target={MARIADB.data}", "localhost:5000/test/mariadb:1", *MARIADB.args]
+    vm.run(f"covey service create --name db --userns private {shlex.join(options)}")
+    for count, (mode, first_id) in enumerate((("private", FIRST_ID), ("host", 0), ("private", FIRST_ID)), 1):
+        vm.run(f"covey service update --userns {mode} db")
+        vm.until(inside(MARIADB.health))
+        asked = MARIADB.asking(f"{MARIADB.tick.replace('&', str(count))} {MARIADB.ticks}")
+        said = vm.run(inside(f"cat /proc/self/uid_map /proc/self/attr/current; {asked}")).split()
+        assert (said[1], said[3], said[-2]) == (str(first_id), "covey-strict", str(count))
+    assert vm.run(f"find /var/lib/covey/volumes -uid +{FIRST_ID - 1}") == ""
+    vm.run("covey service rm db")
 
 
 def test_a_published_port_answers(vm: Vm) -> None:

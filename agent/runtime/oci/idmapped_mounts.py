@@ -1,7 +1,7 @@
 """Gives a container in a user namespace its files with the owners that they have on disk (ADR 67).
 
 The OCI runtime mounts them from inside the namespace, where the node's directories are closed to it. So they wait in a
-*staging directory*, a tmpfs that only the namespace's root can enter. It is removed once the container is created.
+*staging directory*, a tmpfs that only the namespace's root can enter. It is unmounted once the container is created.
 All of this blocks: call it in a thread.
 """
 
@@ -27,6 +27,7 @@ from .mounts import mount, mount_overlay, unmount
 from .spec import INIT_TARGET, BoundMount
 
 STAGING = Path("/run/covey-userns")
+_ROOTFS = "rootfs"
 _OPEN_TREE, _MOVE_MOUNT, _MOUNT_SETATTR = 428, 429, 442  # the same on all architectures
 _AT_FDCWD, _AT_EMPTY_PATH, _AT_RECURSIVE = -100, 0x1000, 0x8000
 _OPEN_TREE_CLONE, _MOVE_FROM_FD = 1, 4
@@ -65,6 +66,7 @@ class StagedMounts:
         STAGING.mkdir(exist_ok=True)
         STAGING.chmod(0o711)
         self._directory.mkdir(mode=0o700)
+        (self._directory / _ROOTFS).mkdir()  # for each command, runc enters the path that the root had
         mount("covey-userns", self._directory, "tmpfs", f"mode=0500,uid={FIRST_ID},gid={FIRST_ID}")
         mount("", self._directory, "", flags=_MS_PRIVATE)
 
@@ -77,7 +79,9 @@ class StagedMounts:
         with creating_as(FIRST_ID):
             links = self._directory / "layers"
             mount_overlay(lower, links, own.upper, own.work, self._bundle.rootfs, durable=durable)
-        return self._clone(str(self._bundle.rootfs))
+        (root := self._directory / _ROOTFS).mkdir()
+        mount(self._clone(str(self._bundle.rootfs)), root, "", flags=_MS_BIND)
+        return str(root)
 
     def _bind(self, bound: BoundMount, memory: Path, userns: int) -> BoundMount:
         """The staged mount has all flags already. In a user namespace, the kernel locks them against a remount."""
@@ -128,12 +132,17 @@ class StagedMounts:
         return str(target)
 
 
+def unmount_staged(bundle: Bundle) -> None:
+    """Unmount what was staged for a container. Once it is created, it has copies of these mounts."""
+    unmount(_directory_of(bundle))
+
+
 def remove_staged(bundle: Bundle) -> None:
     """Remove a container's staging directory, if it has one."""
-    directory = _directory_of(bundle)
-    unmount(directory)
-    with suppress(FileNotFoundError):
-        directory.rmdir()
+    unmount_staged(bundle)
+    for each in (_directory_of(bundle) / _ROOTFS, _directory_of(bundle)):
+        with suppress(FileNotFoundError):
+            each.rmdir()
 
 
 def _directory_of(bundle: Bundle) -> Path:

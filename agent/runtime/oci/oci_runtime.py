@@ -43,7 +43,7 @@ from .container_handle import ContainerHandle
 from .docker_socket import GatewaySockets
 from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_garbage
 from .host_info import HostInfo, probe_host
-from .idmapped_mounts import remove_staged
+from .idmapped_mounts import remove_staged, unmount_staged
 from .io.attach_socket import attached
 from .io.bind_sources import BindSources, require_mounted
 from .io.conmon import conmon_argv, explain, launch, not_created, record_created, reopen_log, start_by_fifo
@@ -233,7 +233,7 @@ class OciRuntime:
                 )
                 pid = await launch(argv, bundle.directory, self._place_conmon)
                 if container.spec.userns_mode:
-                    await asyncio.to_thread(remove_staged, bundle)
+                    await asyncio.to_thread(unmount_staged, bundle)
                 if container.secret_variables or container.spec.userns_mode:
                     await asyncio.to_thread(withdraw_values, bundle, self._runtime_root / bundle.id)
                 record = await asyncio.to_thread(record_created, bundle, record, container, pid)

@@ -42,7 +42,7 @@ def dev(tmp_path: Path) -> Iterator[DevCluster]:
         yield made
 
 
-def create(dev: DevCluster, name: str) -> None:
+def create(dev: DevCluster, name: str, *more: str) -> None:
     sample = SAMPLES[name]
     image = database_image.push(dev.paths, f"test/{name}", sample.image())
     options = [f"--env={key}={value}" for key, value in {**sample.env, "FIRST_START_S": "1"}.items()]
@@ -51,7 +51,7 @@ def create(dev: DevCluster, name: str) -> None:
     if name != "mariadb":  # its load must find out by itself when the first start is over
         options += ["--health-cmd", sample.health, "--health-interval", "1s", "--health-start-period", "5m"]
     dev.create(
-        *(name, *options, "--mount", f"source={name},target={sample.data}"),
+        *(name, *options, *more, "--mount", f"source={name},target={sample.data}"),
         *("--backup", "@yearly keep-last=9", "--backup-database", sample.setting, image, *sample.args),
     )
 
@@ -114,6 +114,21 @@ def test_every_row_and_the_files_beside_them_come_back_without_a_command(dev: De
         if name in FILES:
             assert shell(dev, name, f"cat {FILES[name]}").strip() == f"of {name}"
         dev.covey("backup", "run", name, timeout_s=300)
+
+
+@pytest.mark.parametrize("name", SAMPLES)
+def test_dumps_and_restores_work_in_a_user_namespace(dev: DevCluster, name: str) -> None:
+    sample = SAMPLES[name]
+    create(dev, name, "--userns=private")
+    until_healthy(dev, name)
+    shell(dev, name, sample.asking(sample.fill))
+    saved = rows(dev, name)
+    dev.covey("backup", "run", name, timeout_s=300)
+    shell(dev, name, sample.asking(sample.tick.replace("&", "1")))
+    assert ticks(dev, name)
+    dev.covey("backup", "restore", "--force", name, timeout_s=600)
+    until_healthy(dev, name)
+    assert (rows(dev, name), ticks(dev, name)) == (saved, [])
 
 
 def test_a_database_that_started_empty_in_an_anonymous_volume_pushes_out_no_dump(dev: DevCluster) -> None:

@@ -13,7 +13,9 @@ import pytest
 
 from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.oci import cgroups
+from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.host_info import HostInfo, probe_host
+from agent.runtime.oci.idmapped_mounts import remove_staged
 from agent.runtime.oci.oci_runtime import OciRuntime
 from agent.runtime.runtime import Container
 from covey.io import process
@@ -149,6 +151,8 @@ class ContainerBed:
             target = line.split()[4]
             if target.startswith(f"{self.directory}/"):
                 os.system(f"umount -l '{target}'")
+        for each in self.directory.glob("state/containers/*"):
+            remove_staged(Bundle(each))
         cgroups.remove(self.host.trees, self.cgroup)
         shutil.rmtree(self.directory, ignore_errors=True)
 
