@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from covey import limits
+from covey.errors import FailedPrecondition
 
 FIRST_ID = 0x7000_0000
 """Above the ranges of /etc/subuid and of systemd's containers (systemd.io/UIDS-GIDS)."""
@@ -29,10 +30,9 @@ def owned_network_namespace() -> Iterator[str]:
     with subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, bufsize=0) as child:
         try:
             if said := _wait_for_echo(child):
-                raise OSError(
-                    0, f"this node cannot make a user namespace ({said}); check user.max_user_namespaces"
-                )
-            _map_ids(child.pid)
+                raise OSError(0, said)
+            for name in ("uid_map", "gid_map"):
+                Path(f"/proc/{child.pid}/{name}").write_text(f"0 {FIRST_ID} {limits.user_namespace_ids}")
             yield f"/proc/{child.pid}/ns/net"
         finally:
             child.kill()
@@ -50,21 +50,15 @@ def _wait_for_echo(child: "subprocess.Popen[bytes]") -> str:
     return "" if said == b"\n" else said.decode(errors="replace").strip() or "unshare does not answer"
 
 
-def _map_ids(pid: int) -> None:
-    try:
-        for name in ("uid_map", "gid_map"):
-            Path(f"/proc/{pid}/{name}").write_text(f"0 {FIRST_ID} {limits.user_namespace_ids}")
-    except PermissionError as error:
-        text = f"this node lacks the user ids from {FIRST_ID} on for a user namespace; it may be a container itself"
-        raise OSError(error.errno, text) from None
-
-
 @contextmanager
 def owner_of(netns: str) -> Iterator[int]:
-    """Open the user namespace that owns a network namespace. Raises OSError if that is our own."""
+    """Open the user namespace that owns a network namespace. Raises `FailedPrecondition` if that is our own."""
     with open(netns, "rb") as file, open(fcntl.ioctl(file, _NS_GET_USERNS), "rb") as owner:
         if os.path.samestat(os.fstat(owner.fileno()), os.stat("/proc/self/ns/user")):
-            raise OSError(0, "the network namespace has no user namespace of its own", netns)
+            raise FailedPrecondition(
+                "this node could not make a user namespace; check that its sysctl user.max_user_namespaces is not 0, and "
+                "that it is no unprivileged container. Its agent's log has the cause"
+            )
         yield owner.fileno()
 
 

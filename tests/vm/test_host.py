@@ -69,6 +69,15 @@ def test_a_database_keeps_its_rows_in_and_out_of_a_user_namespace(vm: Vm) -> Non
     vm.run("covey service rm db")
 
 
+def test_why_says_that_the_node_allows_no_user_namespaces(vm: Vm) -> None:
+    before = vm.run("sysctl -n user.max_user_namespaces && sysctl -qw user.max_user_namespaces=0")
+    try:
+        vm.run(f"covey service create --detach --name odd --userns private {TOOLS}")
+        vm.until("covey service why odd | grep 'could not make a user namespace'")
+    finally:
+        vm.run(f"sysctl -qw user.max_user_namespaces={before}; covey service rm odd")
+
+
 def test_a_published_port_answers(vm: Vm) -> None:
     vm.run(f"covey service create --name web --replicas 2 --publish 8080:80 {WEB}")
     assert "version=1" in vm.until(ANSWERS)

@@ -89,7 +89,7 @@ def _apply_one(channels: NetnsChannels, step: NetworkOperation) -> None:
             case ops.CreateNetns(name, user_namespace):
                 path = channels.path(name)
                 assert path is not None, "the node's own namespace is never made"
-                netns.create(path, user_namespace=user_namespace)
+                _create_netns(path, user_namespace=user_namespace)
             case ops.RemoveNetns(name):
                 path = channels.path(name)
                 assert path is not None, "the node's own namespace is never removed"
@@ -104,6 +104,16 @@ def _apply_one(channels: NetnsChannels, step: NetworkOperation) -> None:
                 raise AssertionError(f"{step} belongs in a batch")
     except OSError as error:
         raise _fault(step, str(error)) from error
+
+
+def _create_netns(path: Path, *, user_namespace: bool) -> None:
+    """Without the user namespace, the runtime refuses this one task. An error here could hold up all of them."""
+    if user_namespace:
+        try:
+            return netns.create(path, user_namespace=True)
+        except OSError as error:
+            _log.warning("task %s: cannot make its user namespace: %s", path.name, error.strerror)
+    return netns.create(path)
 
 
 def _shorten_retries(path: Path) -> None:

@@ -60,3 +60,13 @@ def test_why_names_a_file_system_that_cannot_do_it(dev: DevCluster) -> None:
     mount = "--mount=type=bind,source=/proc/sys,target=/settings,readonly"
     dev.covey("service", "create", "--detach", "--name=odd", "--userns=private", mount, dev.tools)
     dev.until("the reason", lambda: "needs idmapped mounts" in dev.covey("service", "why", "odd"))
+
+
+@pytest.mark.campaign
+def test_such_a_task_reads_the_cluster_by_the_read_only_socket(dev: DevCluster) -> None:
+    dev.until_gateways_answer()
+    mount = "--mount=type=bind,source=/var/run/docker-read-only.sock,target=/docker.sock"
+    ask = ("curl", "-sS", "--unix-socket", "/docker.sock", "http://docker/nodes")
+    assert '"m1"' in dev.covey(
+        "run", "--rm", "--userns=private", "--constraint=node.role==manager", mount, dev.tools, *ask
+    )

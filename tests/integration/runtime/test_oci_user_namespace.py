@@ -11,7 +11,7 @@ import pytest
 from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.idmapped_mounts import _directory_of
 from agent.runtime.runtime import Command, ContainerFile, ExecResult, Owner, SecretVariable
-from covey.errors import Unavailable
+from covey.errors import FailedPrecondition
 from covey.io import netns
 from covey.io.user_namespaces import FIRST_ID
 from covey.model.specs import Mount
@@ -95,5 +95,5 @@ def test_what_it_cannot_have_is_named(bed: ContainerBed, private: dict[str, Any]
 
 
 def test_it_never_runs_in_the_hosts_user_namespace_instead(bed: ContainerBed) -> None:
-    with pytest.raises(Unavailable, match="has no user namespace of its own"):
+    with pytest.raises(FailedPrecondition, match="could not make a user namespace"):
         said(bed, "true", userns_mode="private", netns=f"/proc/{os.getpid()}/ns/net")
