@@ -147,7 +147,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
     if node is None or not node.description.data_address:
         return None
     name = hostname = preview = ""
-    keeps_connections = False
+    keeps_connections, keeps_client_address = False, node.description.networking.keeps_client_address
     if endpoint.task_id:
         task = view.get(Task, endpoint.task_id)
         revision = view.get(Revision, task.revision_id) if task is not None else None
@@ -160,6 +160,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
             revision.spec.task.unhealthy_action is UnhealthyAction.KEEP
             and task.status.state >= TaskState.RUNNING
         )
+        keeps_client_address &= not revision.spec.task.container.userns_mode  # it has no return path
         hostname = preview or _hostname(revision.spec, task, node)
     return EndpointRow(
         endpoint_id=endpoint.id,
@@ -172,7 +173,7 @@ def _endpoint_row(view: View, endpoint: Endpoint, tunnels_of: str) -> EndpointRo
         task_name=name,
         hostname=hostname,
         service_id="" if preview else endpoint.service_id,
-        keeps_client_address=node.description.networking.keeps_client_address,
+        keeps_client_address=keeps_client_address,
         probed=is_probed(node),
         node_down=is_down(node),
         keeps_connections=keeps_connections,

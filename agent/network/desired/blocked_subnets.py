@@ -19,6 +19,7 @@ from ..firewall import (
     Iifname,
     IsOriginal,
     Jump,
+    NftRule,
     NftTable,
     family_of,
 )
@@ -32,7 +33,7 @@ def blocked_subnets_table(family: Family, blocked: Sequence[str], ingress: Itera
     """The table in one family. The subnets of the `ingress` network stay open: other nodes send by its bridge too."""
     bridges = names.GATEWAY_BRIDGE, names.INGRESS_BRIDGE
     received = tuple((Iifname(each), IsOriginal(), Jump(_FROM_TASKS)) for each in bridges)
-    rules = (
+    rules: tuple[NftRule, ...] = (
         *((DestPort(protocol, _DNS_PORT), Accept()) for protocol in ("udp", "tcp")),
         *((DestAddress(each), Accept()) for each in ingress if family_of(each) is family),
         *(rule for each in blocked if family_of(each) is family for rule in reject_rules(DestAddress(each))),

@@ -151,9 +151,12 @@ def _link(facts: NetworkFacts, task: str, attachment: Attachment, interface: str
 
 
 def task_return_path(facts: NetworkFacts, sandbox: Sandbox) -> ReturnPath:
-    """The return path for connections through the routing mesh, if the task is on it and the kernel supports that."""
+    """The return path for connections through the routing mesh, if the task is on it and the kernel supports that.
+
+    Recent kernels refuse rules that rewrite frames in a network namespace of another user namespace.
+    """
     ingress = ingress_attachment(sandbox)
-    if ingress is None or not facts.host.keeps_client_address:
+    if ingress is None or not facts.host.keeps_client_address or sandbox.user_namespace:
         return ReturnPath()
     network = facts.latest(ingress.network)
     link = interfaces(sandbox)[-1][1]

@@ -25,6 +25,7 @@ def test_a_service_is_switched_to_a_user_namespace_and_back(dev: DevCluster, tmp
         "refused",
     ]
     assert "200" in inside(r"printf 'GET / HTTP/1.0\r\n\r\n' | nc web 80")
+    assert all("version=1" in dev.curl(node, 8080) for node in dev.config.nodes)
     (tmp_path / "given").write_text("text")
     os.chown(tmp_path / "given", 7, 8)
     dev.covey("cp", "--archive", str(tmp_path / "given"), "web:/files/kept")
