@@ -464,6 +464,15 @@ volumes_reported_max = (
 )
 database_scan_delay_ms = 2_000  # after a task's start, until its volumes are first searched for a database
 database_scan_period_ms = 60_000  # the longest interval between these searches
+database_scan_wait_ms = (
+    30_000  # how long a task waits for the search of one that mounts other volumes and folders
+)
+database_files_ms = (
+    4_000  # how long a server's process may take to create its files; a second server waits for that
+)
+database_start_ms = (
+    120_000  # how long the second server waits at most, if neither that process nor files appear
+)
 database_scan_depth = 3  # how many directories below a mount point they look
 volume_scan_period_s = 30.0  # how soon the managers learn of files that were copied into a volume by hand
 volume_move_lease_ms = 20_000  # a move is called off if its command is silent for so long
@@ -526,6 +535,7 @@ converge_timeout_s = 900.0  # then the command returns, and the operation contin
 converge_quick_ends = 5  # after this many quick failures in a row, waiting longer does not help
 converge_unhealthy_s = 30.0  # plus two health intervals; then a command fails for a task that stays unhealthy
 converge_data_wait_s = 8.0  # then a command fails if a task waits for its data without a time limit
+converge_server_wait_s = 15.0  # then a command fails if a task waits for the files of another database server
 converge_stop_margin_s = 120.0  # in addition to the grace period and drain time of a service that will stop
 failure_output_lines = 10  # of a failed task, shown by commands that wait and by `service why`
 failure_output_line_bytes = 1_000  # a longer one of these lines is cut in the middle

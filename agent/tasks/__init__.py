@@ -23,8 +23,9 @@ Also here:
 * `assignment_cache.py`: what the managers assigned to this node. `restore.py`: continues after a restart of the agent.
 * `container.py`, `container_files.py`: make a runtime's `Container` of a task's spec and its image's configuration.
 * `task_files.py`: the secrets and configs of a task. Their data is in memory only until the container is created.
-* `volume_exclusion.py`: when a task has to wait for another one that has its volume.
-* `volume_inspections.py`: when volumes are searched for a database; `io/database_scan.py` does it.
+* `volume_exclusion.py`: when a task has to wait for another one that has its files; `server_files.py` compares those.
+* `volume_inspections.py`: when containers are searched for database servers; `io/database_scan.py` does it, and
+  `server_commands.py` reads their commands.
 * `one_offs.py`: the tasks of a one-off share their files, and follow changes of their networks and limits.
 * `sidecars.py`: tasks in the network of another start after it, and end before it.
 * `fixed_addresses.py`: when a task may use its fixed addresses.

@@ -144,7 +144,7 @@ class ActionBuilder:
         declared = len(container.mounts) > len(container.spec.mounts)
         record.status = replace(record.status, image_volumes=declared)
         record.stop_signal = container.stop_signal
-        record.volumes = volume_use(record.task, revision)
+        record.volumes = volume_use(record.task, self.assignments.revision_of(record.task).spec, revision)
         check = check_of(revision.spec.task.container.health, record.image.config)
         if check is not None and revision.spec.task.unhealthy_action is UnhealthyAction.KEEP:
             check = replace(check, keeps_unhealthy=True)

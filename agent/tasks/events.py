@@ -17,7 +17,7 @@ from agent.images.images import LocalImage
 from agent.network.networks import Sandbox
 from agent.runtime.runtime import HOST_NETNS, Container, Exit, ObservedContainer
 from covey.model.assignments import Assignments, AssignmentSet, TaskReport
-from covey.model.objects import LimitsHit, Network, TaskStatus, Timeline
+from covey.model.objects import LimitsHit, MountInspection, Network, TaskStatus, Timeline
 from covey.model.reasons import TaskReason
 from covey.model.specs import RegistryAuth, Resources
 from covey.model.states import HealthState, PullPolicy
@@ -28,7 +28,7 @@ from .task_files import FetchedFile, WantedFile
 
 
 class VolumeUse(Struct, frozen=True, omit_defaults=True):
-    """The named volumes of a task's container, and whose it is. The task may outlast its assignment."""
+    """The named volumes and writable bind mounts of a container, and whose it is. Its task may outlast its assignment."""
 
     names: tuple[str, ...] = ()
     writable: tuple[str, ...] = ()
@@ -36,7 +36,33 @@ class VolumeUse(Struct, frozen=True, omit_defaults=True):
     service_name: str = ""
     slot: int = 0
     task_name: str = ""
-    targets: dict[str, str] = {}  # the names of the writable ones, by their paths in the container
+    targets: dict[
+        str, str
+    ] = {}  # the names or host paths of the writable ones, by their paths in the container
+    command_digest: str = ""  # equal for containers with the same image, command and variables
+    # What `database_server` says of its spec
+    database: str = ""
+    database_targets: tuple[str, ...] = ()
+    is_declared: bool = False
+    is_exclusive: bool = False
+
+
+class ServerFiles(Struct, frozen=True):
+    """A database server that a container runs or would run. Without a `title`, it is one that Covey does not know.
+
+    `locations` (`io/file_identity.py`) are where its files are or, unless it `has_files`, where they may be created.
+    """
+
+    title: str
+    locations: tuple[str, ...]
+    has_files: bool = False
+    is_declared: bool = False
+    is_running: bool = False  # its process exists
+
+    @property
+    def is_certain(self) -> bool:
+        """Whether other servers must stay away."""
+        return self.has_files or self.is_declared
 
 
 class OneOffRun(Struct, frozen=True, omit_defaults=True):
@@ -68,6 +94,7 @@ class SavedTaskState(Struct, frozen=True, omit_defaults=True):
     limits_hit: LimitsHit | None = None  # of its status, and kept apart like `reason`
     kept_unhealthy: bool = False  # likewise
     database: str | None = None  # likewise
+    inspection: MountInspection | None = None  # likewise
 
 
 class FailureKind(Enum):
@@ -178,11 +205,17 @@ Starvation = ProcessesKilled | ThrottlingChanged
 
 
 class VolumesInspected(Struct, frozen=True):
-    """The result of InspectVolumes: the name of the database, if there is one, or an error."""
+    """The result of InspectVolumes: the name of the database, if there is one, or an error.
+
+    `locations` are those of all the directories that the container has mounted for writing.
+    """
 
     task_id: str
     database: str = ""
     error: str = ""
+    inspection: MountInspection | None = None
+    locations: tuple[str, ...] = ()
+    servers: tuple[ServerFiles, ...] = ()
 
 
 class StopPlanned(Struct, frozen=True):
@@ -366,10 +399,11 @@ class WatchContainer(Struct, frozen=True):
 
 
 class InspectVolumes(Struct, frozen=True):
-    """Search these directories of a running container for the files of a database; answered by VolumesInspected."""
+    """Search a created or running container for database servers and their files; answered by VolumesInspected."""
 
     task_id: str
-    targets: tuple[str, ...]
+    pid: int
+    use: VolumeUse
 
 
 class ReportStatus(Struct, frozen=True):

@@ -112,7 +112,7 @@ class NodeTasks:
     def wake_ms(self) -> int | None:
         """When the next Tick is needed; None if only an event can change anything."""
         times = [at_ms for at_ms, _ in self._wakeups[:1]]
-        times += [ms for ms in (self.checks.wake_ms, self._volumes.inspections.wake_ms) if ms is not None]
+        times += [ms for ms in (self.checks.wake_ms, self._volumes.wake_ms(self.now_ms)) if ms is not None]
         return min(times, default=None)
 
     @property
@@ -384,8 +384,13 @@ class NodeTasks:
         record = self.records.get(event.task_id)
         if self._volumes.inspections.finish(event, record, self.now_ms) and record:
             self._save_and_report(record)
-        elif record and record.status.database != record.task.status.database:
-            self._report(record)  # managers drop it until all of them are upgraded
+        elif record and _findings(record.status) != _findings(record.task.status):
+            self._report(record)  # managers drop them until all of them are upgraded
+        self._note_shared_files()
+
+    def _note_shared_files(self) -> None:
+        for record in self._volumes.inspections.note_shared_files(self.records):
+            self._save_and_report(record)
 
     def _enter_state(self, record: TaskRecord, state: TaskState) -> None:
         assert state > record.status.state, f"{record.task.id}: {record.status.state!r} to {state!r}"
@@ -479,6 +484,8 @@ class NodeTasks:
         record.job_done = by_itself and event.exit.code == 0 and self.assignments.is_job(record.task)
         self.checks.end(event.task_id)
         self._cancel(record, ActionKind.DRAIN)
+        if record.volumes is not None:
+            self._note_shared_files()
         self._advance(record)
 
     def _container_removed(self, task_id: str) -> None:
@@ -594,6 +601,10 @@ class NodeTasks:
             if record is not None:
                 record.queued_action = None
                 self._advance(record)
+
+
+def _findings(status: TaskStatus) -> object:
+    return status.database, status.inspection
 
 
 _: type[StateMachine[Event, Effect]] = NodeTasks

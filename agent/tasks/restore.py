@@ -66,6 +66,7 @@ def _status(saved: SavedTaskState) -> TaskStatus:
         image_volumes=saved.image_volumes,
         limits_hit=saved.limits_hit,
         database=saved.database,
+        inspection=saved.inspection,
         kept_unhealthy=saved.kept_unhealthy,
     )
 
@@ -89,9 +90,19 @@ def _assigned(
         revision.spec.task.container
     )  # earlier releases did not save it
     record.self_managed = saved.self_managed or (manages and saved.status.state >= TaskState.STARTING)
-    if container is not None and not (record.volumes and record.volumes.targets):  # not saved by older agents
+    if (
+        container is not None
+        and revision is not None
+        and not (saved.volumes and saved.volumes.command_digest)
+    ):
         with suppress(CoveyError):  # then the container says which it has
-            record.volumes = volume_use(task, assignments.expanded_revision(task))
+            record.volumes = volume_use(task, revision.spec, assignments.expanded_revision(task))
+        if (
+            record.volumes and saved.volumes
+        ):  # older agents saved less, but a template may give another name by now
+            record.volumes = replace(
+                record.volumes, names=saved.volumes.names, writable=saved.volumes.writable
+            )
     if container is not None:
         _take_over(record, container, networks_known=task.revision_id in assignments.revisions)
     return record

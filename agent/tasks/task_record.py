@@ -78,7 +78,7 @@ class TaskRecord:
     pid: int = 0
     image: LocalImage | None = None
     job_done: bool = False  # a job's container exited with code 0 before it was asked to stop
-    volumes: VolumeUse | None = None  # None if it has no named ones
+    volumes: VolumeUse | None = None  # None if it has neither named ones nor writable bind mounts
 
     # A one-off task
     one_off: OneOffRun | None = None
@@ -153,7 +153,9 @@ class TaskRecord:
             network_ready=self.network_exists and bool(self.netns),
             files_missing=self.has_files and self.files is None,
             tables_in_force=has_tables or now_ms >= self.start_deadline_ms,
-            volumes_free=volumes_free or self.volumes is None or not self.volumes.writable,
+            volumes_free=volumes_free
+            or self.volumes is None
+            or not (self.volumes.writable or self.volumes.targets),
             files_in_use=self.files_in_use,
             awaits_owner=self.awaits_owner,
             has_sidecars=self.has_sidecars,
@@ -164,6 +166,11 @@ class TaskRecord:
             health=self.health,
             job_done=self.job_done,
         )
+
+    @property
+    def name(self) -> str:
+        """What messages about its volumes call it."""
+        return (self.volumes.task_name if self.volumes else "") or self.task.id
 
     @property
     def has_own_network(self) -> bool:
@@ -348,6 +355,7 @@ class TaskRecord:
                 paused=False,
                 limits_hit=None,
                 database=None,
+                inspection=None,
                 kept_unhealthy=False,
             ),
             self.netns,
@@ -364,6 +372,7 @@ class TaskRecord:
             self.status.limits_hit,
             self.status.kept_unhealthy,
             self.status.database,
+            self.status.inspection,
         )
 
     def status_of(self, state: TaskState, now_ns: int) -> TaskStatus:
@@ -396,6 +405,7 @@ class TaskRecord:
             paused=self.status.paused and not state.terminal,
             limits_hit=hit,
             database=self.status.database,
+            inspection=self.status.inspection,
         )
 
     def _ending(self, state: TaskState) -> tuple[str, str]:

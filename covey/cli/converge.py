@@ -18,7 +18,14 @@ from covey.model.states import HealthState
 
 from .app import print_warnings
 from .last_output import LastOutput
-from .show.convergence import Convergence, DataWaitWatch, ForcedStops, UnhealthyWatch, allocation_text
+from .show.convergence import (
+    Convergence,
+    DataWaitWatch,
+    ForcedStops,
+    ServerWatch,
+    UnhealthyWatch,
+    allocation_text,
+)
 from .show.progress_display import ProgressDisplay
 from .show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 
@@ -103,13 +110,17 @@ async def _until_steady(
     loop = asyncio.get_running_loop()
     began = loop.time()
     steady_at: float | None = None
-    unhealthy = UnhealthyWatch()
+    unhealthy, servers = UnhealthyWatch(), ServerWatch()
     while True:
         moment = watching.moment()
         now = loop.time()
         if moment is not None:
             state = assess(moment)
-            if failure := state.failure or unhealthy.failure(moment, state, now):
+            if (
+                failure := state.failure
+                or unhealthy.failure(moment, state, now)
+                or servers.failure(moment, now)
+            ):
                 print_warnings(moment.detail.awaited_data)
                 raise _NotConvergedError(failure, moment)
             print_warnings(data_waits.check(moment, now))

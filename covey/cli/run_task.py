@@ -17,6 +17,7 @@ from covey.io.waiting import cancel_and_wait
 from covey.model.missing_data import borrowed_text, left_data
 from covey.model.objects import Task
 from covey.model.one_offs import NOT_RUN, as_one_off, exit_code_of, why_ended
+from covey.model.reasons import TaskReason
 from covey.model.specs import RestartPolicy, ServiceSpec
 from covey.model.states import TaskState
 from covey.model.timeline import Stage
@@ -117,6 +118,7 @@ class TaskRun:
     _prepared: bool = False
     _started: bool = False
     _released: bool = False
+    _last: Task | None = None
 
     @property
     def _auto_remove(self) -> bool:
@@ -126,7 +128,7 @@ class TaskRun:
         """Start it, and wait until its command runs."""
         async with self._prepared_task():
             await self.runs.start(self.task_id)
-            await self.runs.wait_started(self.service_id, self.task_id)
+            await self.runs.wait_started(self.service_id, self.task_id, self._note)
             if self._auto_remove:
                 await self.runs.release(self.service_id)
                 self._released = True
@@ -134,7 +136,7 @@ class TaskRun:
     async def attached(self, *, stdin: bool) -> int:
         """Start it with our streams; returns its exit code."""
         async with self._prepared_task():
-            ending = asyncio.create_task(self.runs.wait_ended(self.service_id, self.task_id))
+            ending = asyncio.create_task(self._wait_ended())
             try:
                 return await self._follow(ending, stdin=stdin)
             finally:
@@ -152,24 +154,26 @@ class TaskRun:
             if (self._auto_remove and not self._released) or (self.is_new and not self._prepared):
                 await self._remove()
 
+    def _note(self, task: Task) -> None:
+        """Say what the task waits for on its node."""
+        is_new = self._last is None or self._last.status.err != task.status.err
+        if task.node_id and task.status.err and is_new and not self.quiet:
+            print_notes([task.status.err])
+        self._last = task
+
+    async def _wait_ended(self) -> Task | None:
+        try:
+            await self.runs.wait_started(self.service_id, self.task_id, self._note)
+        except NotStarted:  # for other causes, the way in which it has ended tells more
+            if self._last is not None and self._last.status.reason == TaskReason.AWAITS_SERVER:
+                raise
+        return await self.runs.wait_ended(self.service_id, self.task_id)
+
     async def _wait_prepared(self) -> None:
-        last: Task | None = None
-
-        def note(task: Task) -> None:
-            nonlocal last
-            if (
-                task.node_id
-                and task.status.err
-                and not self.quiet
-                and (last is None or last.status.err != task.status.err)
-            ):
-                print_notes([task.status.err])
-            last = task
-
-        waiting = asyncio.ensure_future(self.runs.wait_prepared(self.service_id, self.task_id, note))
+        waiting = asyncio.ensure_future(self.runs.wait_prepared(self.service_id, self.task_id, self._note))
         try:
             await asyncio.wait([waiting], timeout=PULL_NOTICE_S)
-            if not (waiting.done() or self.quiet) and _pulls(last):
+            if not (waiting.done() or self.quiet) and _pulls(self._last):
                 click.echo(f"Pulling {self.spec.task.container.image}", err=True)
             prepared = await waiting
         finally:
@@ -207,6 +211,8 @@ class TaskRun:
                 return INTERRUPTED
             if exited.HasField("code"):
                 await _noted(ending)
+                if ending.done() and isinstance(error := ending.exception(), NotStarted):
+                    raise error
                 return self._outcome(exited.code, exited.reason, lost)
             break
         task = await ending

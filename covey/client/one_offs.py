@@ -251,8 +251,15 @@ class OneOffs:
         return await self._wait_for_start(service_id, task_id, _is_prepared, on_wait)
 
     async def wait_started(self, service_id: str, task_id: str, on_wait: OnWait | None = None) -> Task:
-        """Wait until the command of a task runs, or has run. Raises `NotStarted` if it will not."""
-        return await self._wait_for_start(service_id, task_id, _is_started, on_wait)
+        """Wait until the command of a task runs, or has run. Raises `NotStarted` if it will not.
+
+        A database server whose files another one keeps is stopped, so that it does not start later, unnoticed.
+        """
+        try:
+            return await self._wait_for_start(service_id, task_id, _is_started, on_wait)
+        except _FilesInUse:
+            await self.stop(service_id)
+            raise
 
     async def _wait_for_start(
         self, service_id: str, task_id: str, reached: Callable[[Task], bool], on_wait: OnWait | None
@@ -260,7 +267,7 @@ class OneOffs:
         def is_decided(task: Task) -> bool:
             return reached(task) or task.status.state.terminal or not task.desired_state.wants_up
 
-        task = await self._wait(service_id, task_id, is_decided, on_wait)
+        task = await self._wait(service_id, task_id, is_decided, on_wait, _start_obstacle)
         if task is None:
             raise NotStarted("the container was removed before it started")
         if reached(task):
@@ -274,10 +281,15 @@ class OneOffs:
 
     async def wait_ended(self, service_id: str, task_id: str) -> Task | None:
         """Wait until a task has ended; None if it was removed. Raises `Unavailable` if its node stays down."""
-        return await self._wait(service_id, task_id, lambda task: task.status.state.terminal)
+        return await self._wait(service_id, task_id, lambda task: task.status.state.terminal, None, _obstacle)
 
     async def _wait(
-        self, service_id: str, task_id: str, done: Callable[[Task], bool], on_wait: OnWait | None = None
+        self,
+        service_id: str,
+        task_id: str,
+        done: Callable[[Task], bool],
+        on_wait: OnWait | None,
+        find_obstacle: Callable[[Progress, Task], "_Obstacle | None"],
     ) -> Task | None:
         obstacle: _Obstacle | None = None
         try:
@@ -288,7 +300,7 @@ class OneOffs:
                         return task
                     if on_wait is not None:
                         on_wait(task)
-                    before, obstacle = obstacle, _obstacle(moment, task)
+                    before, obstacle = obstacle, find_obstacle(moment, task)
                     if obstacle is None:
                         limit.reschedule(None)
                     elif before is None or before.timeout_s != obstacle.timeout_s:
@@ -452,6 +464,17 @@ class _Obstacle(NamedTuple):
 
     error: CoveyError
     timeout_s: float
+
+
+class _FilesInUse(NotStarted):
+    """Another database server has the task's files."""
+
+
+def _start_obstacle(moment: Progress, task: Task) -> _Obstacle | None:
+    if task.status.reason == TaskReason.AWAITS_SERVER:
+        error = _FilesInUse(f"{moment.detail.service.name} was not started: {task.status.err}")
+        return _Obstacle(error, limits.converge_server_wait_s)
+    return _obstacle(moment, task)
 
 
 def _obstacle(moment: Progress, task: Task) -> _Obstacle | None:

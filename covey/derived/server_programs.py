@@ -51,6 +51,11 @@ def database_of_image(image: str) -> str:
     return next((each.title for each in SERVER_PROGRAMS.values() if re.fullmatch(each.images, name)), "")
 
 
+def database_of_program(name: str) -> str:
+    """Name the database whose server program has this name; empty if there is none."""
+    return next((each.title for each in SERVER_PROGRAMS.values() if re.fullmatch(each.programs, name)), "")
+
+
 def data_directory(title: str, args: Sequence[str], env: Iterable[str]) -> str:
     """Return the absolute path at which a server with these arguments and variables keeps its files; empty if unknown."""
     if (server := SERVER_PROGRAMS.get(title)) is None:

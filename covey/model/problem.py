@@ -30,6 +30,7 @@ class ProblemKind(StrEnum):
     NODE_CLONED = "node-cloned"
     NODE_CERTIFICATE = "node-certificate"
     VOLUME_IN_DOUBT = "volume-in-doubt"
+    SERVERS_SHARE_FILES = "servers-share-files"
     SERVICE_AWAITS_DATA = "service-awaits-data"
     DUMP_NOT_LOADED = "dump-not-loaded"
     SERVICE_BLOCKED = "service-blocked"

@@ -34,6 +34,8 @@ class TaskReason(StrEnum):
     """Its volume is being moved."""
     AWAITS_DATABASE = "awaits-database"
     """Another task of its service still has the files of its database."""
+    AWAITS_SERVER = "awaits-server"
+    """It is a database server, and a task that it does not replace runs one on the same files."""
     AWAITS_FIRST_REPLICA = "awaits-first-replica"
     """It shares a volume with a replica that does not serve yet, and may still be filling the volume."""
     AWAITS_RESTORE = "awaits-restore"

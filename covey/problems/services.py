@@ -14,7 +14,7 @@ from covey.derived.stable_revision import stable_revision
 from covey.model.dependencies import run_once
 from covey.model.history import AUTOMATIC
 from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
-from covey.model.names import listed, node_name
+from covey.model.names import container_name, listed, node_name
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import counted, duration_text
@@ -44,10 +44,12 @@ def service_key(name: str) -> str:
 
 
 def of_services(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the problems of all services. One-off tasks have none: whoever started them sees how they end."""
+    """Find the problems of all services. Whoever started a one-off task sees how it ends, so that is none."""
     for service in facts.view.all(Service):
         if service.id not in facts.sound_services:
             check = ServiceCheck(facts, service)
+            if found := check.shared_files():
+                yield found
             if check.is_wanted and check.stable.spec.one_off is None:
                 yield from filter(
                     None, (check.of_tasks(), check.rolled_back(), check.left_data(), check.out_of_memory())
@@ -124,6 +126,28 @@ class ServiceCheck:
                     began_at_ns=task.status.at_ns,
                     caused_by=self._facts.outage_of([missing.node_id]),
                     service=self._name,
+                )
+        return None
+
+    def shared_files(self) -> ClusterProblem | None:
+        """Say that a task runs a server on the files of another one. Nodes prevent that, but stop no task for it."""
+        for task in self._tasks:
+            inspection = task.status.inspection
+            if inspection and inspection.other_server and not task.status.state.terminal:
+                node, own = self._facts.view.get(Node, task.node_id), container_name(self.stable.spec, task)
+                first, second = sorted((own, inspection.other_server))
+                return ClusterProblem(
+                    f"shared-files:{first}",  # the other task's service gives the same problem
+                    ProblemKind.SERVERS_SHARE_FILES,
+                    ProblemSeverity.CRITICAL,
+                    f"{self._name}: two servers use the same files",
+                    f"tasks {first} and {second} on node {node_name(node) if node else task.node_id} both run "
+                    f"{task.status.database or 'a server'} on the same files, which corrupts them",
+                    "dump the data from the one that clients use, stop the other (`covey service stop` or `covey service "
+                    "scale`), and restore the dump if data is missing",
+                    service=self._name,
+                    node_id=task.node_id,
+                    task_id=task.id,
                 )
         return None
 
@@ -250,6 +274,10 @@ class ServiceCheck:
         names = listed(sorted(node_name(node) for node in nodes if node is not None))
         if unplaced:  # the leader has written this error
             cause = f"{counted(len(unplaced), 'task waits', 'tasks wait')}: {unplaced[0].status.err}"
+        elif stuck[0].status.reason == TaskReason.AWAITS_SERVER:  # it names only tasks and mounts
+            cause = (
+                f"{counted(len(stuck), 'task waits', 'tasks wait')} on node {names}: {stuck[0].status.err}"
+            )
         else:
             cause = f"tasks {'are cut off with' if stuck[0].silence else 'cannot start on'} node {names}"
         kind = ProblemKind.SERVICE_DEGRADED if self._running else ProblemKind.SERVICE_PENDING

@@ -31,7 +31,7 @@ def _is_stalled(ctx: ServiceContext, task: Task) -> bool:
     state = task.status.state
     if awaited_data(task):
         return (state < TaskState.ASSIGNED or awaits_lost_data(task)) and waits_for_ever(task)
-    if task.status.reason == TaskReason.AWAITS_MOUNT:
+    if task.status.reason in (TaskReason.AWAITS_MOUNT, TaskReason.AWAITS_SERVER):
         return True
     if state < TaskState.ASSIGNED:
         return bool(task.status.err) and task_reason(task.status) != TaskReason.AWAITS_MOVE

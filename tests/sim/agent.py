@@ -284,8 +284,8 @@ class Agent:
                 self.host.watch(task_id, self._callback())
             case task_events.CancelAction(task_id):
                 self.host.cancel(task_id, self._callback())
-            case task_events.InspectVolumes(task_id):
-                self.host.inspect(task_id, self._callback())
+            case task_events.InspectVolumes():
+                self.host.inspect(effect, self._callback())
             case Probe():
                 self.host.probe(effect, self._callback())
             case task_events.RemoveOrphans(ids):

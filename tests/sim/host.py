@@ -183,10 +183,16 @@ class Host:
 
         self._after(_ACTION_MS, answer)
 
-    def inspect(self, task_id: str, report: Callable[[task_events.Event], None]) -> None:
+    def inspect(
+        self, inspect: task_events.InspectVolumes, report: Callable[[task_events.Event], None]
+    ) -> None:
         """Search the volumes of a container for a database."""
-        if task_id in self.world.containers.running:
-            result = task_events.VolumesInspected(task_id, self.world.volumes.database_of(task_id))
+        task_id, use = inspect.task_id, inspect.use
+        if task_id in self.containers and self.containers[task_id].state is not ContainerState.EXITED:
+            locations = tuple(f"/{each}" for each in use.targets.values())
+            servers = (task_events.ServerFiles(use.database, locations, is_declared=True),) * use.is_declared
+            database = self.world.volumes.database_of(task_id)
+            result = task_events.VolumesInspected(task_id, database, locations=locations, servers=servers)
         else:
             result = task_events.VolumesInspected(task_id, error="it has just ended")
         self.world.clock.after(_ACTION_MS[1], lambda: report(result))

@@ -65,7 +65,7 @@ from covey.model.specs import RegistryAuth
 from covey.model.states import PullPolicy
 
 from .action_stats import ActionStats
-from .database_scan import find_database
+from .database_scan import inspect_container
 from .start_holds import StartHolds
 
 log = logging.getLogger(__name__)
@@ -335,14 +335,17 @@ class ActionRunner:
         self.post(ProbeFinished(probe.task_id, result, trouble))
 
     async def inspect_volumes(self, inspect: InspectVolumes) -> None:
-        """Search a container's volumes for a database; posts one VolumesInspected.
+        """Search a container for database servers; posts one VolumesInspected.
 
         It has no timeout, so a file server that hangs takes only one thread. An update that waits for it has a deadline.
         """
         task_id = inspect.task_id
         try:
+            pids = await self.runtime.processes(task_id)
+            if (facts := (await self.runtime.describe([task_id])).get(task_id)) is None:
+                raise NotFound(f"container {task_id} is gone")
             with self.runtime.open_files(task_id) as root:
-                result = VolumesInspected(task_id, await find_database(root, inspect.targets))
+                result = await inspect_container(root, inspect, facts, pids)
         except (CoveyError, OSError) as error:
             result = VolumesInspected(task_id, error=str(error) or repr(error))
             if self._failures.is_new(

@@ -11,6 +11,7 @@ from covey.errors import FailedPrecondition
 from covey.model.dependencies import held_for
 from covey.model.missing_data import awaited_data, waiting_summary, waits_for_ever
 from covey.model.objects import Task
+from covey.model.reasons import TaskReason
 from covey.model.released_texts import awaits_port
 from covey.model.specs import ServiceSpec
 from covey.model.states import TaskState
@@ -156,6 +157,25 @@ class UnhealthyWatch:
             f"task {spec.name}.{missing[0].name} is {missing[0].error}; it keeps running, and gets traffic when its "
             "health check passes"
         )
+
+
+class ServerWatch:
+    """Ends the wait for a task whose files another server has. That gets a moment: the same deploy may stop it."""
+
+    def __init__(self) -> None:
+        self._since_s: float | None = None
+
+    def failure(self, progress: Progress, now_s: float) -> str:
+        """Return the error, once some task has waited for long enough."""
+        waiting = (task for task in progress.tasks if task.status.reason == TaskReason.AWAITS_SERVER)
+        if (task := next((each for each in waiting if each.desired_state.wants_up), None)) is None:
+            self._since_s = None
+            return ""
+        if self._since_s is None:
+            self._since_s = now_s
+        if now_s - self._since_s < limits.converge_server_wait_s:
+            return ""
+        return f"a task of {progress.detail.service.name} waits until its files are free: {task.status.err}"
 
 
 def error_of(task: Task) -> str:

@@ -1,12 +1,11 @@
 """Which files in a volume count as a database."""
 
-import asyncio
 import os
 from pathlib import Path
 
 import pytest
 
-from agent.tasks.io.database_scan import find_database
+from agent.tasks.io.database_scan import find_databases
 
 
 @pytest.mark.parametrize(
@@ -32,6 +31,8 @@ def test_databases_are_recognized(tmp_path: Path, files: str, expected: str) -> 
     (tmp_path / "data/link").symlink_to("../outside")
     root = os.open(tmp_path, os.O_PATH)
     try:
-        assert asyncio.run(find_database(root, ["/missing", "/data/"])) == expected
+        assert find_databases(root, "/missing") == ({}, [])
+        found, unreadable = find_databases(root, "/data/")
+        assert (" ".join(found.values()), unreadable) == (expected, [])
     finally:
         os.close(root)
