@@ -64,9 +64,13 @@ def test_a_renamed_service_waits_for_the_old_one_and_keeps_its_rows(
     dev.covey(*up("db"), timeout_s=180)
     until_it_answers(dev, "shop_db")
     add_rows(dev, "shop_db")
-    done = cluster.run_command(up("postgres"), os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}, 180)
+    done = cluster.run_command(
+        up("postgres"), os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"}, 180
+    )
     assert done.returncode == 1
-    assert re.search(r"task shop_db\.1\.\w+ already runs the database in volume shop_data", done.stdout + done.stderr)
+    assert re.search(
+        r"task shop_db\.1\.\w+ already runs the database in volume shop_data", done.stdout + done.stderr
+    )
     until_it_waits(dev, "shop_postgres", "shop_db")
     add_rows(dev, "shop_db")
     dev.covey(*up("postgres", "--remove-orphans"), timeout_s=180)
