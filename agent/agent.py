@@ -42,7 +42,7 @@ from agent.network.networks import Networks
 from agent.proxy.proxy import Proxy
 from agent.proxy.route_watcher import RouteWatcher
 from agent.runtime.runtime import Runtime
-from agent.session.events import RouteFaultsChanged
+from agent.session.events import RouteFaultsChanged, RoutesAnswered
 from agent.session.manager_session import ManagerSession, SessionPhase
 from agent.session.manager_streams import ManagerStreams
 from agent.session.messages import AuditAnswer, AuditQuestion, NodeMembership
@@ -207,11 +207,12 @@ class Agent:
             for source in sources:
                 self._spawn(source.run(self._is_connected), type(source).__name__)
             self._spawn(report_conditions(sources, self._inbox.put_nowait), "conditions")
+            post = self._inbox.put_nowait
             for each in proxy:
-                routes = RouteWatcher(each, self.session.tables.values)
-                self._spawn(
-                    routes.run(lambda faults: self._inbox.put_nowait(RouteFaultsChanged(faults))), "routes"
+                routes = RouteWatcher(
+                    each, self.session.tables.values, lambda answers: post(RoutesAnswered(answers))
                 )
+                self._spawn(routes.run(lambda faults: post(RouteFaultsChanged(faults))), "routes")
             if (read := self._parts.read_resources) is not None:
                 told = self.session.description.resources
                 self._spawn(report_resources(told, read, self._inbox.put_nowait), "resources")

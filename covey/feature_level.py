@@ -123,6 +123,7 @@ LOG_DETAILS = Feature(6, "a log option of json-file or local other than max-size
 CONTAINER_NAMES = Feature(5, "a name that no service can have, such as one with dots")
 OWN_NAMES_FIRST = Feature(7, "the names of a task's own stack answer first", FeatureScope.NODE)
 REVOKED_DATA = _feature(FileContent, "revoked", "deploys that recognize revoked data")
+ERROR_LIMITS = _feature(ServiceSpec, "error_limit", "update-max-errors", FeatureScope.ALL_NODES)
 REBALANCING = _feature(Cluster, "rebalance", "rebalancing")
 ROUTES = _feature(EndpointSpec, "routes", "routes")
 CLOSED_INGRESS = _feature(ClusterSpec, "closed_ingress", "a closed ingress network")

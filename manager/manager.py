@@ -313,6 +313,7 @@ class _Manager:
                     dispatcher.boot_id_of,
                     self._planning,
                     dispatcher.core.samples,
+                    dispatcher.core.route_counts,
                 )
                 parts.create_task(planning, name="planners")
                 parts.create_task(run_roles(self._store, self._backend.group), name="roles")

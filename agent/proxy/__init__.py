@@ -15,7 +15,8 @@
 * `request_reader`: follows those lines, for that log and for `covey route logs`.
 * `traffic`: requests, errors and times by route.
 * `route_health`: decides from those counters, and from probes of tasks, which routes fail.
-* `route_watcher`: reads the counters, makes the probes, and reports the faults.
+* `answer_counter`: what those counters have gained, by service. The leader judges updates by that.
+* `route_watcher`: reads the counters, makes the probes, and reports the faults and the answers.
 
 Rules:
 

@@ -1,4 +1,4 @@
-"""Finds the routes whose requests fail on this node, and why (`route_health`)."""
+"""Finds the routes whose requests fail on this node, and why (`route_health`), and passes on the counts of answers."""
 
 # shell: reads the proxy's counters at intervals, and connects to the tasks of routes that fail
 
@@ -10,10 +10,12 @@ from itertools import islice
 from covey.errors import Unavailable
 from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s
+from covey.model.error_limits import RouteAnswers
 from covey.model.objects import RouteFault
 from covey.model.route_faults import RouteFaultReason
 from covey.model.tables import NetworkTable
 
+from .answer_counter import AnswerCounter
 from .desired import ServedRoute, served_routes
 from .proxy import Proxy
 from .route_health import RouteHealth
@@ -27,11 +29,16 @@ log = logging.getLogger(__name__)
 
 
 class RouteWatcher:
-    """`tables` returns those of the node's networks."""
+    """`tables` returns those of the node's networks. What each reading adds to the counters goes to `answered`."""
 
-    def __init__(self, proxy: Proxy, tables: Callable[[], Iterable[NetworkTable]]) -> None:
-        self._proxy, self._tables = proxy, tables
-        self._health = RouteHealth()
+    def __init__(
+        self,
+        proxy: Proxy,
+        tables: Callable[[], Iterable[NetworkTable]],
+        answered: Callable[[tuple[RouteAnswers, ...]], None],
+    ) -> None:
+        self._proxy, self._tables, self._answered = proxy, tables, answered
+        self._health, self._answers = RouteHealth(), AnswerCounter()
         self._activity: str | None = None  # before the last reading of the counters
         self._probing = asyncio.Semaphore(PROBES_AT_ONCE_MAX)
 
@@ -53,7 +60,10 @@ class RouteWatcher:
         try:
             activity = await asyncio.to_thread(self._proxy.read_activity)
             if activity != self._activity or self._health.suspects:
-                self._health.count(await asyncio.to_thread(self._proxy.read_traffic), now_ms())
+                traffic = await asyncio.to_thread(self._proxy.read_traffic)
+                self._health.count(traffic, now_ms())
+                if answers := self._answers.count(traffic):
+                    self._answered(answers)
                 self._activity = activity
         except Unavailable as error:  # a proxy that fails is a condition of the node
             log.debug("cannot read the counters of routes: %s", error)

@@ -14,6 +14,7 @@ from covey.model.assignments import (
     VolumeReport,
 )
 from covey.model.autoscaling import UsageSample
+from covey.model.error_limits import RouteAnswers
 from covey.model.objects import (
     AuditSummary,
     ClusterVersion,
@@ -147,6 +148,12 @@ class UsageSampled(Struct, frozen=True):
     samples: tuple[UsageSample, ...]
 
 
+class RoutesAnswered(Struct, frozen=True):
+    """The proxy has answered these requests since its counters were last read."""
+
+    answers: tuple[RouteAnswers, ...]
+
+
 class MembershipApplied(Struct, frozen=True):
     """coveyd has done what `ApplyMembership` asked for, or has failed to (not `ok`)."""
 
@@ -182,6 +189,7 @@ Event = (
     | KeysChanged
     | VolumesListed
     | UsageSampled
+    | RoutesAnswered
     | MembershipApplied
     | AuditFinished
     | SelfAudited

@@ -16,6 +16,7 @@ from covey import limits
 from covey.errors import PeerFault
 from covey.model.assignments import Assignments, KeptVolumes, NamedVolumes, ProxyCertificates, VolumeReport
 from covey.model.autoscaling import UsageSample
+from covey.model.error_limits import RouteAnswers
 from covey.model.objects import ClusterVersion, NodeDescription, NodeNetworking
 from covey.model.tables import NetworkTable, NetworkTableDelta, table_digest
 from covey.statemachine import StateMachine, Tick
@@ -44,6 +45,7 @@ from .events import (
     NotifyWithdrawn,
     OpenStream,
     RelistVolumes,
+    RoutesAnswered,
     RunAudit,
     SaveSession,
     SendToManager,
@@ -142,6 +144,7 @@ class ManagerSession:
     epoch: int = field(default=1, init=False)  # of the last session that was started
     volumes: VolumeReport | None = None  # None until they have been listed in that epoch
     samples: tuple[UsageSample, ...] = ()  # for the next heartbeat
+    answers: tuple[RouteAnswers, ...] = ()  # likewise; without a session, only the last reading
     takes_volumes: bool = False  # said by the manager of this session
     certificates: ProxyCertificates = field(default_factory=ProxyCertificates)  # only ever in memory
     clock: ClockOffset = field(default_factory=ClockOffset)
@@ -204,6 +207,9 @@ class ManagerSession:
                 return self._volumes_listed(volumes, epoch)
             case UsageSampled(samples):
                 self.samples = samples
+                return ()
+            case RoutesAnswered(answers):
+                self.answers = (*self.answers, *answers) if self.phase is SessionPhase.OPEN else answers
                 return ()
             case AuditFinished(answer):
                 return (SendToManager(self.number, answer),) if self.phase is SessionPhase.OPEN else ()
@@ -501,12 +507,11 @@ class ManagerSession:
         if self.now_ms >= self.heartbeat_at_ms:
             self.heartbeat_at_ms = self._next_heartbeat_ms()
             versions = self.applied.take() if self.spread_ms else ()
-            effects.append(
-                SendToManager(
-                    self.number, replace(self.clock.heartbeat(), tables=versions, samples=self.samples)
-                )
+            beat = replace(
+                self.clock.heartbeat(), tables=versions, samples=self.samples, answers=self.answers
             )
-            self.samples = ()
+            effects.append(SendToManager(self.number, beat))
+            self.samples, self.answers = (), ()
         effects.extend(self._confirm_tables())
         while (report := self.outbox.take(self.now_ms)) is not None:
             effects.append(SendToManager(self.number, report))

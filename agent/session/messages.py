@@ -15,6 +15,7 @@ from covey.model.assignments import (
 )
 from covey.model.audit import AuditReport
 from covey.model.autoscaling import UsageSample
+from covey.model.error_limits import RouteAnswers
 from covey.model.host_files import HostFile
 from covey.model.objects import ClusterVersion, NodeDescription, NodeTrust, Part
 from covey.model.states import NodeRole
@@ -47,6 +48,7 @@ class Heartbeat(Part, frozen=True):
     clock_offset_ns: int = 0
     tables: tuple[TableVersion, ...] = ()
     samples: tuple[UsageSample, ...] = ()
+    answers: tuple[RouteAnswers, ...] = ()
 
 
 class StatusReport(Part, frozen=True):

@@ -8,11 +8,12 @@ from functools import partial
 
 from covey import limits
 from covey.client.cluster import ClusterClient
-from covey.client.views import Progress
+from covey.client.views import Progress, ServiceDetail
 from covey.derived.failed_task import failed_task
 from covey.derived.limits_hit import completion_warnings, starvation_texts
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
+from covey.model.history import AUTOMATIC
 from covey.model.lingering import rollout_lingering_ns
 from covey.model.states import HealthState
 
@@ -36,6 +37,14 @@ class _NotConvergedError(Exception):
     def __init__(self, text: str, moment: Progress | None) -> None:
         super().__init__(text)
         self.moment = moment
+
+
+class RolledBackError(FailedPrecondition):
+    """The update has failed, and the leader has rolled the service back, as `detail` shows."""
+
+    def __init__(self, text: str, detail: ServiceDetail) -> None:
+        super().__init__(text)
+        self.detail = detail
 
 
 async def converge(
@@ -63,9 +72,28 @@ async def converge(
         with screen:
             return await _until_steady(watching, assess, DataWaitWatch(stuck), screen, timeout_s)
     except _NotConvergedError as error:
-        raise FailedPrecondition(await _with_cause(cluster, str(error), error.moment)) from None
+        text = await _with_cause(cluster, str(error), error.moment)
+        if error.moment is not None and error.moment.detail.revision.author == AUTOMATIC:
+            raise RolledBackError(text, error.moment.detail) from None
+        raise FailedPrecondition(text) from None
     finally:
         print_warnings(() if watching.newest is None else _last_warnings(watching.newest, stops))
+        await cancel_and_wait(reader)
+
+
+async def until_service(
+    cluster: ClusterClient, service_id: str, holds: Callable[[Progress], bool], timeout_s: float
+) -> Progress | None:
+    """Wait for a state of a service; None after the timeout. Raises NotFound and Unavailable like `converge`."""
+    loop, watching = asyncio.get_running_loop(), _Watching(cluster, service_id, lambda _: None)
+    reader, deadline = loop.create_task(watching.run()), loop.time() + timeout_s
+    try:
+        while (moment := watching.moment()) is None or not holds(moment):
+            if loop.time() >= deadline:
+                return None
+            await watching.news(deadline - loop.time())
+        return moment
+    finally:
         await cancel_and_wait(reader)
 
 

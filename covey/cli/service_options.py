@@ -42,6 +42,7 @@ from covey.parse.labelled_options import (
     DATA_WAIT,
     DRAIN_TIME,
     LINGER,
+    MAX_ERRORS,
     PLACE,
     ROUTE_LOGIN,
     SCHEDULE,
@@ -179,6 +180,12 @@ SINGLE_OPTIONS = (
         "Let updates start this many new tasks (or all) beside the old ones, and wait for "
         "`covey service promote`. With ,promote=5m they continue after 5 healthy minutes; with "
         ",preview=NAME the new tasks get traffic only by that name. 0 for none.",
+    ),
+    SingleOption(
+        "--update-max-errors",
+        ParsedType("settings", MAX_ERRORS.checked),
+        "Roll back an update of this service, or a release of its stack, if its routes then keep answering more "
+        "than this share of requests with 5xx, as in 5% or 5%,watch=2m (default: 1m). none turns that off.",
     ),
     SingleOption(
         "--place",

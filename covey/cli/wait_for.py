@@ -7,9 +7,9 @@ import click
 from click import echo
 
 from covey import limits
-from covey.client.cluster import connect
+from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
-from covey.client.views import ServiceDetail
+from covey.client.views import Progress, ServiceDetail
 from covey.errors import FailedPrecondition
 from covey.model.lingering import linger_of
 from covey.wording.tasks import wanted_completions
@@ -49,23 +49,13 @@ def stop_target(detail: ServiceDetail) -> WaitTarget:
 
 def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
     """Wait for each service in turn. Ctrl-C ends only the waiting, and prints that."""
-    from .converge import converge
-    from .show.progress_display import ProgressDisplay
-
     left = list(services)
 
     # All in one event loop: gRPC ends a cancelled watch a moment later, and prints a traceback if its loop is closed.
     async def work() -> None:
         for service in services:
             async with connect(host) as cluster:
-                moment = await converge(
-                    cluster,
-                    service.service_id,
-                    service.goal,
-                    ProgressDisplay(quiet),
-                    service.timeout_s,
-                    service.revision_before,
-                )
+                moment = await _converge_and_judge(cluster, service, quiet)
             if service.image not in ("", image_of(moment.detail)):
                 raise FailedPrecondition(
                     f"another change has replaced this image of {service.name} meanwhile; "
@@ -84,6 +74,24 @@ def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
                 err=True,
             )
         raise click.exceptions.Exit(INTERRUPTED) from None
+
+
+async def _converge_and_judge(cluster: ClusterClient, service: WaitTarget, quiet: bool) -> Progress:
+    """Wait for a service, and after an update also for the watch of its errors."""
+    from .converge import RolledBackError, converge
+    from .error_watch import judge_update
+    from .show.progress_display import ProgressDisplay
+
+    id, goal, before = service.service_id, service.goal, service.revision_before
+    is_update = goal is ConvergeGoal.UPDATE or before > 0
+    try:
+        moment = await converge(cluster, id, goal, ProgressDisplay(quiet), service.timeout_s, before)
+    except RolledBackError as error:
+        await judge_update(cluster, error.detail, waits=False, quiet=quiet)  # it may know why
+        raise
+    if is_update:
+        await judge_update(cluster, moment.detail, waits=True, quiet=quiet)
+    return moment
 
 
 def run_and_wait(

@@ -21,6 +21,7 @@ from covey.parse.labelled_options import (
     DATA_WAIT,
     DRAIN_TIME,
     LINGER,
+    MAX_ERRORS,
     PLACE,
     ROUTE,
     ROUTE_LOGIN,
@@ -384,6 +385,7 @@ class ComposeService(ComposePart, frozen=True):
     drain_time: str = field(default="", name=DRAIN_TIME.key)
     volume_sharing: str = field(default="", name=VOLUME_SHARING.key)
     unhealthy_action: str = field(default="", name=UNHEALTHY_ACTION.key)
+    max_errors: str = field(default="", name=MAX_ERRORS.key)
 
     @property
     def owner(self) -> str:
@@ -406,6 +408,7 @@ class ComposeService(ComposePart, frozen=True):
             AUTOSCALE: self.autoscale,
             SCHEDULE: self.schedule,
             CANARY: self.canary,
+            MAX_ERRORS: self.max_errors,
             PLACE: self.place,
             VOLUME_SHARING: self.volume_sharing,
             ROUTE: self.route,

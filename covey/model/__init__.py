@@ -18,7 +18,7 @@ Begin with the first row. The other modules are pure functions and small types t
 | the types | `specs`, `objects`, `states`, `assignments`, `tables`, `stored_objects` |
 | names, numbers and reasons | `names`, `quantity`, `address`, `reasons`, `released_texts` |
 | services | `replicas`, `service_counts`, `autoscaling`, `dependencies`, `stacks`, `compose_client`, `project_data` |
-| updates | `task_changes`, `difference`, `history`, `canaries`, `lingering` |
+| updates | `task_changes`, `difference`, `history`, `canaries`, `error_limits`, `lingering` |
 | jobs | `jobs`, `schedules`, `cron`, `one_offs` |
 | placement | `constraint`, `placement_rules`, `generic`, `rebalancing`, `sidecars` |
 | containers | `capability`, `seccomp`, `signals`, `node_access`, `swarm_labels`, `timeline` |

@@ -25,6 +25,7 @@ from .specs import (
     Dependency,
     Device,
     DeviceRate,
+    ErrorLimit,
     FileReference,
     GenericResource,
     HttpRoute,
@@ -267,6 +268,7 @@ def _whole() -> dict[type, Callable[[Any], str]]:
     # Here, because every command imports this module for `FieldChange`, and few compare specs.
     from .backups import policy_text
     from .canaries import canary_text
+    from .error_limits import limit_text
     from .placement_rules import rules_text
     from .schedules import schedule_text
 
@@ -276,6 +278,7 @@ def _whole() -> dict[type, Callable[[Any], str]]:
         Schedule: schedule_text,
         BackupPolicy: policy_text,
         Canary: canary_text,
+        ErrorLimit: limit_text,
         PlacementRules: rules_text,
     }
 

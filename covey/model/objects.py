@@ -483,6 +483,32 @@ class MountedStorage(Part, frozen=True):
     storage: Storage = Storage()
 
 
+class AnswerCounts(Part, frozen=True):
+    """Requests for the routes of a service, and how many of them got a status of 500 or more."""
+
+    requests: int = 0
+    errors: int = 0
+
+
+class ErrorWatch(Part, frozen=True):
+    """Watches a service's routes after a `release` of its stack, or with 0 after its own update from `revision_before`.
+
+    `revision_ids` are the revisions that this change has made. The leader stores the answers from `before` it, and at the
+    end the `outcome` (`covey.model.error_limits`), its `reason` and what was `counted`. After a failure, `rolled_back`
+    has the ids of services, and `notes` say which were skipped.
+    """
+
+    release: int = 0
+    revision_ids: tuple[str, ...] = ()
+    revision_before: int = 0
+    before: AnswerCounts | None = None
+    outcome: str = ""
+    reason: str = ""
+    counted: AnswerCounts | None = None
+    rolled_back: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -533,6 +559,7 @@ class Service(Part, frozen=True):
     """Repeats what its spec says, for readers of changes, which come without revisions. Older ones lack it."""
     left_files: Annotated[tuple[MountedStorage, ...], Option(since=7)] = ()
     """The data that changes of its mounts have taken from it, until somebody accepts that."""
+    error_watch: Annotated[ErrorWatch | None, Option(since=7)] = None
 
 
 class Scaling(Part, frozen=True):

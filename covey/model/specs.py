@@ -44,6 +44,12 @@ _NO_RULE = not_negative("0 means no such rule")
 _NO_TARGET = not_negative("0 means no target")
 _DATA_WAIT = Bounds(0, FOREVER_NS, "is not a time to wait; use 0s or more, or forever", shown=duration_text)
 _LINGER = Bounds(0, limits.linger_ns_max, "is out of range; use 0s to 1h, or auto", shown=duration_text)
+_ERROR_WATCH = Bounds(
+    limits.error_watch_ns_min,
+    limits.error_watch_ns_max,
+    "is out of range; use 30s to 1h",
+    shown=duration_text,
+)
 _FILE_MODE = Bounds(0, 0o7777, "is not a file mode; write one like 1770", shown=oct)
 _HEALTH_DURATION = Option(
     unset_at_zero=True,
@@ -627,6 +633,17 @@ class Canary(Spec, frozen=True):
     promote_ns: Annotated[int, Option(bounds=not_negative("0 waits for `covey service promote`"))] = 0
 
 
+class ErrorLimit(Spec, frozen=True):
+    """Rolls back an update, or a release of the stack, after which the service's routes keep answering more than
+    `percent` of the requests with a status of 500 or more. They are watched for `watch_ns`.
+    """
+
+    percent: Annotated[float, Option(label="update-max-errors", bounds=between(0, 100, "5 means 5%"))] = 0.0
+    watch_ns: Annotated[int, Option(label="update-max-errors watch", bounds=_ERROR_WATCH)] = (
+        limits.error_watch_ns
+    )
+
+
 class Schedule(Spec, frozen=True):
     """When a job runs: `cron` as in a crontab, perhaps with seconds first, in a time zone (empty: UTC)."""
 
@@ -718,6 +735,9 @@ class ServiceSpec(Spec, frozen=True):
     """Its output in the running task is saved in place of the volumes."""
     backup_database: Annotated[str, Option(since=5, managers_only=True)] = ""
     """The kind of database that is dumped: see `covey.backups.databases`."""
+    error_limit: Annotated[
+        ErrorLimit | None, Option(since=7, managers_only=True, label="update-max-errors")
+    ] = None
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

@@ -25,6 +25,7 @@ from .autoscale import autoscale
 from .backup import backup_policy
 from .canary import canary
 from .data_wait import service_wait_ns
+from .error_limit import error_limit
 from .placement import placement_rules
 from .routes import routes
 from .schedule import schedule
@@ -143,6 +144,9 @@ LINGER: Final = LabelledOption("linger", _linger_ns, _put_linger)
 AUTOSCALE: Final = LabelledOption("autoscale", autoscale, lambda spec, value: replace(spec, autoscale=value))
 SCHEDULE: Final = LabelledOption("schedule", schedule, _put_schedule)
 CANARY: Final = LabelledOption("update-canary", canary, lambda spec, value: replace(spec, canary=value))
+MAX_ERRORS: Final = LabelledOption(
+    "update-max-errors", error_limit, lambda spec, value: replace(spec, error_limit=value)
+)
 PLACE: Final = LabelledOption("place", placement_rules, _put_rules)
 VOLUME_SHARING: Final = LabelledOption("volume-sharing", volume_sharing, _put_volume_sharing)
 ROUTE: Final = LabelledOption("route", routes, _put_routes)
@@ -167,6 +171,7 @@ LABELLED_OPTIONS: Final = (
     AUTOSCALE,
     SCHEDULE,
     CANARY,
+    MAX_ERRORS,
     PLACE,
     VOLUME_SHARING,
     ROUTE,
@@ -188,6 +193,7 @@ _BY_WORD: Final = {
     "cron": SCHEDULE,
     "crontab": SCHEDULE,
     "drain": DRAIN_TIME,
+    "max-errors": MAX_ERRORS,
     "placement": PLACE,
     "route-auth": ROUTE_LOGIN,
     "routing": ROUTE,

@@ -110,16 +110,28 @@ class Register(_message.Message):
     def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., last_seen: _Optional[_Union[_objects_pb2.ClusterVersion, _Mapping]] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., takes_batches: _Optional[bool] = ..., certificates_digest: _Optional[bytes] = ..., takes_pieces: _Optional[bool] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
-    __slots__ = ("sent_ns", "clock_offset_ns", "tables", "samples")
+    __slots__ = ("sent_ns", "clock_offset_ns", "tables", "samples", "answers")
     SENT_NS_FIELD_NUMBER: _ClassVar[int]
     CLOCK_OFFSET_NS_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     SAMPLES_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_FIELD_NUMBER: _ClassVar[int]
     sent_ns: int
     clock_offset_ns: int
     tables: _containers.RepeatedCompositeFieldContainer[TableVersion]
     samples: _containers.RepeatedCompositeFieldContainer[UsageSample]
-    def __init__(self, sent_ns: _Optional[int] = ..., clock_offset_ns: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., samples: _Optional[_Iterable[_Union[UsageSample, _Mapping]]] = ...) -> None: ...
+    answers: _containers.RepeatedCompositeFieldContainer[RouteAnswers]
+    def __init__(self, sent_ns: _Optional[int] = ..., clock_offset_ns: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[TableVersion, _Mapping]]] = ..., samples: _Optional[_Iterable[_Union[UsageSample, _Mapping]]] = ..., answers: _Optional[_Iterable[_Union[RouteAnswers, _Mapping]]] = ...) -> None: ...
+
+class RouteAnswers(_message.Message):
+    __slots__ = ("service_name", "requests", "errors")
+    SERVICE_NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    service_name: str
+    requests: int
+    errors: int
+    def __init__(self, service_name: _Optional[str] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ...) -> None: ...
 
 class UsageSample(_message.Message):
     __slots__ = ("task_id", "nano_cpus", "memory_bytes", "connections", "running_ms")

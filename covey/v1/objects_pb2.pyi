@@ -409,7 +409,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -438,6 +438,7 @@ class Service(_message.Message):
     ONE_OFF_FIELD_NUMBER: _ClassVar[int]
     UNCHECKED_FIELD_NUMBER: _ClassVar[int]
     LEFT_FILES_FIELD_NUMBER: _ClassVar[int]
+    ERROR_WATCH_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -466,7 +467,38 @@ class Service(_message.Message):
     one_off: bool
     unchecked: _containers.RepeatedScalarFieldContainer[str]
     left_files: _containers.RepeatedCompositeFieldContainer[MountedStorage]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ...) -> None: ...
+    error_watch: ErrorWatch
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ...) -> None: ...
+
+class AnswerCounts(_message.Message):
+    __slots__ = ("requests", "errors")
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    requests: int
+    errors: int
+    def __init__(self, requests: _Optional[int] = ..., errors: _Optional[int] = ...) -> None: ...
+
+class ErrorWatch(_message.Message):
+    __slots__ = ("release", "revision_ids", "revision_before", "before", "outcome", "reason", "counted", "rolled_back", "notes")
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    REVISION_IDS_FIELD_NUMBER: _ClassVar[int]
+    REVISION_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    COUNTED_FIELD_NUMBER: _ClassVar[int]
+    ROLLED_BACK_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    release: int
+    revision_ids: _containers.RepeatedScalarFieldContainer[str]
+    revision_before: int
+    before: AnswerCounts
+    outcome: str
+    reason: str
+    counted: AnswerCounts
+    rolled_back: _containers.RepeatedScalarFieldContainer[str]
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, release: _Optional[int] = ..., revision_ids: _Optional[_Iterable[str]] = ..., revision_before: _Optional[int] = ..., before: _Optional[_Union[AnswerCounts, _Mapping]] = ..., outcome: _Optional[str] = ..., reason: _Optional[str] = ..., counted: _Optional[_Union[AnswerCounts, _Mapping]] = ..., rolled_back: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LastDeploy(_message.Message):
     __slots__ = ("number", "changed", "revision_before", "rolled_back", "pruned", "failed_before")

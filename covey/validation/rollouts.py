@@ -6,6 +6,7 @@ from enum import IntEnum
 from covey import limits
 from covey.model import predefined
 from covey.model.canaries import canary_text
+from covey.model.error_limits import limit_text
 from covey.model.names import is_alias
 from covey.model.specs import ServiceMode, ServiceSpec, UpdateConfig
 from covey.model.states import FailureAction, PublishMode, ServiceModeKind, UpdateOrder
@@ -94,6 +95,13 @@ def _check_start_first(prefix: str, spec: ServiceSpec) -> None:
 def _word(value: IntEnum) -> str:
     """Return the name of an enumeration's member as people write it."""
     return value.name.lower().replace("_", "-")
+
+
+def check_error_limit(spec: ServiceSpec) -> None:
+    """Refuse a limit on errors that no proxy would count."""
+    if spec.error_limit is not None and not any(not each.redirect_host for each in spec.endpoint.routes):
+        problem = "counts the answers of routes, and this service serves none; set it on the service that has the route"
+        raise invalid("update-max-errors", limit_text(spec.error_limit), f"{problem}, or use none")
 
 
 def check_canary(spec: ServiceSpec) -> None:

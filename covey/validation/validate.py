@@ -37,7 +37,7 @@ from .errors import (
 from .fixed_addresses import check_fixed_addresses
 from .one_offs import check_one_off
 from .placement import check_placement, check_rules
-from .rollouts import check_canary, check_mode, check_rollouts
+from .rollouts import check_canary, check_error_limit, check_mode, check_rollouts
 from .routes import check_routes, route_doubts
 from .schedules import check_schedule, check_time_limit, schedule_doubts
 
@@ -60,6 +60,7 @@ def check_service(
     check_schedule(spec)
     check_time_limit(spec)
     check_canary(spec)
+    check_error_limit(spec)
     check_rules(spec)
     check_container(spec)
     _check_task(spec.task)

@@ -17,6 +17,7 @@ from covey.io.waiting import cancel_and_wait
 from covey.model.assignments import TaskReport, VolumeReport
 from covey.model.autoscaling import UsageSample
 from covey.model.conditions import bounded
+from covey.model.error_limits import RouteAnswers
 from covey.model.objects import ClusterVersion, NodeDescription
 from covey.model.tunnels import wrong_with
 from covey.model.volumes import is_volume_name
@@ -151,8 +152,9 @@ def _event(message: AgentMessage, session_id: str, caller: Caller) -> Event:
         case "heartbeat":
             beat = message.heartbeat
             samples = tuple(from_message(each, UsageSample) for each in beat.samples)
+            answers = tuple(from_message(each, RouteAnswers) for each in beat.answers)
             return HeartbeatReceived(
-                session_id, beat.sent_ns, beat.clock_offset_ns, _versions(beat.tables), samples
+                session_id, beat.sent_ns, beat.clock_offset_ns, _versions(beat.tables), samples, answers
             )
         case "status_report":
             report = message.status_report

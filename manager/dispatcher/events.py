@@ -14,6 +14,7 @@ from covey.model.assignments import (
     VolumeReport,
 )
 from covey.model.autoscaling import UsageSample
+from covey.model.error_limits import RouteAnswers
 from covey.model.objects import ClusterVersion, NodeDescription, NodeHost, NodeTrust
 from covey.model.states import NodeRole, NodeState
 from covey.model.tables import NetworkTable, NetworkTableDelta
@@ -55,6 +56,7 @@ class HeartbeatReceived:
     clock_offset_ns: int = 0
     versions: tuple[tuple[str, ClusterVersion], ...] = ()
     samples: tuple[UsageSample, ...] = ()
+    answers: tuple[RouteAnswers, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -70,6 +70,7 @@ from manager.dispatcher.mass_silence import MassSilence
 from manager.dispatcher.ready_nodes import ReadyNodes
 from manager.dispatcher.table_delivery import TableDelivery
 from manager.dispatcher.withdrawals import DrainPoint, Withdrawals
+from manager.releases.route_counts import RouteCounts
 from manager.store.transaction import Change, Commit
 from manager.store.view import BY_NODE, View
 
@@ -98,6 +99,7 @@ class Sessions:
     dirty_set: DirtySet = field(default_factory=DirtySet)
     clock_offsets: ClockOffsets = field(default_factory=ClockOffsets)
     samples: Samples = field(default_factory=Samples)
+    route_counts: RouteCounts = field(default_factory=RouteCounts)
     clones: Clones = field(init=False)
     lost_log: LostLog = field(init=False)
     withdrawals: Withdrawals = field(init=False)
@@ -251,7 +253,8 @@ class Sessions:
                 return self._report(session, event)
             case TableVersionsApplied(_, versions):
                 self._applied(session, versions)
-            case HeartbeatReceived(_, sent_ns, offset_ns, versions, samples):
+            case HeartbeatReceived(_, sent_ns, offset_ns, versions, samples, answers):
+                self.route_counts.record(answers, self.now_ms)
                 if samples:
                     self.samples.record(session.node_id, samples, self.now_ms)
                 self._applied(session, versions)

@@ -15,7 +15,9 @@ from manager.autoscaler.samples import Samples
 from manager.orchestrator.orchestrator import Orchestrator
 from manager.orchestrator.outage import BootIdOf
 from manager.orchestrator.rebalancer import Rebalancer
+from manager.releases.error_watcher import ErrorWatcher
 from manager.releases.recorder import OutcomeRecorder
+from manager.releases.route_counts import RouteCounts
 from manager.scheduler.scheduler import Scheduler
 from manager.store.draft import Draft
 from manager.store.kinds import ObjectKind
@@ -65,7 +67,8 @@ class Leader:
     runs one planner alone. So heartbeats of managers and agents wait for one planner at most, and a few quick ones.
 
     `boot_id_of` says which nodes have registered with this leader (see `manager.orchestrator.outage`). Without
-    `samples`, as in a dry run, nothing is autoscaled; without `rebalances`, no task is moved to a better node.
+    `samples`, as in a dry run, nothing is autoscaled; without `rebalances`, no task is moved to a better node;
+    without `route_counts`, no errors are judged.
     """
 
     def __init__(
@@ -78,6 +81,7 @@ class Leader:
         boot_id_of: BootIdOf | None = None,
         samples: Samples | None = None,
         *,
+        route_counts: RouteCounts | None = None,
         rebalances: bool = True,
     ) -> None:
         self._view = view
@@ -86,6 +90,7 @@ class Leader:
         self._scheduler = Scheduler(view)
         self._orchestrator = Orchestrator(view, rng, boot_id_of)
         self._outcomes = OutcomeRecorder(rng)
+        self._errors = ErrorWatcher(route_counts, rng)
         self._allocator = Allocator(rng)
         self.autoscaler = Autoscaler(view, samples)
         self._rebalancer = Rebalancer(self._scheduler, rng, enabled=rebalances)
@@ -153,6 +158,7 @@ class Leader:
     def _observe(self, changes: Sequence[Change]) -> None:
         self._rebalancer.observe(changes)
         self.autoscaler.observe(changes)
+        self._errors.observe(changes)
         self._orchestrator.observe(changes)
         self._outcomes.observe(changes)
         self._allocator.observe(changes)
@@ -172,6 +178,7 @@ class Leader:
             return
         timers = (
             self.autoscaler.wake_at_ms,
+            self._errors.wake_at_ms,
             self._orchestrator.wake_at_ms,
             self._outcomes.wake_at_ms,
             self._scheduler.wake_at_ms,
@@ -193,6 +200,7 @@ class Leader:
     def _orchestrate(self, draft: Draft) -> None:
         self._rebalancer.plan(draft, self._now_ms, self._clock_ns())
         self.autoscaler.plan(draft, self._now_ms, self._clock_ns())
+        self._errors.plan(draft, self._now_ms, self._clock_ns())
         self._orchestrator.plan(draft, self._now_ms, self._clock_ns(), self._objects_max)
         self._outcomes.plan(draft, self._now_ms, self._clock_ns())
 

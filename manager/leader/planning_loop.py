@@ -14,6 +14,7 @@ from covey.io.waiting import give_way
 from covey.statemachine import Tick
 from manager.autoscaler.samples import Samples
 from manager.orchestrator.outage import BootIdOf
+from manager.releases.route_counts import RouteCounts
 from manager.store.store import Store, Watch
 from manager.store.watch_queue import Lagged
 
@@ -34,6 +35,7 @@ async def lead(
     boot_id_of: BootIdOf | None = None,
     stats: PlanningStats | None = None,
     samples: Samples | None = None,
+    route_counts: RouteCounts | None = None,
 ) -> None:
     """Plan until cancelled, or until the store is closed. If the store failed, its error is raised."""
     stats = stats or PlanningStats()
@@ -41,7 +43,14 @@ async def lead(
         watch = store.watch()
         try:
             leader = Leader(
-                store, rng, now_ms(), time.time_ns, in_turns=True, boot_id_of=boot_id_of, samples=samples
+                store,
+                rng,
+                now_ms(),
+                time.time_ns,
+                in_turns=True,
+                boot_id_of=boot_id_of,
+                samples=samples,
+                route_counts=route_counts,
             )
             _index, objects = store.objects()  # no await since the watch began, so there is no gap
             begun_s = time.monotonic()

@@ -13,6 +13,7 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.ids import new_id
 from covey.model.autoscaling import with_kept_replicas
 from covey.model.canaries import revision_ids_in_force
+from covey.model.error_limits import watch_after
 from covey.model.history import (
     deployed_revision,
     goes_back_to,
@@ -75,7 +76,7 @@ def adopt(service: Service, current: Revision | None, revision: Revision) -> Ser
     if current is None:
         service = replace(service, awaited=revision.spec.depends_on)
     schedule = revision.spec.schedule and (service.schedule or ScheduleState())
-    service = replace(service, schedule=schedule)
+    service = replace(service, schedule=schedule, error_watch=watch_after(service, current, revision))
     anew = current is None or current.restart_generation != revision.restart_generation
     if not service.hold and (anew or service.update_status.state is UpdateState.ROLLBACK_COMPLETED):
         service = replace(service, update_status=UpdateStatus())

@@ -11,6 +11,8 @@ stored").
 * `recorder`: the planner that stores outcomes, and deletes the history of a removed stack.
 * `rollback_plan`: which services a rollback restores, and which it skips.
 * `automatic_rollback`: lets a planner fail a release, and roll it back.
+* `error_watches`: opens the watches of `--update-max-errors` for a release. `error_watcher`: the planner that ends them,
+  by `error_judge`, from the answers in `route_counts`.
 
 What always holds:
 

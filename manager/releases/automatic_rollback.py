@@ -1,4 +1,4 @@
-"""Lets a planner fail a release, and roll back that release alone."""
+"""Lets a planner fail a release, and roll back that release alone, or one update by the same rules."""
 
 from collections.abc import Sequence
 from random import Random
@@ -9,7 +9,7 @@ from covey.derived.releases import numbered
 from covey.derived.stable_revision import current_revision
 from covey.errors import FailedPrecondition, Refused
 from covey.model.history import AUTOMATIC
-from covey.model.objects import Release
+from covey.model.objects import ErrorWatch, Release, Revision, Service
 from covey.model.states import ReleaseKind, ReleaseOutcome
 from manager.allocator.address_claims import claim_addresses
 from manager.allocator.ports import claimed_ports, services_naming
@@ -19,7 +19,8 @@ from manager.orchestrator.automatic_rollback import restore
 from manager.orchestrator.revision_files import require_used
 from manager.store.draft import Draft
 
-from .records import record_rollback
+from .last_deploy import released
+from .records import record_image_changes, record_rollback
 from .rollback_plan import ServiceRollback, plan_undo
 from .stacks import services_of, stored_history
 
@@ -56,6 +57,23 @@ def roll_back_release(draft: Draft, release: Release, reason: str, rng: Random, 
             now_ns=now_ns,
         )
     return draft.get(Release, release.id) or release
+
+
+def roll_back_update(
+    draft: Draft, service: Service, watch: ErrorWatch, rng: Random, now_ns: int
+) -> tuple[str, ...]:
+    """Roll back the update that a watch has failed, like a release of that service alone. Returns what was skipped."""
+    updated = draft.get(Revision, watch.revision_ids[0]) or current_revision(draft, service)
+    entry = replace(released(updated), changed=True, revision_before=watch.revision_before)
+    plan = plan_undo(draft, {service.name: service}, [Release(services=(entry,))])
+    message = f"rolling back update: {watch.reason}"
+    try:
+        _restore_all(Draft(draft), plan.services, rng, now_ns, message)  # a refusal must leave nothing
+    except Refused as error:
+        return (f"Nothing was rolled back: {error}",)
+    _restore_all(draft, plan.services, rng, now_ns, message)
+    record_image_changes(draft, now_ns)
+    return tuple(plan.notes)
 
 
 def _restore_all(

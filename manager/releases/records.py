@@ -17,6 +17,7 @@ from manager.store.draft import Draft
 from manager.store.lookup import history_of
 from manager.store.view import View
 
+from .error_watches import watch_release
 from .last_deploy import release_id, released, write_summary
 from .outcomes import concluded, with_replaced_services
 from .stacks import services_of, stack_history, stored_history
@@ -74,6 +75,7 @@ def record_deploy(
     if changed and release.outcome is not ReleaseOutcome.FAILED:
         release = replace(release, outcome=ReleaseOutcome.IN_PROGRESS, ended_at_ns=0)
     write_summary(draft, after.values(), undone_by_default(_store(draft, releases, release, now_ns)))
+    watch_release(draft, release.id)
     return release.number
 
 

@@ -112,16 +112,16 @@ class Shop(Sample):
             return self.deploy()
         with self._making(mistake):
             self.load_image()
-            return self.deploy(exit_code=0 if mistake is BROKEN_PAGE else 1)
+            return self.deploy(exit_code=1)
 
     def fail_and_recover(self, mistake: Mistake) -> str:
-        """Return the output that must tell the cause: the deploy's, or the logs if Covey cannot notice the mistake."""
+        """Return the output of the deploy, which must tell the cause. BROKEN_PAGE needs customers."""
         output = self.release(mistake)
         if mistake is BROKEN_PAGE:
-            output = self.covey("service", "logs", "--tail", "10", "shop_web")
+            assert "Rolled back service shop_web" in output
+            assert "Skipped shop_migrate" in output
         elif mistake not in CHANGE_NO_TASK:
             assert "covey stack rollback shop" in output
-        if mistake not in CHANGE_NO_TASK:
             self.covey("stack", "rollback", "shop")
         return output
 

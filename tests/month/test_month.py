@@ -20,7 +20,7 @@ from tests.support.releases.released import LATEST, ROOT, Release
 from tests.support.runs.campaign import SEED
 
 EVENTS_S = 60 * float(os.environ.get("COVEY_MONTH_MINUTES", "45"))
-NEW_KEYS: tuple[str, ...] = ()  # the keys of stack files that were added since the last release
+NEW_KEYS = ("x-update-max-errors",)  # the keys of stack files that were added since the last release
 pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 5400)]
 
 

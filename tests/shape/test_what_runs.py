@@ -22,6 +22,7 @@ CASES = {  # feature: the end-to-end test that shows it, without `test_` before 
     "who may connect": "route_access a_route_admits_only_its_addresses_and_users",
     "notifications": "notifications a_secret_is_named_tested_and_protected",
     "your own images": "builds a_built_image_runs_on_every_node_without_a_registry",
+    "rollbacks on errors": "route_errors a_release_that_answers_with_errors_is_rolled_back",
     "canaries": "canaries a_bad_canary_gets_its_share_and_is_rolled_back",
     "autoscaling": "autoscaling a_running_service_is_told_to_scale_itself",
     "schedules": "schedules deploy_run_now_suspend_and_logs",

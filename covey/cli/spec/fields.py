@@ -14,7 +14,7 @@ from covey.model.routes import route_key
 from covey.model.specs import FileReference, ServiceSpec
 from covey.option import fields_of, leaves
 
-_SET_AS_A_WHOLE = ("backup.", "autoscale.", "schedule.", "canary.", "task.placement.rules.")
+_SET_AS_A_WHOLE = ("backup.", "autoscale.", "schedule.", "canary.", "error_limit.", "task.placement.rules.")
 _FIELDS = {
     field.label.replace("-", "_"): field
     for field in leaves(fields_of(ServiceSpec))

@@ -26,6 +26,7 @@ services:
     depends_on: [web]
     healthcheck: {test: "curl -fsS http://127.0.0.1/nginx-health", interval: 10s, start_period: 30s, start_interval: 1s}
     x-route: ${SHOP_HOST:-shop.localhost}=80
+    x-update-max-errors: 5%,watch=30s  # also rolls back a release that changes only web
     x-drain-time: 45s  # longer than the longest request
     deploy:
       <<: *rolling

@@ -20,7 +20,13 @@ from covey.errors import (
     NotFound,
     ResourceExhausted,
 )
-from covey.feature_level import DOCKER_WORDING, FIXED_ADDRESSES, SINGLE_CONTAINERS, cluster_level
+from covey.feature_level import (
+    DOCKER_WORDING,
+    ERROR_LIMITS,
+    FIXED_ADDRESSES,
+    SINGLE_CONTAINERS,
+    cluster_level,
+)
 from covey.ids import new_id
 from covey.model import network_options, predefined, reference
 from covey.model.access import with_limits_kept
@@ -474,6 +480,8 @@ def claim_endpoint(
     """Refuse new ports, addresses, routes and backups that a service cannot have because of others or older nodes."""
     require_upgraded_nodes(draft.all(Node), spec.endpoint, (before or ServiceSpec()).endpoint)
     require_able_nodes(draft, spec, before)
+    if spec.error_limit is not None and not (before and before.error_limit):
+        require_nodes(ERROR_LIMITS, *(each for each in draft.all(Node) if each.description.feature_level))
     if older_nodes(draft, spec, before):
         require_nodes(FIXED_ADDRESSES, *draft.all(Node))
     check_pair(draft, spec, before, together)

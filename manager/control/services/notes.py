@@ -10,6 +10,7 @@ from covey.feature_level import LINGERING, cluster_level
 from covey.model.autoscaling import scales_itself, targets_of
 from covey.model.canaries import canaries_text
 from covey.model.cron import local_text
+from covey.model.error_limits import limit_text, watch_text
 from covey.model.jobs import has_timed_out, time_limit_text
 from covey.model.lingering import describe_linger, linger_of
 from covey.model.names import node_name
@@ -178,6 +179,15 @@ def time_limit_note(service: Service, spec: ServiceSpec) -> str:
     return f"a run may take at most {duration_text(spec.time_limit_ns)}" if spec.time_limit_ns else ""
 
 
+def error_limit_notes(service: Service, spec: ServiceSpec) -> list[str]:
+    """Say which limit on errors a service has, and what its last watch has found."""
+    limit, watch = spec.error_limit, service.error_watch
+    notes = (
+        [f"its updates are judged by their errors (--update-max-errors {limit_text(limit)})"] if limit else []
+    )
+    return [*notes, watch_text(service.name, watch), *watch.notes] if watch else notes
+
+
 def service_notes(view: View, service: Service, revision: Revision) -> list[str]:
     """Return the notes of a service with this current revision."""
     return list(
@@ -186,6 +196,7 @@ def service_notes(view: View, service: Service, revision: Revision) -> list[str]
             (
                 autoscale_note(revision.spec),
                 canary_note(revision.spec),
+                *error_limit_notes(service, revision.spec),
                 sidecar_note(view, revision.spec),
                 placement_note(view, revision.spec),
                 *(f"log-opt {text}" for text in log_doubts(revision.spec.task.container.log)),

@@ -25,6 +25,7 @@ from covey.parse.labelled_options import (
     BACKUP_COMMAND,
     BACKUP_DATABASE,
     DRAIN_TIME,
+    MAX_ERRORS,
     ROUTE_LOGIN,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
@@ -43,6 +44,7 @@ _NEW_LABELLED = {
         UNHEALTHY_ACTION,
         DRAIN_TIME,
     ),
+    7: (MAX_ERRORS,),
 }
 """The options that have labels, by the level that brought them."""
 _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {

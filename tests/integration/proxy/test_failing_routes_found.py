@@ -16,7 +16,7 @@ pytestmark = pytest.mark.root
 def test_a_dead_route_is_named_although_its_clients_leave_before_the_answer(bed: ProxyBed) -> None:
     table = table_of({"shop": ([route("plain.test", plain_http=True)], [1])})
     bed.apply(table)
-    watcher = RouteWatcher(bed.proxy, lambda: [table])
+    watcher = RouteWatcher(bed.proxy, lambda: [table], lambda _answers: None)
     assert bed.wait(watcher.check) == ()
     with patch.object(bed.proxy, "read_traffic", side_effect=AssertionError("idle routes are not read")):
         assert bed.wait(watcher.check) == ()

@@ -39,6 +39,7 @@ from manager.leader.leader import PLANNER_DEBOUNCE_MS, Changed, Leader, PlanComm
 from manager.orchestrator import revisions
 from manager.orchestrator.outage import BootIdOf
 from manager.orchestrator.slots import is_live
+from manager.releases.route_counts import RouteCounts
 from manager.store.draft import Draft
 from manager.store.tables import Tables
 from manager.store.transaction import Commit
@@ -346,9 +347,16 @@ class PlannerCluster:
     def new_leader(self, boot_id_of: BootIdOf | None = None) -> None:
         """Start a new leader, which knows only the store and the boot ids of registered agents."""
         self.undelivered.clear()
-        self.samples = Samples()
+        self.samples, self.route_counts = Samples(), RouteCounts()
         self.leader = Leader(
-            self.tables, self.rng, self.now_ms, self.now_ns, self.in_turns, boot_id_of, self.samples
+            self.tables,
+            self.rng,
+            self.now_ms,
+            self.now_ns,
+            self.in_turns,
+            boot_id_of,
+            self.samples,
+            route_counts=self.route_counts,
         )
         if self.in_turns:
             for _turn in self.leader.load(self.tables.objects()):

@@ -94,6 +94,7 @@ services:
       - www.example.com,redirect=shop.example.com,hsts=true,acme=false
     x-allow-from: [192.0.2.0/24]
     x-route-login: staff
+    x-update-max-errors: 5%,watch=2m
     x-backup: "@daily keep-last=1 keep-hourly=1 keep-daily=1
       keep-weekly=1 keep-monthly=1 keep-yearly=1 time-limit=1h zone=UTC data=external
       dump-covers=none shrink-guard=off check-data=off"

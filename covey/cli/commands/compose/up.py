@@ -153,7 +153,7 @@ def up(
     began_ns, specs = time.time_ns(), prepared(project, read, builds)
     steps = bring_up(project, read, specs, resolve, removes=remove_orphans, asks=not yes, **anew)
     if detach:
-        if not wait_for_stack(project.host, read.name, steps, quiet=False):
+        if not wait_for_stack(project.host, read.name, steps, quiet=False, judges=True):
             report_mixed_releases(project.host, read.name)
             raise SomeFailedError
         print_urls(project.host, [step.name for step in steps])

@@ -167,7 +167,7 @@ def deploy_stack(
         echo("\n".join(done_lines(name, done)))
     others = left_over(done, specs)
     own = [step for step in done.steps if step not in others]
-    if not detach and not wait_for_stack(host, name, own, quiet=quiet):
+    if not detach and not wait_for_stack(host, name, own, quiet=quiet, judges=True):
         if restores:
             restore_stack(host, done.steps)
         report_mixed_releases(host, name)  # a restore does not undo earlier failed deploys

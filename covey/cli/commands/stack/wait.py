@@ -9,6 +9,7 @@ from click import echo
 from covey import limits
 from covey.cli.app import INTERRUPTED, run
 from covey.cli.converge import converge
+from covey.cli.error_watch import judge_release, open_watches
 from covey.cli.show.convergence import DataAwaitedError
 from covey.cli.show.service_convergence import ConvergeGoal
 from covey.cli.show.stack_progress import ServiceLine, StackDisplay
@@ -21,27 +22,35 @@ from covey.model.lingering import rollout_lingering_ns
 from covey.wire.metadata import stale_reads
 
 
-def wait_for_stack(host: Host, name: str, steps: Sequence[StackStep], *, quiet: bool) -> bool:
+def wait_for_stack(
+    host: Host, name: str, steps: Sequence[StackStep], *, quiet: bool, judges: bool = False
+) -> bool:
     """Wait for the services of a stack, then print a summary. Returns whether all run as they should.
 
+    If it `judges`, it also waits for the watches of errors that the deploy has opened, or has found open.
     Ctrl-C ends only the waiting, and prints that.
     """
 
-    async def work() -> tuple[list[ServiceDetail], dict[str, str]]:
+    async def work() -> bool:
         async with connect(host) as cluster:
-            return await stack_outcome(cluster, steps, quiet=quiet)
+            watched = await open_watches(cluster, {step.id for step in steps}) if judges else {}
+            services, missing = await stack_outcome(cluster, steps, quiet=quiet)
+            if not missing and not await judge_release(cluster, watched, services, waits=True, quiet=quiet):
+                return False
+            if missing or not quiet:
+                echo(summary_text(name, services, missing), err=quiet)
+            if missing:
+                await judge_release(cluster, watched, services, waits=False, quiet=True)
+            return not missing
 
     try:
-        services, missing = run(work)
+        return run(work)
     except KeyboardInterrupt:
         echo(
             f"\nThe operation continues in the background; `covey stack ps {name}` shows the progress.",
             err=True,
         )
         raise click.exceptions.Exit(INTERRUPTED) from None
-    if missing or not quiet:
-        echo(summary_text(name, services, missing), err=quiet)
-    return not missing
 
 
 async def stack_outcome(

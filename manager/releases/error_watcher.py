@@ -1,0 +1,138 @@
+"""The planner that ends the watches of errors, and rolls back the update or release that has failed.
+
+The store gets the baseline and the outcome of a watch, and nothing in between. So a new leader counts again.
+"""
+
+from collections.abc import Iterable
+from random import Random
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.derived.stable_revision import current_revision
+from covey.model.error_limits import WatchOutcome, counts_text, open_watch
+from covey.model.objects import AnswerCounts, ErrorWatch, Release, Service
+from covey.model.specs import ErrorLimit
+from covey.model.stacks import stack_of
+from covey.model.states import ReleaseOutcome
+from manager.store.draft import Draft
+from manager.store.transaction import Change
+from manager.store.view import View
+
+from .automatic_rollback import roll_back_release, roll_back_update
+from .error_judge import REQUESTS_MIN, ErrorJudge
+from .error_watches import changed_by, find_down, has_only_new_tasks
+from .last_deploy import release_id
+from .route_counts import RouteCounts
+
+_LOOK_MS = 1_000
+
+
+class ErrorWatcher:
+    """Looks at all open watches every second. Without any, it never wakes; without `counts`, it does nothing."""
+
+    def __init__(self, counts: RouteCounts | None, rng: Random) -> None:
+        self._is_active, self._counts, self._rng = counts is not None, counts or RouteCounts(), rng
+        self._services, self._releases = set[str](), set[str]()  # ids of those that are watched
+        self._judges = dict[str, tuple[ErrorWatch, ErrorJudge]]()
+        self._due_ms = 0
+
+    def observe(self, changes: Iterable[Change]) -> None:
+        """Take note of the watches that open and end."""
+        for change in changes if self._is_active else ():
+            if isinstance(change.after, Service):
+                self._counts.track(change.after.name)
+            elif isinstance(change.before, Service):
+                self._counts.forget(change.before.name)
+            if isinstance(change.after, Service) and open_watch(change.after):
+                self._services.add(change.id)
+            elif isinstance(change.after, Release) and change.after.is_watched:
+                self._releases.add(change.id)
+            elif change.kind is Service:
+                self._services.discard(change.id)
+                self._judges.pop(change.id, None)
+            elif change.kind is Release:
+                self._releases.discard(change.id)
+
+    @property
+    def wake_at_ms(self) -> int | None:
+        """Say when the next look is due."""
+        return self._due_ms if self._services or self._releases else None
+
+    def plan(self, draft: Draft, now_ms: int, now_ns: int) -> None:
+        """If a look is due, write the outcomes that are known by now."""
+        if self.wake_at_ms is None or now_ms < self._due_ms:
+            return
+        self._due_ms = now_ms + _LOOK_MS
+        for id in sorted(self._services):
+            if (service := draft.get(Service, id)) is not None and (watch := open_watch(service)):
+                self._look(draft, service, watch, now_ms, now_ns)
+        services = filter(None, (draft.get(Service, id) for id in self._services))
+        awaited = {_release_id(draft, each, watch) for each in services if (watch := open_watch(each))}
+        for id in sorted(self._releases - awaited):
+            if (release := draft.get(Release, id)) is not None:
+                draft.put(replace(release, is_watched=False))
+
+    def _look(self, draft: Draft, service: Service, watch: ErrorWatch, now_ms: int, now_ns: int) -> None:
+        limit = current_revision(draft, service).spec.error_limit
+        release = draft.get(Release, _release_id(draft, service, watch))
+        if limit is None or (watch.release and not _is_undecided(draft, release)):
+            why = "it has failed or was replaced before the watch ended"
+            draft.put(
+                replace(service, error_watch=replace(watch, outcome=WatchOutcome.CANCELLED, reason=why))
+            )
+            return
+        if watch.before is None:
+            before = self._counts.baseline(service.name, now_ms)
+            draft.put(replace(service, error_watch=replace(watch, before=before)))
+            return
+        total, (judged, judge) = self._counts.total(service.name), self._judges.get(service.id, (None, None))
+        if judge is None or judged != watch:
+            if all(has_only_new_tasks(draft, each) for each in changed_by(draft, watch)):
+                self._judges[service.id] = watch, ErrorJudge(watch.before, total, now_ms)
+            return
+        if (outcome := judge.step(limit, total, find_down(draft, [service]), now_ms)) is None:
+            return
+        reason = _reason(service.name, limit, outcome, judge, watch.before)
+        watch = replace(watch, outcome=outcome, reason=reason, counted=judge.counted)
+        draft.put(service := replace(service, error_watch=watch))
+        if outcome is WatchOutcome.FAILED:
+            self._counts.exclude_from_baseline(service.name, now_ms + limits.error_baseline_ms)
+            self._roll_back(draft, service, watch, release, now_ns)
+
+    def _roll_back(
+        self, draft: Draft, service: Service, watch: ErrorWatch, release: Release | None, now_ns: int
+    ) -> None:
+        before = {each.id: each.revision_id for each in changed_by(draft, watch)}
+        if release is not None:
+            notes = roll_back_release(draft, release, watch.reason, self._rng, now_ns).notes
+        else:
+            notes = roll_back_update(draft, service, watch, self._rng, now_ns)
+        rolled_back = tuple(
+            each.id for each in changed_by(draft, watch) if each.revision_id != before[each.id]
+        )
+        watch = replace(watch, rolled_back=rolled_back, notes=notes)
+        draft.put(replace(draft.get(Service, service.id) or service, error_watch=watch))
+
+
+def _is_undecided(view: View, release: Release | None) -> bool:
+    """Tell whether a release has no outcome yet, and no deploy or rollback has followed it."""
+    if release is None or release.outcome is not ReleaseOutcome.IN_PROGRESS:
+        return False
+    return view.get(Release, release_id(release.stack, release.number + 1)) is None
+
+
+def _release_id(view: View, service: Service, watch: ErrorWatch) -> str:
+    stack = stack_of(current_revision(view, service).spec.labels)
+    return release_id(stack, watch.release) if watch.release else ""
+
+
+def _reason(
+    name: str, limit: ErrorLimit, outcome: WatchOutcome, judge: ErrorJudge, before: AnswerCounts
+) -> str:
+    answered = f"the routes of {name} answered {counts_text(judge.counted)} with a server error"
+    if outcome is not WatchOutcome.NOT_JUDGED:
+        return f"{answered} (limit: {limit.percent:g}%; before: {counts_text(before)})"
+    why = f"{judge.down} was down" if judge.down else "there were too few requests"
+    needed = f" (it takes {REQUESTS_MIN})" if judge.counted.requests < REQUESTS_MIN and not judge.down else ""
+    return f"{why}{needed}; {answered}"
