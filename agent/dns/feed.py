@@ -67,7 +67,7 @@ class Resolver(FeedMessage, frozen=True):
     search: tuple[str, ...] = ()
     ndots: int | None = None
     options: tuple[str, ...] = ()
-    stack: str = ""
+    stack: str | msgspec.UnsetType = msgspec.UNSET  # not sent then, so an older server can read the rest
 
 
 class SetTable(FeedMessage, frozen=True, tag="table"):

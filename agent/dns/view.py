@@ -25,7 +25,7 @@ class DnsView:
             (network.network_id, network.name if (suffix := _wire(network.name)) else "", suffix)
             for network in resolver.networks
         )
-        self._stacks = (resolver.stack, "") if resolver.stack else ("",)  # "": any
+        self._stacks = (resolver.stack, "") if isinstance(resolver.stack, str) else ("",)  # "": any
         self._suffixes = tuple(suffix for _, _, suffix in self._networks if suffix)
         self._own: dict[
             bytes, tuple[int, bytes, OwnNames]

@@ -213,7 +213,8 @@ class ActionBuilder:
             return None
         revision = self.assignments.revision_of(record.task)
         resolver = build_resolver(sandbox, record.netns, revision.spec.task.container, self.node)
-        resolver = replace(resolver, stack=stack_of(revision.spec.labels))
+        if stack := stack_of(revision.spec.labels):
+            resolver = replace(resolver, stack=stack)
         return (
             with_own_names(resolver, sandbox, revision, self.node)
             if follows_docker(revision.spec)
