@@ -44,6 +44,8 @@ def update_claims(ctx: ServiceContext) -> None:
 def _claim(ctx: ServiceContext, task: Task, node_id: str) -> None:
     """Make the slot of a task claim its volumes on a node, and count the changed claims against the pass's limit."""
     volumes, node = ctx.volumes.get(task.revision_id), ctx.plan.draft.get(Node, node_id)
+    if volumes is None and may_have_run(task):
+        claims.note_mounts(ctx.plan.draft, ctx.service, task, None)
     if volumes is None or node is None:
         return
     if ctx.is_job and any(each.superseded for each in volumes.locations(task, node)):

@@ -36,6 +36,7 @@ from manager.store.lookup import name_of_node
 from manager.volumes import claims
 from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.service_volumes import SlotData
+from manager.volumes.sharing import placed
 from manager.volumes.unfinished_restores import unfinished_for_task
 
 from .feasibility import fits_once_stopped
@@ -321,12 +322,16 @@ class DataPlacer:
         if not suitable:
             return False
         nodes = frozenset(id for id in self._nodes.nodes if self._rejection(id) is None)
-        for preferred in (*self._spare_nodes(task), *suitable):
+        others = nodes - self._volumes.nodes_with_old_copies(task)
+        for preferred in (*self._spare_nodes(task), *suitable, others):
             nodes = nodes & preferred or nodes
         return self._try(task, _NO_DATA, nodes, "the services that share its volumes can run there")
 
     def _place_unbound(self, tasks: list[Task]) -> None:
-        """Place tasks without data: on nodes whose unclaimed copy has files, then where it is empty, then anywhere."""
+        """Place tasks without data: on nodes whose unclaimed copy has files, then where it is empty, then anywhere.
+
+        A node with an old copy gets a replica only when each of the others has one.
+        """
         by_spare = defaultdict[tuple[frozenset[str], frozenset[str]], list[Task]](list)
         for task in tasks:
             (filled, existing), taken = self._spare_nodes(task), self._volumes.taken_nodes(task)
@@ -334,18 +339,21 @@ class DataPlacer:
         rest: list[Task] = []
         for (filled, existing), alike in by_spare.items():
             for node_ids in filter(None, (filled, existing - filled)):
-                alike = self._spread(alike, DataNodes(node_ids, one_each=True))
+                alike = self._spread(alike, DataNodes(node_ids, one_each=True), "its volume is there")
             rest += alike
+        if old := frozenset[str]().union(*map(self._volumes.nodes_with_old_copies, rest)):
+            occupied = {each.node_id for each in (*placed(self._volumes.sharing.tasks), *self._placed)}
+            rest = self._spread(rest, DataNodes(frozenset(self._nodes.nodes) - old - occupied, one_each=True))
         for task in self._spread(rest, None):
             if self._writer.left > 0:
                 self._explain_no_node(task)
 
-    def _spread(self, tasks: list[Task], nodes: DataNodes | None) -> list[Task]:
+    def _spread(self, tasks: list[Task], nodes: DataNodes | None, reason: str = "") -> list[Task]:
         """Spread tasks over some nodes, or all; return those that are left."""
         batch = tasks[: max(self._writer.left, 0)]
         chosen, why = self._choose(batch, nodes) if batch else ((), "")
         for task, info in zip(batch, chosen, strict=False):
-            self._assign(task, _NO_DATA, info, why if nodes is None else "its volume is there")
+            self._assign(task, _NO_DATA, info, reason or why)
         return tasks[len(chosen) :]
 
     def _choose(self, tasks: Sequence[Task], nodes: DataNodes | None) -> tuple[Sequence[NodeInfo], str]:
@@ -359,8 +367,8 @@ class DataPlacer:
 
     def _assign(self, task: Task, data: SlotData, info: NodeInfo, why: str) -> None:
         missing = claims.assign(self._draft, self._volumes, task, info.node, data)
-        placed = replace(task, missing_data=missing, awaited_move=False)
-        self._writer.assign((placed,), (info,), self._group, why)
+        assigned = replace(task, missing_data=missing, awaited_move=False)
+        self._writer.assign((assigned,), (info,), self._group, why)
         self._writer.left -= len(self._volumes.names(task, info.node))
         self._placed.append(task)
 

@@ -58,7 +58,7 @@ def assign(
             # `left_by` causes a note to users (`data_notes`). Folders get none, as no command could clear it.
             draft.put(copies.with_left_by(present, volumes.service.name))
     claim(draft, volumes, task, node)
-    _note_mounts(draft, volumes, task)
+    note_mounts(draft, volumes.service, task, volumes)
     for location in volumes.locations(task, node):
         begins_copy = location.name in found_elsewhere and not _has_data_or_other_claims(location, volumes)
         used = copies.borrowed(location, begins_copy=True) if begins_copy else location
@@ -71,11 +71,12 @@ def assign(
     return missing
 
 
-def _note_mounts(draft: Draft, volumes: ServiceVolumes, task: Task) -> None:
-    """Record in each claim of a task's slot where the task mounts that copy, if at all."""
-    for location in draft.find(VolumeLocation, BY_SLOT, (volumes.service.name, task.slot)):
-        own, mounts = volumes.claim_of(location, task), volumes.mounts_of(location, task)
-        if own is not None and own.mounts != mounts:
+def note_mounts(draft: Draft, service: Service, task: Task, volumes: ServiceVolumes | None) -> None:
+    """Record in each claim of a task's slot where the task mounts that copy, if at all. It may have no `volumes`."""
+    slot = service.name, task.slot
+    for location in draft.find(VolumeLocation, BY_SLOT, slot):
+        own = next(each for each in location.claims if (each.service, each.slot) == slot)
+        if own.mounts != (mounts := () if volumes is None else volumes.mounts_of(location, task)):
             claims = tuple(replace(each, mounts=mounts) if each == own else each for each in location.claims)
             draft.put(copies.with_claims_amended(location, claims))
 

@@ -2,6 +2,7 @@
 
 import posixpath
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -19,18 +20,22 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.specs import Mount, ServiceSpec
-from covey.model.states import MountKind
+from covey.model.states import MountKind, ServiceModeKind
 from covey.model.storage import is_on_file_server, may_hold_data, mounted_storage, storage_of
+from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import is_folder, volume_name
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
+from .claims import claimed_slots
 from .inventory import may_have_run
+from .sharing import placed
 
 
 class HeldFiles(NamedTuple):
     """The data that a slot has at a `path`. `named` is its `storage` as the spec names it, with templates.
 
-    `node_id` is empty if every node sees the files. `copy` is None then, and for a folder that no slot claims.
+    `node_id` is empty if every node sees the files, or their node is not known. `copy` is None then, and for
+    a folder that no slot claims.
     """
 
     path: str
@@ -50,15 +55,29 @@ class SlotHistory:
     """What the slots of the service with one name have used. `service` is None if there is none now."""
 
     def __init__(self, view: View, name: str, service: Service | None) -> None:
-        self._view, self._name = view, name
+        self._view, self._name, self._service = view, name, service
         self._spec = None if service is None else stable_revision(view, service).spec
         self.last_tasks: Mapping[SlotKey, Task] = {}
-        """The newest task of each slot that has started. A job has one set of files for all its slots."""
+        """The task that runs in each slot, or else the newest that has started. The slots of a job share files."""
         if service is not None and self._spec is not None:
             kind = self._spec.mode.kind
             ran = (t for t in view.find(Task, BY_SERVICE, service.id) if t.node_id and may_have_run(t))
-            in_order = sorted(ran, key=lambda each: (each.meta.created_at_ns, each.id))
+            in_order = sorted(ran, key=lambda each: (bool(placed([each])), each.meta.created_at_ns, each.id))
             self.last_tasks = {slot_key(kind, t): t for t in (in_order[-1:] if kind.job else in_order)}
+
+    @cached_property
+    def slots_without_tasks(self) -> list[SlotKey]:
+        """The slots that have data whether or not they have a task, the lowest first."""
+        numbers = claimed_slots(self._view, self._service or Service(name=self._name))
+        return [SlotKey(each) for each in numbers or [1] * self._is_scaled_away]
+
+    @cached_property
+    def _is_scaled_away(self) -> bool:
+        """Whether the service has had replicas, and has none now. Nothing says where its folders were then."""
+        revisions = self._view.find(Revision, BY_SERVICE, self._service.id) if self._service else ()
+        is_idle = self._spec is not None and self._spec.mode.kind is ServiceModeKind.REPLICATED
+        is_idle = is_idle and self._spec is not None and not self._spec.mode.replicas
+        return is_idle and any(each.spec.mode.replicas for each in revisions)
 
     def spec_of(self, slot: SlotKey) -> ServiceSpec | None:
         """Return the spec with which a slot has last run, as far as that is known."""
@@ -103,17 +122,27 @@ class SlotHistory:
         # A claim follows moves and restores, which the last task does not know of.
         if copy := next((each for each in claimed if each.name == source_on(each.node_id)), None):
             return _of_copy(mounted, copy)
-        if task is None:
+        if task is None and not self._is_scaled_away:
             return None
-        source = source_on(task.node_id)
+        source = source_on("" if task is None else task.node_id)
         held = HeldFiles(mounted.path, mounted.storage, storage_of(mount, source) or mounted.storage)
         copies = self._view.find(VolumeLocation, BY_VOLUME, source)
-        if held.storage.server or is_on_file_server(mount, task) or any(each.shared for each in copies):
+        if held.storage.server or any(each.shared for each in copies):
+            return held
+        if task is None:
+            return (
+                held
+                if mount.kind is MountKind.BIND or (mount.read_only and copies_to_follow(copies))
+                else None
+            )
+        if is_on_file_server(mount, task):
             return held
         if mount.kind is MountKind.BIND:
             return held._replace(node_id=task.node_id) if self._view.get(Node, task.node_id) else None
         copy = self._view.get(VolumeLocation, location_id(task.node_id, source))
-        return None if copy is None or copy.superseded else _of_copy(mounted, copy)
+        if copy is not None and copy.superseded and not (mount.read_only and placed([task])):
+            copy = next(iter(copies_to_follow(copies)), None) if mount.read_only else None
+        return None if copy is None else _of_copy(mounted, copy)
 
 
 def _of_copy(mounted: MountedStorage, copy: VolumeLocation) -> HeldFiles | None:

@@ -25,6 +25,7 @@ from covey.model.specs import FOREVER_NS, Mount
 from covey.model.states import DataState, NodeState, TaskState
 from covey.model.storage import mounted_storage
 from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow, unheard_text
+from covey.model.volume_sharing import SEPARATE, most_replicas
 from covey.model.volumes import (
     ANONYMOUS_LABEL,
     claimed_folders,
@@ -179,11 +180,22 @@ class ServiceVolumes:
                     found = [each for each in self._gathered_copies(name) if not own or each.node_id in own]
                 found = found or self._followed_without_claim(name, writes=not mount.read_only)
             if allowed := [copy for copy in found if not (copy.superseded or self._is_excluded(copy, task))]:
-                copies.append(allowed)
+                copies.append(allowed if mount.read_only else self._of_first_slot(allowed))
             else:
                 excluded += found
         data = SlotData(copies, excluded)
         return self._apart(task, data) if self.sharing.has_several_servers else data
+
+    def _of_first_slot(self, copies: Sequence[VolumeLocation]) -> Sequence[VolumeLocation]:
+        """Narrow the choice of a single replica: of a service that it succeeds, it gets the first replica's copy."""
+        if (
+            len(copies) < 2
+            or self.spec.mode.kind.job
+            or most_replicas(self.spec) > 1
+            or self.sharing.mode == SEPARATE
+        ):
+            return copies
+        return [each for each in copies if any(claim.slot == 1 for claim in each.claims)] or copies
 
     def _apart(self, task: Task, data: SlotData) -> SlotData:
         """Keep other services' volumes from drawing a server away from its own data, or onto that of another replica."""
@@ -319,6 +331,13 @@ class ServiceVolumes:
             each for name in self.names(task) for each in self._view.find(VolumeLocation, BY_VOLUME, name)
         )
         return frozenset(each.node_id for each in found if each.used and not each.shared)
+
+    def nodes_with_old_copies(self, task: Task) -> frozenset[str]:
+        """Find the nodes on which a task would get files that have been superseded."""
+        found = (
+            each for name in self.names(task) for each in self._view.find(VolumeLocation, BY_VOLUME, name)
+        )
+        return frozenset(each.node_id for each in found if each.used and each.superseded)
 
     def moving(self, task: Task) -> VolumeLocation | None:
         """Find a copy of one of a task's volumes that is being moved, whichever slot has it."""

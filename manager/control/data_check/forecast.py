@@ -17,8 +17,8 @@ from covey.model.volume_sharing import most_replicas
 from covey.model.volumes import volume_name
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_SERVICE, View
-from manager.volumes.claims import claimed_slots
 from manager.volumes.held_files import HeldFiles, SlotHistory
+from manager.volumes.rejoined_hosts import rejoined_as
 from manager.volumes.service_volumes import SlotData, volumes_of
 from manager.volumes.sharing import VolumeSharing
 
@@ -42,7 +42,7 @@ class Forecast:
 
     def slots(self, history: SlotHistory) -> Sequence[SlotKey]:
         """List the slots that will run and may have data. A service without replicas keeps the data of all of them."""
-        kind, claimed = self.spec.mode.kind, [SlotKey(n) for n in claimed_slots(self.view, self.service)]
+        kind, claimed = self.spec.mode.kind, history.slots_without_tasks
         if kind.everywhere:
             return [each for each in history.last_tasks if each.node_id in self.sharing.allowed_nodes]
         if kind.job:
@@ -50,6 +50,30 @@ class Forecast:
         tasks = self.view.find(Task, BY_SERVICE, self.service.id)
         present = {slot_key(kind, t) for t in tasks if t.desired_state < TaskState.REMOVE and not t.canary}
         return list(dict.fromkeys(chain(sorted(present), claimed)))[: most_replicas(self.spec) or None]
+
+    def all_slots(self, history: SlotHistory) -> Sequence[SlotKey]:
+        """List the slots that will run, also those that are new."""
+        if self.spec.mode.kind.everywhere:
+            return [SlotKey(node_id=id) for id in sorted(self.nodes)]
+        count = 1 if self.spec.mode.kind.job else most_replicas(self.spec)
+        new = (SlotKey(number) for number in range(1, count + 1))
+        return list(dict.fromkeys(chain(self.slots(history), new)))[:count]
+
+    @cached_property
+    def nodes(self) -> frozenset[str]:
+        """The nodes that satisfy the constraints, without those whose hosts have joined again as other nodes."""
+        allowed = filter(None, (self.view.get(Node, id) for id in self.sharing.allowed_nodes))
+        return frozenset(each.id for each in allowed if not rejoined_as(self.view, each, Storage()))
+
+    @cached_property
+    def may_lose_node(self) -> bool:
+        """Whether the user has declared that the service can do without the files on a node."""
+        if self.sharing.is_dispensable:
+            return True
+        wait_ns, default = self.spec.task.placement.data_wait_ns, get_cluster(self.view).spec.data_wait
+        if wait_ns is None and default is not None:
+            wait_ns = default.single_ns
+        return wait_ns not in (None, FOREVER_NS)
 
     def storage(self, slot: SlotKey, path: str, node_id: str) -> Storage | None:
         """Return where a slot will keep the files at a path, if it runs on this node."""
@@ -80,7 +104,8 @@ class Forecast:
         return Task(service_id=self.service.id, slot=slot.number, node_id=slot.node_id)
 
     @cached_property
-    def _open_nodes(self) -> frozenset[str]:
+    def open_nodes(self) -> frozenset[str]:
+        """The nodes that satisfy the constraints, and are neither paused nor drained."""
         nodes = filter(None, (self.view.get(Node, id) for id in self.sharing.allowed_nodes))
         return frozenset(each.id for each in nodes if each.spec.availability is Availability.ACTIVE)
 
@@ -92,7 +117,11 @@ class Forecast:
             return data.nodes or frozenset((held.node_id,))  # with volumes on several nodes, it only waits
         if held.copy is None and self._keeps_folder(slot, held.node_id, history):
             return frozenset((held.node_id,))
-        nodes = self._open_nodes or self.sharing.allowed_nodes
+        return self.fallback_nodes(slot, data)
+
+    def fallback_nodes(self, slot: SlotKey, data: SlotData) -> frozenset[str]:
+        """Find the nodes among which the scheduler chooses for a slot that cannot go to its data."""
+        nodes = self.open_nodes or self.sharing.allowed_nodes
         if self._volumes is None:
             return nodes
         task = self.task(slot)
@@ -111,4 +140,4 @@ class Forecast:
             node.spec.availability is Availability.DRAIN or spec is None or needs_new_tasks(spec, self.spec)
         )
         waits = data_wait_ns(get_cluster(self.view).spec, self.spec, node) == FOREVER_NS
-        return node_id in self._open_nodes or not (self._open_nodes and is_replaced and waits)
+        return node_id in self.open_nodes or not (self.open_nodes and is_replaced and waits)

@@ -3,10 +3,11 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from covey.derived.database_servers import database_server
+from covey.derived.database_servers import database_server, newest_reports
+from covey.derived.server_programs import database_of_program
 from covey.derived.slot_key import SlotKey
 from covey.derived.stable_revision import current_revision
-from covey.model.objects import Service, Storage, Task, VolumeLocation
+from covey.model.objects import Revision, Service, Storage, Task, VolumeLocation
 from covey.model.risks import Risk, RiskKind
 from covey.model.specs import Mount
 from covey.model.storage import is_on_file_server, may_hold_data, storage_of
@@ -48,7 +49,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
     view, spec, name = forecast.view, forecast.spec, forecast.service.name
     if spec.mode.kind.job or not forecast.sharing.server:
         return
-    nodes = forecast.sharing.allowed_nodes
+    nodes = forecast.nodes
     servers = len(nodes) if spec.mode.kind.everywhere else most_replicas(spec)
 
     def danger(kind: RiskKind, files: _DatabaseFiles, text: str, count: int = 1) -> _Danger:
@@ -60,7 +61,8 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
             if servers > 1:
                 text = texts.replicas_share(name, storage)
                 yield (storage, name), danger(RiskKind.SHARED_FILES, files, text, servers)
-            for other in () if forecast.service.stopped else _other_servers(view, forecast.service, storage):
+            is_idle = forecast.service.stopped or _is_tool(view, forecast.service)
+            for other in () if is_idle else _other_servers(view, forecast.service, storage):
                 text = texts.services_share(name, other, storage)
                 yield (storage, other.id), danger(RiskKind.SHARED_FILES, files, text)
         elif forecast.sharing.mode != SEPARATE:
@@ -76,11 +78,30 @@ def _files_of(view: View, service: Service) -> Iterator[_DatabaseFiles]:
     spec, tasks = current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
     server = database_server(spec, tasks)
     for mount in filter(is_common, server.mounts if server else ()):
-        is_data = may_hold_data(mount) and all(may_hold_data(mount, task) for task in tasks)
+        seen = [task for task in tasks if _has_mount(view, task, mount)]
+        is_data = may_hold_data(mount) and all(may_hold_data(mount, task) for task in seen)
         if is_data and (storage := storage_of(mount, mount.source)) is not None:
-            is_remote = bool(storage.server) or any(is_on_file_server(mount, task) for task in tasks)
+            is_remote = bool(storage.server) or any(is_on_file_server(mount, task) for task in seen)
             is_remote = is_remote or any(e.shared for e in view.find(VolumeLocation, BY_VOLUME, mount.source))
             yield _DatabaseFiles(mount, storage, is_remote)
+
+
+def _has_mount(view: View, task: Task, mount: Mount) -> bool:
+    """Tell whether what a node has seen at the target of a mount was seen of that mount."""
+    revision = view.get(Revision, task.revision_id)
+    return revision is not None and mount in revision.spec.task.container.mounts
+
+
+def _is_tool(view: View, service: Service) -> bool:
+    """Tell whether a service only works with a database's files: its node, or else its command, shows no server."""
+    spec, tasks = current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
+    if (server := database_server(spec, tasks)) is None or server.is_certain:
+        return server is None
+    if any(each.database and each.inspection for each in newest_reports(tasks)):
+        return True
+    words = " ".join((*spec.task.container.command, *spec.task.container.args)).split()
+    has_own_command = bool(words) and not words[0].startswith("-")
+    return has_own_command and not any(database_of_program(word.rpartition("/")[2]) for word in words)
 
 
 def _other_servers(view: View, service: Service, storage: Storage) -> Iterator[Service]:
@@ -88,7 +109,8 @@ def _other_servers(view: View, service: Service, storage: Storage) -> Iterator[S
     for other in view.all(Service):
         spec = current_revision(view, other).spec
         is_other = other.name != service.name and spec.task.container.mounts and not spec.mode.kind.job
-        if is_other and any(each.storage == storage for each in _files_of(view, other)):
+        is_other = is_other and any(each.storage == storage for each in _files_of(view, other))
+        if is_other and not _is_tool(view, other):
             tasks = view.find(Task, BY_SERVICE, other.id)
             is_wanted = not (other.pending_delete or other.stopped or other.ended)
             is_wanted = is_wanted and (spec.mode.kind.everywhere or most_replicas(spec) > 0)

@@ -7,11 +7,10 @@ from covey.derived.slot_key import SlotKey
 from covey.model.objects import Node, Service, VolumeLocation, location_id
 from covey.model.project_data import kept_volumes
 from covey.model.risks import Risk, RiskKind
-from covey.model.specs import FOREVER_NS, ServiceSpec
+from covey.model.specs import ServiceSpec
 from covey.model.storage import mount_at, mounted_storage
 from covey.model.volume_doubts import copies_to_follow
 from covey.model.volumes import writable_volumes
-from manager.store.lookup import get_cluster
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.held_files import HeldFiles, SlotHistory
@@ -100,7 +99,7 @@ class _SlotCheck:
         awaited = {
             (each.service, each.volume) for each in awaited_backups(view) if each.node_id == held.node_id
         }
-        if self._may_lose_node() or (copy and (self._after.service.name, copy.name) in awaited):
+        if self._after.may_lose_node or (copy and (self._after.service.name, copy.name) in awaited):
             return None
         if outcome.nodes and outcome.nodes <= with_files:
             return None
@@ -110,16 +109,6 @@ class _SlotCheck:
         if not (filled := [each for each in there if each is not None and each.used]):
             return RiskKind.NO_FILES
         return RiskKind.OLDER_FILES if any(each.superseded for each in filled) else RiskKind.OTHER_FILES
-
-    def _may_lose_node(self) -> bool:
-        """Tell whether the user has declared that the service can do without the files on a node."""
-        spec = self._after.spec
-        if self._after.sharing.is_dispensable:
-            return True
-        wait_ns, default = spec.task.placement.data_wait_ns, get_cluster(self._after.view).spec.data_wait
-        if wait_ns is None and default is not None:
-            wait_ns = default.single_ns
-        return wait_ns not in (None, FOREVER_NS)
 
 
 def _is_restored(copies: Sequence[VolumeLocation]) -> bool:

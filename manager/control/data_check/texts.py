@@ -12,6 +12,7 @@ from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import USE_SEPARATE
 from manager.store.view import View
 from manager.volumes.held_files import HeldFiles
+from manager.volumes.rejoined_hosts import rejoined_as
 
 from .forecast import NextFiles
 
@@ -62,7 +63,10 @@ def other_node(
     remedy = "first copy the folder to the other node"
     if volume:
         remedy = f"first move it (covey volume move {volume} --from {names.typed(held.node_id)} --to NODE)"
-    if old is not None and old.status.state is not NodeState.READY:
+    if old is not None and not volume and (new := rejoined_as(before, old, held.storage)):
+        command = f"covey service update --constraint-add node.id=={new} {service}"
+        remedy = f"first run it on node {new}, as which that host has joined again ({command})"
+    elif old is not None and old.status.state is not NodeState.READY:
         restore = f", or restore a backup first (covey backup ls {service})" if volume else ""
         remedy = f"start {node} again{restore}"
     elif after.get(Node, held.node_id) is not None:
@@ -70,6 +74,16 @@ def other_node(
     return (
         f"{_who(service, slots)} will start on {to} with {gets} at {held.path}, and leave its data in "
         f"{storage_text(held.storage)} on node {node}; to keep the data, {remedy}"
+    )
+
+
+def old_copy(view: View, service: str, path: str, volume: str, node_id: str) -> str:
+    """Say that a slot comes to a node that has an old copy of its volume."""
+    names = NodeNames(view.all(Node))
+    return (
+        f"a task of {service} will have older files at {path}, because node {names.shown(node_id)} has an old "
+        f"copy of volume {volume}; keep the service off that node, or first remove the old copy (covey volume rm "
+        f"--node {names.typed(node_id)} {volume})"
     )
 
 

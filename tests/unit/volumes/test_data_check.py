@@ -6,12 +6,13 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition
 from covey.model.objects import MountInspection, Node
 from covey.model.risks import RiskKind
-from covey.model.specs import ClusterSpec, DataWait, Mount, ServiceMode
-from covey.model.states import Availability, MountKind, NodeState, ServiceModeKind, TaskState
+from covey.model.specs import ClusterSpec, DataWait, Mount, ServiceMode, UpdateConfig
+from covey.model.states import Availability, MountKind, NodeState, ServiceModeKind, TaskState, UpdateOrder
 from covey.model.volumes import ANONYMOUS_LABEL, FOLDERS_LABEL
 from manager.control.nodes import remove_node
 from manager.control.volumes.other_copy import use_volume
 from tests.support.planners.data_cluster import DataCluster, with_constraints, with_mounts
+from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import problems_of
 from tests.support.planners.scenario import FRESH, spec_with
 
@@ -392,3 +393,130 @@ def test_a_folder_on_such_a_host_is_reached_by_a_constraint() -> None:
     assert "covey service update --constraint-add node.id==a2 db" in rejoined(cluster)
     assert updated(cluster, on("a2")) == []
     assert cluster.where("svc-db") == ["a2"]
+
+
+# --- old copies, and slots whose tasks do not show what they have ---
+
+
+def moved(spec=None):
+    cluster = started(spec or service(), MovingCluster())
+    cluster.move("b")
+    return cluster
+
+
+def test_a_new_replica_gets_an_old_copy_last_and_only_after_a_report() -> None:
+    cluster = moved()
+    assert kinds(cluster, lambda: cluster.scale("svc-db", 2)) == []
+    assert cluster.where("svc-db") == ["b", "c"]
+    (risk,) = cluster.risks_of(lambda: cluster.scale("svc-db", 3))
+    assert "a task of db will have older files at /data" in risk.text
+    assert "covey volume rm --node a data" in risk.text
+    cluster.wait(20)
+    assert cluster.where("svc-db") == ["b", "c", "a"]
+    assert kinds(cluster, lambda: cluster.scale("svc-db", 4)) == []
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        (service("", name="new"), []),
+        (service("replicas=3", name="new"), []),
+        (service("replicas=3", name="new", sharing="separate"), []),
+        (service("constraint=node.id!=b", name="new"), []),
+        (service("constraint=node.id==a", name="new"), [OLDER]),
+        (service("constraint=node.id==a", volume(read_only=True), name="new"), [OLDER]),
+        (replace(service(name="new"), mode=ServiceMode(ServiceModeKind.GLOBAL)), [OLDER]),
+    ],
+)
+def test_a_new_service_is_told_of_the_old_copy_that_it_gets(spec, expected) -> None:
+    cluster = moved()
+    assert kinds(cluster, lambda: cluster.create(spec)) == expected
+    is_declared = spec.task.placement.volume_sharing == "separate"
+    assert is_declared or ("a" in cluster.where("svc-new")) == bool(expected)
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"]), "svc-new") == []
+
+
+def test_a_renamed_service_gets_the_copy_of_the_first_replica() -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "", volume())
+    cluster.scale(id, 2)
+    cluster.wait(20)
+    cluster.remove(id)
+    cluster.wait(20)
+    assert started(service(name="new"), cluster).where("svc-new") == ["c"]
+
+
+def test_the_node_of_a_service_without_replicas_has_its_data() -> None:
+    cluster = started(service())
+    cluster.scale("svc-db", 0)
+    cluster.wait(20)
+    assert removed(cluster, "a") == [NO_FILES]
+
+
+@pytest.mark.parametrize("old", [folder(), nfs()])
+def test_a_service_without_replicas_has_data_that_no_slot_claims(old) -> None:
+    cluster = started(service("", old))
+    cluster.scale("svc-db", 0)
+    cluster.wait(20)
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == []
+    assert updated(cluster, mounting(folder("/other"))) == [OTHER]
+    never_ran = started(service("replicas=0", old))
+    assert updated(never_ran, mounting(folder("/other"))) == []
+
+
+def test_a_reader_has_data_in_the_copy_that_the_writer_has_left() -> None:
+    cluster = started(service("", volume(read_only=True), name="web"), started(service()))
+    updated(cluster, on("b"))
+    assert updated(cluster, mounting(volume("new")), "svc-web") == [NO_FILES]
+
+
+def test_a_slot_has_the_files_of_the_task_that_still_runs() -> None:
+    cluster = started(service(update=UpdateConfig(order=UpdateOrder.START_FIRST)))
+    cluster.holds = lambda task, state: state is TaskState.RUNNING
+    assert updated(cluster, mounting(volume("new"))) == [NO_FILES]
+    assert [each.status.state for each in cluster.live("svc-db")].count(TaskState.STARTING) == 1
+    assert kinds(cluster, lambda: cluster.roll_back("svc-db")) == []
+    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting()))
+    assert "its data in volume data" in risk.text
+
+
+def test_a_volume_that_was_given_up_for_a_folder_is_not_missed_again() -> None:
+    cluster = started(service())
+    assert updated(cluster, mounting(folder())) == [OTHER]
+    cluster.remove("svc-db")
+    cluster.wait(20)
+    assert kinds(cluster, lambda: cluster.create(service("", folder()), "again")) == []
+
+
+def test_what_a_node_has_seen_of_one_mount_says_nothing_of_the_next() -> None:
+    cluster = started(service("image=postgres", folder()))
+    inspected(cluster, shared_targets=("/data",), unreadable_targets=("/data",))
+    changed = updated(cluster, lambda spec: spec_with(with_mounts(spec, volume()), ["replicas=2"]))
+    assert changed == [NO_FILES, RiskKind.SECOND_COPY]
+
+
+@pytest.mark.parametrize(
+    ("args", "expected"),
+    [
+        (("sh", "-c", "pg_basebackup; sleep 1d"), []),
+        (("sh", "-c", "exec /usr/bin/postgres"), [RiskKind.SHARED_FILES]),
+        (("-c", "max_connections=9"), [RiskKind.SHARED_FILES]),
+    ],
+)
+def test_a_tool_with_the_image_of_a_server_may_share_its_file_server(args, expected) -> None:
+    cluster, other = started(service("image=postgres", nfs())), service("image=postgres", nfs(), name="other")
+    other = replace(other, task=replace(other.task, container=replace(other.task.container, args=args)))
+    assert kinds(cluster, lambda: cluster.create(other)) == expected
+
+
+def test_a_host_that_has_joined_again_counts_once() -> None:
+    cluster = started(service("image=postgres constraint=node.hostname==a"))
+    rejoined(cluster)
+    assert RiskKind.SECOND_COPY not in kinds(cluster, lambda: cluster.scale("svc-db", 2))
+
+
+def test_removing_the_old_node_of_such_a_host_says_how_to_keep_its_folder() -> None:
+    cluster = started(service("", folder(), labels={FOLDERS_LABEL: "/data"}))
+    rejoined(cluster)
+    (risk,) = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=False)))
+    assert "covey service update --constraint-add node.id==a2 db" in risk.text

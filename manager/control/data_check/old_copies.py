@@ -1,0 +1,95 @@
+"""Finds the slots that come to a volume, and get an old copy of it: one that a move or another slot has left."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from covey.derived.slot_key import SlotKey
+from covey.model.objects import Node, Service, VolumeLocation
+from covey.model.risks import Risk, RiskKind
+from covey.model.states import NodeState
+from covey.model.volumes import depends_on_node, local_mounts, volume_name
+from manager.store.view import BY_VOLUME, View
+from manager.volumes.held_files import SlotHistory
+from manager.volumes.service_volumes import SlotData
+
+from . import texts
+from .forecast import Forecast
+
+
+class _OldCopy(NamedTuple):
+    path: str
+    volume: str
+    node_id: str
+
+
+def old_copy_risks(before: View, after: View, service: Service, reported: Sequence[Risk]) -> Iterator[Risk]:
+    """Yield the old copies that a change brings into use, except where the slot's own loss is `reported`."""
+    earlier, forecast = before.get(Service, service.id), Forecast(after, service)
+    if not _has_old_copies(forecast) or forecast.may_lose_node:
+        return
+    history = SlotHistory(before, service.name, earlier)
+    known = {} if earlier is None else _arrivals(Forecast(before, earlier), history)
+    for copy, slots in _arrivals(forecast, history).items():
+        told = {number for risk in reported if risk.path == copy.path for number in risk.slots}
+        if copy not in known and not told.issuperset(slots):
+            text = texts.old_copy(after, service.name, *copy)
+            yield Risk(RiskKind.OLDER_FILES, service.name, (), copy.path, text)
+
+
+def _has_old_copies(forecast: Forecast) -> bool:
+    """Spare the forecast for each slot where there is nothing to find."""
+    mounts = local_mounts(forecast.spec)
+    if any("{{" in each.source for each in mounts):
+        return any(each.superseded for each in forecast.view.all(VolumeLocation))
+    return any(_old_nodes(forecast.view, each.source) for each in mounts)
+
+
+def _old_nodes(view: View, volume: str) -> frozenset[str]:
+    copies = view.find(VolumeLocation, BY_VOLUME, volume)
+    return frozenset(each.node_id for each in copies if each.superseded and each.used)
+
+
+def _arrivals(forecast: Forecast, history: SlotHistory) -> dict[_OldCopy, list[int]]:
+    """Find the old copies that slots will have, with their numbers. New slots may get their nodes in another order."""
+    found = defaultdict[_OldCopy, list[int]](list)
+    spec, slots = forecast.spec, forecast.all_slots(history)
+    nodes = {slot: _nodes_of(forecast, slot, is_first=slot == slots[0]) for slot in slots}
+    for mount in (each for each in local_mounts(spec) if not depends_on_node(each)):
+        free = _ready(forecast).difference(*(each for each in nodes.values() if each and len(each) == 1))
+        for slot, possible in nodes.items():
+            volume = volume_name(mount, spec, forecast.task(slot), Node())
+            old = _old_nodes(forecast.view, volume)
+            if possible is None:  # replicas are spread, first to the nodes without an old copy
+                possible = frozenset(sorted(free - old or free)[:1])
+                free -= possible
+            if possible and possible <= old:
+                found[_OldCopy(mount.target, volume, min(possible))].append(slot.number)
+    return found
+
+
+def _nodes_of(forecast: Forecast, slot: SlotKey, *, is_first: bool) -> frozenset[str] | None:
+    """Return the nodes that a slot can get; None if it has no data to follow."""
+    if slot.node_id:
+        return frozenset((slot.node_id,))
+    data = forecast.data(slot)
+    if not (is_first or _binds_further_slot(forecast, slot, data)):
+        return None
+    return data.nodes if data.copies else forecast.fallback_nodes(slot, data) if data.excluded else None
+
+
+def _binds_further_slot(forecast: Forecast, slot: SlotKey, data: SlotData) -> bool:
+    """Tell whether a slot follows its `data` even once the first slot has it. Otherwise it gets a copy of its own."""
+    sharing, own = forecast.sharing, (forecast.service.name, slot.number)
+    return any(
+        not sharing.common.get(copy.name)
+        or copy.name in sharing.gathered
+        or any((claim.service, claim.slot) == own for claim in copy.claims)
+        for copies in (*data.copies, data.excluded)
+        for copy in copies
+    )
+
+
+def _ready(forecast: Forecast) -> frozenset[str]:
+    nodes = filter(None, (forecast.view.get(Node, id) for id in forecast.open_nodes))
+    return frozenset(each.id for each in nodes if each.status.state is NodeState.READY)
