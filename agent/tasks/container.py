@@ -85,9 +85,7 @@ def build_container(
         hostname=hostname,
         mounts=_mounts(spec.mounts, image.config.volumes),
         resources=revision.spec.task.resources.limits,
-        capabilities=ALL_CAPABILITIES
-        if spec.privileged
-        else resolve_capabilities(spec.capability_add, spec.capability_drop),
+        capabilities=_capabilities(spec),
         devices=(*spec.devices, *_reserved_devices(task, node)),
         netns=HOST_NETNS if shared else netns,
         resolv_conf=resolv_conf(resolver) if resolver else static_resolv_conf(spec, node, shared=shared),
@@ -105,6 +103,12 @@ def build_container(
     origin = _log_origin(container, log, task, revision, node)
     container = _with_dockers_hosts(replace(container, log_origin=origin), revision, node)
     return _with_owner(_joining(container, joined, node) if joined else container, revision)
+
+
+def _capabilities(spec: ContainerSpec) -> tuple[str, ...]:
+    if spec.privileged:
+        return ALL_CAPABILITIES
+    return resolve_capabilities(spec.capability_add, spec.capability_drop)
 
 
 def _with_dockers_hosts(container: Container, revision: Revision, node: NodeFacts) -> Container:
