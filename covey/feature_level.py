@@ -152,6 +152,7 @@ EMPTIED_VOLUMES = _feature(VolumeLocation, "emptied_ns", "volumes whose files ha
 LOST_VOLUMES = _feature(VolumeLocation, "lost", "the wait for volumes whose files have vanished")
 VOLUME_SHARING = _feature(Placement, "volume_sharing", "--volume-sharing")
 EXCLUSIVE_VOLUMES = Feature(7, "volume-sharing exclusive")  # agents act only on this mode
+CHECKED_LOADS = Feature(7, "loads that wait for a first start, and check passwords", FeatureScope.NODE)
 RISKY_CHANGES = _feature(ClusterSpec, "refuse_risky_changes", "--risky-changes")
 CLUSTER_IMAGES = Feature(
     KINDS_SINCE[ClusterImage], "images that the cluster keeps", FeatureScope.MANAGERS | FeatureScope.NODE

@@ -7,6 +7,7 @@ import logging
 import os
 import posixpath
 import re
+import shlex
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from importlib import resources
@@ -24,6 +25,7 @@ from covey.backups.databases import (
     database_paths,
 )
 from covey.backups.dump_readers import DumpPart, DumpReader
+from covey.backups.postgres_passwords import is_password_of
 from covey.errors import CoveyError, FailedPrecondition
 from covey.io.waiting import cancel_and_wait
 from covey.model.backups import command_argv
@@ -31,6 +33,7 @@ from covey.v1.backups_pb2 import LoadBackup, LoadedDump, SavedBackup
 from covey.v1.exec_pb2 import Exec
 
 from .exec_operations import command_in, known_task_id
+from .first_start import wait_for_server
 from .node_parts import NodeParts
 from .received_call import ReceivedCall
 
@@ -39,7 +42,7 @@ log = logging.getLogger(__name__)
 _CLEAN_TIMEOUT_S = 20  # to remove what a killed script has left; if that fails, the next script removes it
 _LINE_BYTES_MAX = 4096  # of a line of standard error; the rest is not looked at
 _ERROR = re.compile(r"(psql:\S* ?)?(ERROR|FATAL|PANIC|[Ee]rror|(Parse|Runtime) error)\b")
-_WARNING, _COVERS = "covey-warning: ", "covey-covers: "
+_WARNING, _COVERS, _LOGIN = "covey-warning: ", "covey-covers: ", "covey-login: "
 _LINES_KEPT = 50  # of the errors and of the warnings of a script
 _PSQL_STOPPED = (2, 3)  # its exit codes after a lost connection, and after an error with ON_ERROR_STOP
 _FILES = resources.files("covey.backups") / "scripts"
@@ -104,14 +107,14 @@ class _Stderr:
     """Collects what a command writes to standard error, to quote it in a message.
 
     It keeps the end of the text. For a `database` it skips the harmless lines, and also keeps the first `errors` and
-    the script's `warnings` and `covered` paths.
+    the script's `warnings`, `covered` paths and `login`.
     """
 
     def __init__(self, database: DatabaseKind | None = None) -> None:
         self._database = database
         self._open_line = self._tail = b""
         self.errors, self.warnings, self.covered = list[str](), list[str](), list[str]()
-        self.error_count, self.is_fatal = 0, False
+        self.error_count, self.is_fatal, self.login = 0, False, ""
 
     def add(self, data: bytes) -> None:
         if self._database is None:
@@ -122,6 +125,9 @@ class _Stderr:
         for line in lines:
             text = line[:_LINE_BYTES_MAX].decode(errors="replace")
             if self._database.is_harmless(text):
+                continue
+            if text.startswith(_LOGIN):  # it has a password, so no message may quote it
+                self.login = text.removeprefix(_LOGIN) if len(line) < _LINE_BYTES_MAX else ""
                 continue
             if text.startswith(_COVERS):
                 self.covered = [*self.covered, text.removeprefix(_COVERS)][:_LINES_KEPT]
@@ -189,15 +195,17 @@ async def _dump_by_command(node: NodeParts, task_id: str, command: str) -> Async
 async def _load_by_command(
     node: NodeParts, task_id: str, command: str, dump: AsyncIterator[bytes]
 ) -> list[str]:
-    stderr = _Stderr()
+    stderr, late = _Stderr(), ""
+    if not await wait_for_server(node, task_id, (await _facts(node, task_id)).args):
+        late = f", and no database server had begun to listen in {limits.backup_database_ready_s} s"
     wanted = command_in(node, task_id, Exec(argv=command_argv(command), interactive=True))
     async with node.runtime.open_command(task_id, wanted) as session:
         code, ended_early = await _feed(session, dump, stderr)
     if ended_early:
-        raise FailedPrecondition(f"the command exited early, with code {code}{stderr.quoted}")
+        raise FailedPrecondition(f"the command exited early, with code {code}{late}{stderr.quoted}")
     if code != 0:
-        raise FailedPrecondition(f"the command exited with code {code}{stderr.quoted}")
-    return [f"the command has succeeded{stderr.quoted}"] if stderr.quoted else []
+        raise FailedPrecondition(f"the command exited with code {code}{late}{stderr.quoted}")
+    return [f"the command has succeeded{late}{stderr.quoted}"] if late or stderr.quoted else []
 
 
 async def _dump_database(
@@ -291,8 +299,29 @@ async def _load_part(
         if stderr.quoted and not failures
         else []
     )
+    if stderr.login:
+        said += await asyncio.to_thread(_login_warnings, stderr.login, _service_of(node, task_id))
     count = failed + max(stderr.error_count, len(failures))
     return LoadedDump(warnings=[*stderr.warnings, *said], failures=failures, failure_count=count)
+
+
+def _login_warnings(login: str, service: str) -> list[str]:
+    """Warn if PostgreSQL would refuse the service's password. `scripts/postgres.sh` prints the `login`."""
+    user, password, stored = map(bytes.fromhex, login.split(":"))
+    if is_password_of(user, password, stored):
+        return []
+    name = user.decode(errors="replace")
+    return [
+        f"the password in POSTGRES_PASSWORD does not log in as {name}, who has the password from the dump now, so "
+        f"applications that use it fail; to set it again: covey exec -it {service} psql -U {shlex.quote(name)} "
+        "-d postgres -c '\\password'"
+    ]
+
+
+def _service_of(node: NodeParts, task_id: str) -> str:
+    record = node.tasks.records.get(task_id)
+    revision = record and node.tasks.revision_of(record)
+    return revision.spec.name if revision else task_id
 
 
 async def verified_dump(database: DatabaseKind, dump: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
@@ -326,6 +355,7 @@ async def _script(
     facts = await _facts(node, task_id)
     env = [
         *database.variables(facts.args),
+        f"COVEY_SERVICE={_service_of(node, task_id)}",
         "COVEY_MOUNTS=" + "\n".join(posixpath.normpath(each.target) for each in facts.mounts),
         "COVEY_RESTORED=" + "\n".join(map(posixpath.normpath, restored)),
     ]

@@ -121,6 +121,17 @@ _SETTING = b"-- Set by ALTER SYSTEM: "
 _PASSWORD = re.compile(r"(?i)((?:password|secret|token|key)\w* ?= ?|://[^:/@]*:(?=.*@)).*")
 _EMPTY_PATH = b"SELECT pg_catalog.set_config('search_path', '', false);\n"
 _OWNER = re.compile(rb"; Owner: (.+?)(?:; Tablespace: .*)?\n")
+# The statements that can have an expression or a literal, and so can run a user's function.
+_DEFINITION = re.compile(
+    rb"(?:CREATE|ALTER) (?:OR REPLACE |UNLOGGED |FOREIGN |UNIQUE |MATERIALIZED |CONSTRAINT )?"
+    rb"(?:TABLE|INDEX|VIEW|DOMAIN|FUNCTION|PROCEDURE|AGGREGATE|POLICY|TRIGGER|RULE|STATISTICS|PUBLICATION) "
+)
+_HAS_STATEMENTS = re.compile(rb"CREATE (?:OR REPLACE )?(?:FUNCTION|PROCEDURE|RULE) ")
+# These pass rows to a user's function or operator. Without its schemas, it may return something else instead of failing.
+_COMPUTES = re.compile(
+    rb'(?:CREATE (?:UNIQUE )?INDEX|ALTER .*?ADD CONSTRAINT) .*(?:\.(?:\w+|"[^"]*")\(|OPERATOR\()', re.DOTALL
+)
+_TIMESCALEDB = re.compile(rb"CREATE EXTENSION IF NOT EXISTS timescaledb WITH SCHEMA (.+);\n")
 _COPY = re.compile(rb'(COPY ((?:"[^"]*"|[^" ])+) .*) stdin;\n', re.DOTALL)
 
 
@@ -138,6 +149,8 @@ class PostgresReader(DumpReader):
         self._quote = self._encoding = self._restrict_key = self._owner = self._after_rows = b""
         self._rows_tail = b""  # the last bytes that were passed on, while within the rows of a table
         self._can_continue = True
+        self._definition = list[bytes]()  # the lines of one that has not ended yet
+        self._after_tables = b""  # ends an extension's mode for restores
 
     def feed(self, piece: bytes) -> Iterator[tuple[DumpPart, bytes]]:
         """See `DumpReader.feed`."""
@@ -181,6 +194,8 @@ class PostgresReader(DumpReader):
         return b""
 
     def _rewritten(self, line: bytes) -> bytes:
+        if self._definition or (self._owner and _DEFINITION.match(line)):
+            return self._read_definition(line)
         if line.startswith(b"--"):
             return self._read_comment(line)
         if line.startswith(b"SET client_encoding = "):
@@ -189,19 +204,53 @@ class PostgresReader(DumpReader):
             self._restrict_key = line.partition(b"\\restrict ")[2]
         elif found := _DATABASE.fullmatch(line):
             self._part = DumpPart(_text(found[1]).replace("''", "'").replace("\\\\", "\\"))
+            self._owner = b""
             return self._encoding + line
         elif line.startswith((b"DROP DATABASE ", b"CREATE DATABASE ")) and self._can_continue:
             # Otherwise the rows would be added to those of a database that could not be dropped.
             return self._unrestricted(b"\\set ON_ERROR_STOP on\n" + line + b"\\set ON_ERROR_STOP off\n")
         elif found := _COPY.fullmatch(line):
             self._rows_tail = b"\n"
-            return self._guarded_copy(found[1], found[2]) if self._can_continue else line
-        elif line.startswith(b"REFRESH MATERIALIZED VIEW ") and self._can_continue:
-            return sql.refresh_or_postpone(line)
+            if self._can_continue:
+                return self._guarded_copy(found[1], found[2])
+            self._after_rows = sql.EMPTY_PATH
+            return sql.WIDEN_PATH + line
+        elif line.startswith(b"REFRESH MATERIALIZED VIEW "):
+            if self._can_continue:
+                return self._end_tables() + sql.refresh_or_postpone(line)
+            return self._end_tables() + sql.with_schemas(line, only_if_needed=False)
+        elif found := _TIMESCALEDB.fullmatch(line):
+            return line + self._begin_timescaledb(found[1])
         elif line == _EMPTY_PATH:
             self._owner = b"$user"
-            return sql.search_path_of(self._owner)
+            return line + sql.search_path_of(self._owner)
         return line
+
+    def _read_definition(self, line: bytes) -> bytes:
+        """Collect the lines of a statement. One that may contain other statements ends only before an empty line."""
+        lines = self._definition
+        lines.append(line)
+        if _HAS_STATEMENTS.match(lines[0]):
+            has_ended = line == b"\n" and lines[-2].endswith(b";\n")
+        else:
+            has_ended = line.endswith(b";\n")
+        if not has_ended:
+            return b""
+        statement, self._definition = b"".join(lines), []
+        return sql.with_schemas(statement, only_if_needed=not _COMPUTES.match(statement))
+
+    def _begin_timescaledb(self, schema: bytes) -> bytes:
+        """Outside its mode for restores, TimescaleDB takes the statements of a dump for changes of its hypertables."""
+        self.notes.append(
+            f"database {self._part.database} has TimescaleDB, which needs the same version as when the dump was made; "
+            "check its hypertables"
+        )
+        self._after_tables = b"SELECT %s.timescaledb_post_restore();\n" % schema
+        return b"SELECT %s.timescaledb_pre_restore();\n" % schema
+
+    def _end_tables(self) -> bytes:
+        statement, self._after_tables = self._after_tables, b""
+        return statement
 
     def _guarded_copy(self, copy: bytes, table: bytes) -> bytes:
         begin, self._after_rows = sql.without_checks(table)
@@ -216,9 +265,9 @@ class PostgresReader(DumpReader):
             if (owner := _OWNER.search(line)) and owner[1] != self._owner:
                 self._owner = owner[1]
                 return line + sql.search_path_of(self._owner)
-        elif line == b"-- PostgreSQL database dump complete\n" and self._can_continue:
+        elif line == b"-- PostgreSQL database dump complete\n":
             self._part.begin(database)
-            return sql.REFRESH_POSTPONED
+            return self._end_tables() + (sql.REFRESH_POSTPONED if self._can_continue else line)
         elif line.startswith(_SETTING):
             setting = _PASSWORD.sub(r"\1***", _text(line.removeprefix(_SETTING)).strip())
             self.notes.append(f"ALTER SYSTEM setting not applied; set it again if you need it: {setting}")

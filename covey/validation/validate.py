@@ -35,6 +35,7 @@ from .errors import (
     invalid,
 )
 from .fixed_addresses import check_fixed_addresses
+from .host_names import host_name_doubts
 from .one_offs import check_one_off
 from .placement import check_placement, check_rules
 from .rollouts import check_canary, check_error_limit, check_mode, check_rollouts
@@ -92,6 +93,7 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
         *(("route", text) for text in route_doubts(spec)),
         *(("schedule", text) for text in schedule_doubts(spec)),
         *(("backup", text) for text in backup_doubts(spec)),
+        *(("hostname", text) for text in host_name_doubts(spec)),
         *(("log-opt", text) for text in log_file_doubts(spec.task.container.log)),
         *(("log-opt", text) for text in log_doubts(spec.task.container.log)),
     ]

@@ -30,6 +30,7 @@ from covey.model.objects import (
     Cluster,
     Node,
     Service,
+    Task,
     VolumeLocation,
 )
 from covey.model.schedules import due_ns, following, past_due
@@ -336,9 +337,15 @@ def _obstacle(view: View, item: BackupItem) -> str:
         return f"volume {moving.name} is being moved; a backup has to wait for that"
     if doubted := next((each for each in item.slot.copies if _is_in_doubt(view, each)), None):
         return f"volume {doubted.name} may be an old copy since the cluster was restored; see `covey cluster status`"
-    if not item.source.volume and (task is None or not is_healthy(task) or task.node_id != node.id):
+    if not item.source.volume and (task is None or not _can_dump(task) or task.node_id != node.id):
         return no_task
     return ""
+
+
+def _can_dump(task: Task) -> bool:
+    """Tell whether a task may answer queries. One that is kept although its health check fails often does."""
+    is_kept = task.status.kept_unhealthy and not task.status.state.terminal and task.desired_state.wants_up
+    return is_kept or is_healthy(task)
 
 
 def _is_in_doubt(view: View, copy: VolumeLocation) -> bool:

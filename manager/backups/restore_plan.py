@@ -38,7 +38,7 @@ from manager.volumes.copies import confirmed, filled_from_backup, get_or_new, wi
 from manager.volumes.inventory import mounted_volumes
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
-from .restore_warnings import older_manager_warnings, open_way, overwrite_warnings
+from .restore_warnings import older_manager_warnings, older_node_warnings, open_way, overwrite_warnings
 from .sources import best_tasks, has_data, mounts_on
 
 
@@ -423,6 +423,7 @@ def _warnings(plan: RestorePlan, spec: ServiceSpec, absent: Sequence[str]) -> li
         *_mismatch_warnings(plan, plan.dump),
         *_emptied_warnings(plan, spec),
         *overwrite_warnings(spec, has_volumes=has_volumes),
+        *older_node_warnings(spec, plan.node, by_command=not plan.database),
     ]
 
 

@@ -6,6 +6,7 @@
 # `load` exits with 0 if it has read all its input, also after errors, which the agent finds on standard error.
 # There, `dump` may also write `covey-covers: PATH` for files that need no backup beside the dump.
 # COVEY_MOUNTS has the task's mount points, and COVEY_RESTORED those that this restore has written, one a line.
+# COVEY_SERVICE is the name of its service.
 set -eu
 action=$1 ready_s=$2 path=$3
 export LC_ALL=C LANGUAGE=C

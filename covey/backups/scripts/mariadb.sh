@@ -172,8 +172,13 @@ dump() {
     echo '-- End of the databases'
 }
 
+own_user_logs_in() (
+    [ -n "$(variable MARIADB_USER MYSQL_USER)" ] && use_own_user && sql -e 'SELECT 1' </dev/null
+) >/dev/null 2>&1
+
 load() {
     connect
+    own_user_logs_in && had_login=true || had_login=false
     # An open transaction would keep its database from being dropped. A connection may have ended meanwhile.
     sql -e "SELECT CONCAT('KILL ', id, ';') FROM information_schema.processlist
             WHERE id <> CONNECTION_ID() AND db IS NOT NULL AND user NOT IN ('system user', 'event_scheduler')" |
@@ -185,4 +190,10 @@ load() {
         first="$first, GLOBAL max_allowed_packet = $before"
     fi
     sql --binary-mode --comments --force --skip-reconnect --init-command="$first" >/dev/null
+    if $had_login && ! own_user_logs_in; then
+        name=$(variable MARIADB_USER MYSQL_USER)
+        warn "the password in MARIADB_PASSWORD no longer logs in as $name, who has the password from the dump now, so \
+applications that use it fail; to set it again, run ALTER USER '$name'@'%' IDENTIFIED BY 'PASSWORD' in: \
+covey exec -it $COVEY_SERVICE ${client##*/} -u root -p"
+    fi
 }

@@ -198,6 +198,17 @@ run_statements() {
     psql -Xqw -v VERBOSITY=terse -f - >/dev/null
 }
 
+# Prints what the agent needs to check the task's own password, unless no client is asked for one: USER:PASSWORD:STORED,
+# in hex. A statement with the password could end up in the server's log.
+print_login() {
+    [ -n "$PGPASSWORD" ] || return 0
+    found=$(sql -c "SET search_path = ''" -c "SELECT encode(textsend(rolname), 'hex') || ':' || encode(textsend(
+            coalesce(rolpassword, '')), 'hex') FROM pg_authid WHERE rolname = current_user
+        AND EXISTS (SELECT FROM pg_hba_file_rules WHERE auth_method IN ('scram-sha-256', 'md5', 'password'))")
+    [ -z "$found" ] ||
+        printf 'covey-login: %s:%s:%s\n' "${found%:*}" "$(printf %s "$PGPASSWORD" | od -An -v -tx1 | tr -d ' \n')" "${found#*:}" >&2
+}
+
 load() {
     connect
     if [ -n "$path" ]; then
@@ -211,4 +222,5 @@ load() {
     (PGPASSWORD='' PGPASSFILE=/nonexistent sql -c '') 2>/dev/null && needs_password=false || needs_password=true
     roles=$(pass_roles)
     printf '%s\n' "$roles" | run_statements
+    print_login
 }

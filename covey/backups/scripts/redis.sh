@@ -125,6 +125,18 @@ clean() {
     undo
 }
 
+# The script may have logged in as the default user, while applications name another one.
+warn_of_login() (
+    [ -n "$named_user" ] && [ -n "$from_image" ] || return 0
+    user=$named_user
+    use_password "$from_image"
+    case $(ask ping) in *WRONGPASS*)
+        warn "the password in REDIS_PASSWORD does not log in as $user, so applications that use it fail; a restored ACL file \
+has the passwords of the backup. To set it again, run ACL SETUSER $user on resetpass >PASSWORD and ACL SAVE in: \
+covey exec -it $COVEY_SERVICE ${cli##*/}" ;;
+    esac
+)
+
 load() {
     server=$(program redis-server valkey-server)
     clean
@@ -143,4 +155,5 @@ load() {
     within "$transfer_s" has_all_keys || fail 1 "the keys have not arrived in $transfer_s s: $(tail -n 2 log)"
     must replicaof no one
     within "$transfer_s" is_on_disk || fail 1 "the keys are not on the disk after $transfer_s s: $said"
+    warn_of_login
 }

@@ -21,6 +21,8 @@ from manager.store.lookup import name_of_node
 from manager.store.view import BY_NAME, BY_SERVICE, BY_VOLUME, View
 from manager.volumes.sharing import VolumeSharing, detects_databases, placed
 
+from .member_notes import address_warnings
+
 
 def volume_warnings(
     view: View,
@@ -43,7 +45,7 @@ def volume_warnings(
     else:
         known = set[str]()
     texts += [each for each in _placement_warnings(view, sharing) if each not in known]
-    return [f"service {spec.name}: {text}" for text in texts]
+    return [f"service {spec.name}: {text}" for text in (*texts, *address_warnings(view, spec))]
 
 
 def _order_warnings(

@@ -132,12 +132,15 @@ class DatabaseBed:
         loaded = await self.loaded(dump, setting)
         return [*loaded.failures, *loaded.warnings]
 
-    async def loaded(self, dump: bytes, setting: str = "", restored: tuple[str, ...] = ()) -> LoadedDump:
+    async def loaded(
+        self, dump: bytes, setting: str = "", restored: tuple[str, ...] = (), command: str = ""
+    ) -> LoadedDump:
         async def pieces() -> AsyncGenerator[bytes, None]:
             for at in range(0, len(dump), _PIECE_BYTES):
                 yield dump[at : at + _PIECE_BYTES]
 
-        request = LoadBackup(database=setting or self.sample.setting, restored_paths=restored)
+        database = "" if command else setting or self.sample.setting
+        request = LoadBackup(database=database, command=command, restored_paths=restored)
         return await load_dump(
             self._node, _call(NodeCallRequest(task_id=_TASK, load_backup=request)), pieces()
         )

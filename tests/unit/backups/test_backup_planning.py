@@ -14,7 +14,7 @@ from covey.errors import CoveyError, FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, is_overdue
 from covey.model.objects import BackupSeries, BackupSettings, Endpoint
 from covey.model.specs import Canary, Mount, NetworkAttachmentSpec, ServiceSpec, StoredFileSpec
-from covey.model.states import EndpointState, MountKind, NodeState
+from covey.model.states import EndpointState, HealthState, MountKind, NodeState
 from covey.parse.backup import backup_policy
 from covey.problems.backups import of_series, unloaded_dumps, without_series
 from covey.problems.facts import ProblemFacts
@@ -28,6 +28,7 @@ from manager.control.services import update_service
 from manager.control.volumes.empty_start import start_empty
 from manager.metrics.cluster_metrics import cluster_families
 from manager.store.view import BY_TASK
+from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import problems_of
@@ -319,6 +320,15 @@ def test_external_data_is_other_data_on_another_node_only_in_a_bind(
     cluster.run(8)
     ((other, _),) = cluster.saved()
     assert (other != name) is bool(mounts)
+
+
+def test_a_task_that_is_kept_unhealthy_is_dumped(cluster: BackupCluster) -> None:
+    id = cluster.back_up(without_volumes(cluster), "@daily", "dump")
+    (task,) = cluster.running(id)
+    status = replace(task.status, health=HealthState.UNHEALTHY, kept_unhealthy=True)
+    change(cluster.tables, replace(task, status=status))
+    (attempt,) = cluster.begun(24 * 60 * MINUTE_S)
+    assert attempt.obstacle == ""
 
 
 def test_a_dump_stays_owed_from_task_to_task_and_without_a_node(cluster: BackupCluster) -> None:

@@ -3,13 +3,22 @@
 import pytest
 
 from covey.backups.dump_readers import DumpPart, DumpReader, MariadbReader, PostgresReader
+from covey.backups.postgres_statements import EMPTY_PATH, WIDEN_PATH
 
 BEGIN = b"UPDATE pg_catalog.pg_database SET datistemplate = false WHERE datname = 'it''s';\n"
 LOOKALIKES = BEGIN + b"SELECT pg_catalog.set_config('search_path', '', false);\nCOPY t (a) FROM stdin;\n"
-FUNCTION = b"-- it's\nCREATE FUNCTION f() AS $_$ $$ '\n" + LOOKALIKES + b"$_$;\n"
+FUNCTION = b"-- it's\nCOMMENT ON FUNCTION f() IS $_$ $$ '\n" + LOOKALIKES + b"$_$;\n"
+DEFINITION = b"CREATE FUNCTION f() AS $_$\n" + LOOKALIKES + b";\n\n$_$;\n\n"
 ROWS = b"'\n\n\\\\.\n" + LOOKALIKES + b"\\.\n"
 POSTGRES = (
-    b"CREATE ROLE a;\n" + LOOKALIKES + b"\\.\n" + FUNCTION + b'COPY "a\n\'" (a) FROM stdin;\n' + ROWS + BEGIN
+    b"CREATE ROLE a;\n"
+    + LOOKALIKES
+    + b"\\.\n"
+    + FUNCTION
+    + DEFINITION
+    + b'COPY "a\n\'" (a) FROM stdin;\n'
+    + ROWS
+    + BEGIN
 )
 MARIADB = (
     b"--\n-- Current Database: `a`\n-- Table structure for table `t`\n" + b"row" * 400 + b"\nUSE mysql;\n"
@@ -45,10 +54,26 @@ def test_rows_and_functions_are_not_taken_for_statements() -> None:
     assert (FUNCTION in text, b"\n;\n" + ROWS in text, text.count(b"/dev/null")) == (True, True, 2)
 
 
+@pytest.mark.parametrize(
+    ("statement", "tries_first"),
+    [
+        (b"CREATE INDEX i ON public.t USING btree (lower(a));\n", True),
+        (b"CREATE VIEW public.v AS\n SELECT public.f(1);\n", True),
+        (b"CREATE INDEX i ON public.t USING btree (public.f(a));\n", False),
+        (b"ALTER TABLE public.t\n    ADD CONSTRAINT c CHECK ((a OPERATOR(public.=) b));\n", False),
+    ],
+)
+def test_only_what_computes_with_a_users_function_gets_its_schemas_at_once(
+    statement: bytes, tries_first: bool
+) -> None:
+    *_, text = parts(PostgresReader(), LOOKALIKES + b"\\.\n" + statement, 64).values()
+    assert (b"EXCEPTION WHEN OTHERS" in text.rpartition(b"\nDO ")[2], b"\nDO " in text) == (tries_first, True)
+
+
 def test_the_dump_of_an_old_server_stops_at_an_error() -> None:
     copy = b"COPY t (a) FROM stdin;\n\\.\n"
     found = parts(PostgresReader(), b"-- Dumped from database version 11.2\n" + copy, 64)
-    assert list(found.values()) == [b"\\set ON_ERROR_STOP on\n" + copy]
+    assert list(found.values()) == [b"\\set ON_ERROR_STOP on\n" + WIDEN_PATH + copy + EMPTY_PATH]
 
 
 def test_an_error_names_its_table() -> None:

@@ -5,6 +5,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from covey.derived.stable_revision import stable_revision
 from covey.model.missing_data import data_wait_ns
 from covey.model.objects import KINDS, Endpoint, Node, VolumeLocation
 from covey.model.project_data import kept_volume_name, with_kept_volumes
@@ -12,8 +13,10 @@ from covey.model.specs import FOREVER_NS, ClusterSpec, DataWait, ServiceSpec
 from covey.model.states import Availability, NodeState, TaskState, UpdateState
 from manager.control.dryrun.node_plan import plan_node_update
 from manager.control.nodes import update_node
+from manager.control.services.volume_notes import volume_warnings
 from manager.store.tables import Tables
 from manager.store.view import BY_TASK
+from tests.support.planners.cluster_objects import change
 from tests.support.planners.data_cluster import NEW_CLUSTER, DataCluster, mount, with_mounts
 from tests.support.planners.scenario import FRESH, spec_with
 
@@ -155,6 +158,17 @@ def test_addresses_pass_on_after_crashes_and_updates(words: str) -> None:
     cluster.run(10)
     assert {task.id for task in cluster.running(cluster.id)} != {task.id for task in before}
     assert cluster.addresses() == cluster.first
+
+
+def test_a_deploy_warns_if_volumes_have_returned_without_their_addresses() -> None:
+    cluster = Members()
+    spec = stable_revision(cluster.tables, cluster.service(cluster.id)).spec
+    cluster.remove(cluster.id)
+    cluster.run(2)
+    assert "new addresses" not in str(volume_warnings(cluster.tables, spec, None))
+    for copy in list(cluster.tables.all(VolumeLocation)):
+        change(cluster.tables, replace(copy, claims=(), used=True, restored_ns=1))
+    assert "get new addresses" in str(volume_warnings(cluster.tables, spec, None))
 
 
 def test_an_address_is_not_reserved() -> None:

@@ -1,0 +1,29 @@
+"""Warns of members of clustered software that start on their old data with new addresses (ADR 60). Pure."""
+
+from covey.model.names import listed
+from covey.model.objects import Node, Task, VolumeLocation
+from covey.model.specs import ServiceSpec
+from covey.model.volumes import has_members, member_mounts, volume_name
+from manager.store.view import BY_VOLUME, View
+
+
+def address_warnings(view: View, spec: ServiceSpec) -> list[str]:
+    """The addresses are kept in the claims, which end when a volume is removed, even if its files come back."""
+    if not (has_members(spec) and spec.task.networks):
+        return []
+    names = (
+        volume_name(mount, spec, Task(slot=slot), Node())
+        for slot in range(1, spec.mode.replicas + 1)
+        for mount in member_mounts(spec)
+    )
+    if not (returned := [name for name in names if _has_returned(view, name)]):
+        return []
+    return [
+        f"the members that start on the restored volumes {listed(returned)} get new addresses; if the program stores "
+        "those of its peers, as Redis Cluster does, introduce the members to each other again"
+    ]
+
+
+def _has_returned(view: View, name: str) -> bool:
+    copies = view.find(VolumeLocation, BY_VOLUME, name)
+    return any(each.restored_ns and each.used for each in copies) and not any(each.claims for each in copies)
