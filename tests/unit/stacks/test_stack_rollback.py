@@ -87,6 +87,8 @@ def test_what_is_skipped_is_named(world: World) -> None:
     "db",
     [
         service("db", "registry.example:5000/library/postgres:16"),
+        service("db", "quay.example/coreos/etcd:v3.6"),
+        service("db", "rabbitmq:4.1"),
         replace(service("db"), backup_database="redis"),
         with_container(service("db"), mounts=(Mount(MountKind.VOLUME, "data", "/var/lib/mysql"),)),
     ],
