@@ -164,8 +164,8 @@ class NodeTasks:
                 self._withdrawn(task_ids)
             case ProbeFinished():
                 self._probe_finished(event)
-            case VolumesInspected():
-                self._volumes_inspected(event)
+            case VolumesInspected(task_id):
+                self._volumes_inspected(event, self.records.get(task_id))
             case ResolvConfRead(text):
                 self._follow_resolv_conf(text)
         return self._finish_step()
@@ -181,6 +181,8 @@ class NodeTasks:
                     self._advance(record)
         self._start_queued()
         self._start_where_volumes_are_free()
+        for record in self._volumes.inspections.note_shared_files(self.records):
+            self._save_and_report(record)
         self._effects += self._volumes.inspections.due(self.records, self.now_ms)
         self._effects += self.checks.due_probes(self.now_ms)
         effects, self._effects = self._effects, []
@@ -380,17 +382,11 @@ class NodeTasks:
             elif record.note_wait(wait.text, wait.reason, self.now_ns):
                 self._report(record)
 
-    def _volumes_inspected(self, event: VolumesInspected) -> None:
-        record = self.records.get(event.task_id)
+    def _volumes_inspected(self, event: VolumesInspected, record: TaskRecord | None) -> None:
         if self._volumes.inspections.finish(event, record, self.now_ms) and record:
             self._save_and_report(record)
-        elif record and _findings(record.status) != _findings(record.task.status):
+        elif record and record.has_unstored_findings:
             self._report(record)  # managers drop them until all of them are upgraded
-        self._note_shared_files()
-
-    def _note_shared_files(self) -> None:
-        for record in self._volumes.inspections.note_shared_files(self.records):
-            self._save_and_report(record)
 
     def _enter_state(self, record: TaskRecord, state: TaskState) -> None:
         assert state > record.status.state, f"{record.task.id}: {record.status.state!r} to {state!r}"
@@ -484,8 +480,6 @@ class NodeTasks:
         record.job_done = by_itself and event.exit.code == 0 and self.assignments.is_job(record.task)
         self.checks.end(event.task_id)
         self._cancel(record, ActionKind.DRAIN)
-        if record.volumes is not None:
-            self._note_shared_files()
         self._advance(record)
 
     def _container_removed(self, task_id: str) -> None:
@@ -601,10 +595,6 @@ class NodeTasks:
             if record is not None:
                 record.queued_action = None
                 self._advance(record)
-
-
-def _findings(status: TaskStatus) -> object:
-    return status.database, status.inspection
 
 
 _: type[StateMachine[Event, Effect]] = NodeTasks

@@ -173,6 +173,12 @@ class TaskRecord:
         return (self.volumes.task_name if self.volumes else "") or self.task.id
 
     @property
+    def has_unstored_findings(self) -> bool:
+        """Whether its assignment lacks what inspections have found in its mounts."""
+        stored = self.task.status
+        return (self.status.database, self.status.inspection) != (stored.database, stored.inspection)
+
+    @property
     def has_own_network(self) -> bool:
         """Whether its network namespace is neither the node's nor another task's."""
         return self.netns != HOST_NETNS and not self.task.owner_id

@@ -44,6 +44,7 @@ class VolumeInspections:
     def __init__(self) -> None:
         self._schedules = dict[str, _Schedule]()
         self._due_ms = dict[str, int]()
+        self._may_share = False  # a result is new, or two servers have shared files at the last comparison
 
     @property
     def wake_ms(self) -> int | None:
@@ -113,7 +114,7 @@ class VolumeInspections:
         if record is None or record.container not in _INSPECTED:
             del self._schedules[event.task_id]
             return False
-        schedule.in_progress, schedule.error = False, event.error
+        schedule.in_progress, schedule.error, self._may_share = False, event.error, True
         self._due_ms[event.task_id] = now_ms + schedule.periods_ms.take()
         has_run = schedule.earliest_ms is not None and schedule.begun_ms >= schedule.earliest_ms
         if event.error:
@@ -139,6 +140,9 @@ class VolumeInspections:
 
     def note_shared_files(self, records: Mapping[str, TaskRecord]) -> Iterator[TaskRecord]:
         """Put into the status of each running server which other one has its files. Yields those that have changed."""
+        if not self._may_share:
+            return
+        self._may_share = False
         results = ((records.get(id), each.result) for id, each in self._schedules.items())
         running = [
             (r, found) for r, found in results if r and found and r.container is ContainerPhase.RUNNING
@@ -147,6 +151,7 @@ class VolumeInspections:
         for record, found in running:
             others = (r for r, theirs in servers if r is not record and any(conflicts(found.servers, theirs)))
             name = min((each.name for each in others), default="")
+            self._may_share |= bool(name)
             if (inspection := record.status.inspection) and inspection.other_server != name:
                 record.status = replace(record.status, inspection=replace(inspection, other_server=name))
                 yield record

@@ -61,7 +61,7 @@ async def inspect_container(
     return await asyncio.wrap_future(result)
 
 
-class _Process(NamedTuple):
+class _ServerProcess(NamedTuple):
     title: str
     args: Sequence[str]
     directory: str
@@ -111,7 +111,7 @@ class _Inspection:
             servers=tuple(each for each in servers if each.locations),
         )
 
-    def _server(self, title: str, args: Sequence[str], processes: Sequence[_Process]) -> ServerFiles:
+    def _server(self, title: str, args: Sequence[str], processes: Sequence[_ServerProcess]) -> ServerFiles:
         """Find the files of a server. Most servers work in their data directory; else its command or variables tell."""
         use, area = self._inspect.use, self._own_locations()
         if directory := data_directory(title, args, self._facts.env):
@@ -216,10 +216,10 @@ def _head(root: int, path: str) -> bytes:
     return b""
 
 
-def _server_processes(pids: Collection[int]) -> Iterator[_Process]:
+def _server_processes(pids: Collection[int]) -> Iterator[_ServerProcess]:
     for pid in sorted(pids):
         with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
             process = Path(f"/proc/{pid}")
             if title := database_of_program(os.fsdecode((process / "comm").read_bytes()).strip()):
                 args = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
-                yield _Process(title, args, os.readlink(process / "cwd"))
+                yield _ServerProcess(title, args, os.readlink(process / "cwd"))
