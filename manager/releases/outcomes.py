@@ -6,10 +6,9 @@
 | a job: a task has failed for good; any other: more slots than its failure ratio allows | failed |
 | outside a rolling update, its tasks do not all run within the start deadline | failed |
 | a job has completed; any other: its update is complete, and its tasks run | succeeded |
-| it has no rolling update, as when it is new, and its tasks have run for the monitor period | succeeded |
+| it has no rolling update, as when it is new, and its tasks have run for as long as commands wait | succeeded |
 | it was changed again or removed, while tasks failed | failed |
 | the same, while it was held, at its canaries, or had no healthy task | abandoned |
-| the same, while all its tasks ran | succeeded |
 | the same, at any other moment | replaced |
 """
 
@@ -161,12 +160,7 @@ def _judge_replaced(view: View, entry: ReleasedService) -> ServiceOutcome | None
     slots = _Slots(view, revision)
     if slots.are_too_many(failing := [tasks for tasks in slots.not_running if _has_failure(tasks)]):
         return ServiceOutcome(ReleaseOutcome.FAILED, _describe(revision, failing[0]))
-    if is_skipped(revision):
-        return ServiceOutcome(ReleaseOutcome.ABANDONED)
-    has_run = slots.running and not slots.missing and not any(task.quick_ends for task in slots.running)
-    return (
-        _SUCCEEDED if has_run and not revision.spec.mode.kind.job else ServiceOutcome(ReleaseOutcome.REPLACED)
-    )
+    return ServiceOutcome(ReleaseOutcome.ABANDONED if is_skipped(revision) else ReleaseOutcome.REPLACED)
 
 
 def _judge_current(plan: PlanContext, service: Service, timer_of: TimerOf) -> ServiceOutcome:
@@ -205,7 +199,7 @@ def _judge_tasks(
     if (ids := frozenset(task.id for task in slots.running)) != timer.tasks:
         timer.tasks, timer.running_since_ms = ids, plan.now_ms
     was_monitored = service.update_status.state is not UpdateState.NONE
-    watch_ms = 0 if was_monitored else config.monitor_ns // 1_000_000
+    watch_ms = 0 if was_monitored else limits.converge_stable_ms
     if any(task.quick_ends for task in slots.running):
         watch_ms = max(watch_ms, limits.restart_stable_ms)
     return _SUCCEEDED if _is_due(plan, timer.running_since_ms + watch_ms) else _IN_PROGRESS

@@ -13,7 +13,7 @@ from covey.model.dependencies import run_once
 from covey.model.history import based_on, last_served, same_image, same_settings
 from covey.model.objects import Release, ReleasedService, Revision, Service, Task
 from covey.model.specs import ServiceSpec, files_of
-from covey.model.states import RestartCondition, TaskState
+from covey.model.states import ReleaseKind, RestartCondition, TaskState
 from manager.orchestrator.revision_files import with_versions
 from manager.store.lookup import history_of
 from manager.store.view import BY_SERVICE, View
@@ -49,7 +49,7 @@ class RollbackPlan:
 def plan_undo(view: View, services: Mapping[str, Service], undone: Sequence[Release]) -> RollbackPlan:
     """Plan to give each service that these consecutive releases have changed what last served before them."""
     plan = RollbackPlan()
-    for member in _members(view, services, undone[-1]):
+    for member in _members(view, services, undone):
         if (number := revision_before(undone, member.history)) is not None:
             member.add_rollback(plan, number, floor=number)
         member.add_other_image(plan, floor=number or 0)
@@ -60,10 +60,12 @@ def plan_undo(view: View, services: Mapping[str, Service], undone: Sequence[Rele
     return plan
 
 
-def plan_return(view: View, services: Mapping[str, Service], last: Release, target: Release) -> RollbackPlan:
+def plan_return(
+    view: View, services: Mapping[str, Service], releases: Sequence[Release], target: Release
+) -> RollbackPlan:
     """Plan to give each service its revision of `target`. Raises `FailedPrecondition` if one is no longer kept."""
     plan, wanted = RollbackPlan(), {each.service_id: each for each in target.services}
-    for member in _members(view, services, last):
+    for member in _members(view, services, releases):
         entry, service = wanted.pop(member.service.id, ReleasedService()), member.service
         if entry.revision != member.entry.revision:
             if entry.revision and entry.revision not in member.history and not member.is_job:
@@ -79,9 +81,15 @@ def plan_return(view: View, services: Mapping[str, Service], last: Release, targ
     return plan
 
 
-def _members(view: View, services: Mapping[str, Service], last: Release) -> list["_Member"]:
+def _members(view: View, services: Mapping[str, Service], releases: Sequence[Release]) -> list["_Member"]:
+    """A rollback does not adopt a change for which it has skipped a service: repeating it must not undo that."""
     jobs = run_once([current_revision(view, each).spec for each in services.values()])
-    entries = {each.service_id: each for each in last.services}
+    entries = {
+        each.service_id: each
+        for release in releases
+        for each in release.services
+        if each.changed or release.kind is ReleaseKind.DEPLOY
+    }
     return [
         _Member(view, each, entries.get(each.id, ReleasedService()), is_job=name in jobs)
         for name, each in sorted(services.items())
@@ -89,7 +97,7 @@ def _members(view: View, services: Mapping[str, Service], last: Release) -> list
 
 
 class _Member:
-    """A service of the stack. `entry` says how the last release left it.
+    """A service of the stack. `entry` says how the last deploy, or a rollback of it since, left it.
 
     A service is *as released* if it was only scaled, restarted or given newer secrets since. It may also have been
     rolled back to another deployed revision, if that is newer than the number `floor`.
@@ -140,14 +148,15 @@ class _Member:
                 return found
         return None
 
-    def _was_scaled_by_deploy(self, asked: Revision, released: Revision) -> bool:
-        return asked.spec.mode != released.spec.mode == self._current.spec.mode
+    def _was_scaled_by_deploy(self, asked: Revision) -> bool:
+        deployed = self.history.get(based_on(self._current, self.history))
+        return deployed is not None and asked.spec.mode != deployed.spec.mode == self._current.spec.mode
 
     def _is_back(self, target: Revision, asked: Revision, released: Revision | None) -> bool:
         if target.number in (self._current.restores, self._current.number):
             return True
         has_more_to_undo = released is not None and (
-            self._was_scaled_by_deploy(asked, released) or self.service.hold or self.service.trial
+            self._was_scaled_by_deploy(asked) or self.service.hold or self.service.trial
         )
         return same_settings(self._current.spec, target.spec) and not has_more_to_undo
 
@@ -172,7 +181,7 @@ class _Member:
     def _rollback(self, target: Revision, asked: Revision, released: Revision) -> ServiceRollback:
         rotated = _rotated_between(self.history, asked.number, released.number)
         rotated |= _newer_versions(self._current.spec, released.spec)
-        with_replicas = self._was_scaled_by_deploy(asked, released) and self.service.trial is None
+        with_replicas = self._was_scaled_by_deploy(asked) and self.service.trial is None
         return ServiceRollback(self.service, self._current, target, asked.number, with_replicas, rotated)
 
     def _ran_to_completion(self, revision: Revision) -> bool:

@@ -13,6 +13,7 @@ import traceback
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from contextlib import nullcontext
 
+from tests.sim.operations.release_world import ReleaseWorld
 from tests.sim.operations.world import OperatorWorld
 from tests.sim.single_containers import ContainersWorld
 from tests.sim.transcript import transcript
@@ -43,6 +44,8 @@ def world_of(seed: int, profile: str = "") -> World:
     """Make the world of a run. No seed has the profile "operator" or "containers" unless that is asked for."""
     if profile == "containers":
         return ContainersWorld(seed)
+    if profile == "releases":
+        return ReleaseWorld(seed)
     return OperatorWorld(seed) if profile == "operator" else World(seed, profile or profile_of(seed))
 
 

@@ -29,11 +29,6 @@ from .deploy import DeployedPart, reworded
 
 UNDONE_WITHOUT_RISK_MAX = 2  # a failed deploy and its fix
 
-_WITHOUT_OUTCOMES = (
-    "until all managers are upgraded, Covey does not record which deploys have failed, so this undoes only the "
-    "last one; `covey service history SERVICE` shows what each service had before"
-)
-
 
 class RolledBackStack(Struct, frozen=True):
     """What a rollback did; see `RollBackStackResponse` in the API. `risks` are for `warn_or_refuse`."""
@@ -63,7 +58,7 @@ def roll_back_stack(
     releases = _releases(draft, stack, services, last_release)
     last, undone = releases[-1], [] if to else undone_by_default(releases)
     if to:
-        plan = plan_return(draft, services, last, find_release(releases, to, stack))
+        plan = plan_return(draft, services, releases, find_release(releases, to, stack))
     elif undone:
         plan, to = plan_undo(draft, services, undone), undone[0].number - 1
     else:
@@ -72,10 +67,10 @@ def roll_back_stack(
         plan.notes, to = list(last.notes), last.restores
     target = next((each for each in releases if each.number == to), Release())
     parts = [_kept_part(draft, each) for each in plan.already_back]
-    other_images = [_other_image_text(each, last) for each in plan.other_images]
+    other_images = [_other_image_text(each) for each in plan.other_images]
     if not plan.services:
         return RolledBackStack(tuple(parts), tuple(other_images), tuple(plan.notes), to)
-    notes = [*_notes_on_range(undone, target), *plan.notes]
+    notes = [*_notes_on_range(undone), *plan.notes]
     together = {each.service.name for each in plan.services}
     restored = [_write(draft, each, together, rng, now_ns, author) for each in plan.services]
     for each, revision in zip(plan.services, restored, strict=True):
@@ -86,8 +81,7 @@ def roll_back_stack(
     warnings = rollback_warnings(
         draft, [each.spec for each in restored], [each.current.spec for each in plan.services]
     )
-    if not (stores_releases(draft) or last.failed_before):
-        warnings.append(_WITHOUT_OUTCOMES)
+    warnings += _warnings_on_target(draft, target, last)
     before = [each.service for each in plan.services]
     record_rollback(draft, releases, before, restores=to, notes=plan.notes, author=author, now_ns=now_ns)
     risks = (*_risks_of_range(undone), *other_images)
@@ -117,11 +111,19 @@ def _releases(view: View, stack: str, services: dict[str, Service], last_seen: i
     return releases
 
 
-def _notes_on_range(undone: Sequence[Release], target: Release) -> Iterator[str]:
+def _notes_on_range(undone: Sequence[Release]) -> Iterator[str]:
     if (failed := deploys_in(undone) - 1) > 0:
         yield f"This also undoes {counted(failed, 'deploy')} before the last one, which did not complete"
-    if is_unfit(target) and not undone:
-        yield f"Release {target.number} did not complete when it was made"
+
+
+def _warnings_on_target(view: View, target: Release, last: Release) -> Iterator[str]:
+    if is_unfit(target):
+        yield f"release {target.number} did not complete when it was made, and its jobs do not run again"
+    if not (stores_releases(view) or last.failed_before):
+        yield (
+            "until all managers are upgraded, Covey does not record which deploys have failed, so this undoes only the "
+            "last one; `covey service history SERVICE` shows what each service had before"
+        )
 
 
 def _risks_of_range(undone: Sequence[Release]) -> Iterator[str]:
@@ -134,10 +136,10 @@ def _risks_of_range(undone: Sequence[Release]) -> Iterator[str]:
         )
 
 
-def _other_image_text(current: Revision, last: Release) -> str:
+def _other_image_text(current: Revision) -> str:
     name, image = current.spec.name, current.spec.task.container.image
     return (
-        f"service {name} got the image {image} after release {last.number}, and a rollback of the stack skips it, so "
+        f"service {name} got the image {image} after the last deploy, and a rollback of the stack skips it, so "
         f"it may not fit the other services; `covey service history {name}` shows the change, and `covey service "
         f"rollback {name}` undoes it"
     )

@@ -213,7 +213,7 @@ def test_releases_are_listed_and_a_changed_image_is_a_risk(fake_cluster: FakeClu
     assert "needs --accept-risk" in covey(fake_cluster, "stack", "rollback", "--plan", "s")[1]
     out, err = covey(fake_cluster, "stack", "rollback", "-d", "s", code=1)
     assert out.startswith("Target: release 1 of stack s (")
-    assert "service s_a got the image a:3 after release 2" in err
+    assert "service s_a got the image a:3 after the last deploy" in err
     assert history() == before
     assert "got the image a:3" in covey(fake_cluster, "stack", "rollback", "-d", "--accept-risk", "s")[1]
     assert history() == [(3, "rollback", ["a:3", "b:1"]), *before]

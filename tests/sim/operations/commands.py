@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from covey.derived.stable_revision import stable_revision
 from covey.model import one_offs
-from covey.model.objects import Node, Revision, Service
+from covey.model.objects import Node, Release, Revision, Service
 from covey.model.replicas import scale_spec
 from covey.model.specs import ServiceSpec
 from covey.model.states import Availability, ServiceModeKind
@@ -23,6 +23,7 @@ from manager.control.rebalancing import request_rebalance
 from manager.control.services.changes import promote_service
 from manager.control.stacks.deploy import WantedStack, deploy_stack
 from manager.control.stacks.rollback import roll_back_stack
+from manager.releases.records import record_image_changes
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE
 from tests.sim.operations import stack
@@ -59,9 +60,11 @@ def deploy_again(operator: "Operator", draft: Draft) -> Typed:
 
 
 def roll_back_deploy(operator: "Operator", draft: Draft) -> Typed:
-    """`covey stack rollback`."""
-    roll_back_stack(draft, stack.STACK, operator.rng, operator.now_ns, _AUTHOR)
-    return Typed("stack rollback")
+    """`covey stack rollback`; now and then `--to` a release."""
+    numbers = sorted({each.number for each in draft.all(Release)})
+    to = operator.rng.choice(numbers) if numbers and operator.rng.random() < 0.3 else 0
+    roll_back_stack(draft, stack.STACK, operator.rng, operator.now_ns, _AUTHOR, to=to)
+    return Typed("stack rollback", number=to)
 
 
 def release(operator: "Operator", draft: Draft) -> Typed:
@@ -82,6 +85,7 @@ def send_update(
     services.update_service(
         draft, service.id, version, _checked(spec), operator.rng, author=_AUTHOR, **options
     )
+    record_image_changes(draft, operator.now_ns)
 
 
 def update(operator: "Operator", draft: Draft) -> Typed | None:
@@ -136,6 +140,7 @@ def roll_back(operator: "Operator", draft: Draft) -> Typed | None:
     to = rng.choice(numbers) if rng.random() < 0.15 else 0
     version, now_ns = service.meta.version, operator.now_ns
     services.roll_back_service(draft, service.id, version, to, rng, now_ns=now_ns, author=_AUTHOR)
+    record_image_changes(draft, now_ns)
     return Typed("rollback", service.name, number=to)
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from random import Random
 
-from covey.model.objects import FileContent, Revision, Service
+from covey.model.objects import FileContent, Release, Revision, Service
 from covey.model.routes import route_text
 from covey.model.specs import ServiceSpec
 from covey.model.tables import NetworkTable
@@ -28,7 +28,7 @@ class OnlyPromotionsPromote(Promise):
             return
         restores = inspect(self.world.tables, self.world.service(now)).restores
         if now.revision != before.revision and restores:
-            if not (typed.verb == "rollback" and typed.number):
+            if not (typed.verb.endswith("rollback") and typed.number):
                 raise InvariantViolation(f"a rollback of {now.name} lands on {image}, which nobody promoted")
             return
         by_time = typed is AUTOMATIC and before.asked.canary and before.asked.canary.promote_ns
@@ -61,7 +61,7 @@ class RollbacksReturnToWhatServed(Promise):
                 self._skipped[key] = "has failed"
 
     def on_change(self, before: Told, now: Told, typed: Typed) -> None:
-        if now.revision == before.revision or (typed.verb == "rollback" and typed.number):
+        if now.revision == before.revision or (typed.verb.endswith("rollback") and typed.number):
             return
         restores = inspect(self.world.tables, self.world.service(now)).restores
         if before.is_on_trial and all((now.id, number) in self._skipped for number in range(1, restores)):
@@ -80,12 +80,12 @@ class StackRollbackIsSafe(Promise):
     def on_command(self, typed: Typed, commit: Commit) -> None:
         if typed.verb != "stack rollback":
             return
-        for new in (each.after for each in commit.changes):
+        for new in (each.after for each in commit.changes if each.kind is not Release):
             if new is None or (isinstance(new, Service) and new.pending_delete):
                 raise InvariantViolation("stack rollback removes something")
             if isinstance(new, Revision) and new.spec.mode.kind.job and not new.spec.schedule:
                 raise InvariantViolation(f"stack rollback runs {new.spec.name}")
-        roll_back_stack(again := Draft(self.world.tables), STACK, Random(0), 0)
+        roll_back_stack(again := Draft(self.world.tables), STACK, Random(0), 0, to=typed.number)
         if again.transaction():
             raise InvariantViolation("a second stack rollback changes something")
 

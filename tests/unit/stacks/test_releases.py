@@ -23,7 +23,7 @@ def started(app: str = "") -> World:
     """Make a cluster with release 1 of an app and a worker. The image `app:bad` crashes."""
     world = World()
     world.play("nodes a\nbreak app:bad")
-    world.play(f"deploy app image=app:1 monitor=1s {app}; worker image=w:1 monitor=1s\nrun 2s")
+    world.play(f"deploy app image=app:1 monitor=1s {app}; worker image=w:1 monitor=1s\nrun 3s")
     return world
 
 
@@ -103,7 +103,7 @@ def test_the_leader_records_the_outcome(script: str, outcome: str, reason: str, 
     ("script", "outcome"),
     [
         ("deploy app image=app:2 canary=1\nrun 2s", "abandoned"),
-        ("deploy app image=app:2 monitor=60s\nrun 2s", "succeeded"),
+        ("deploy app image=app:2 monitor=60s\nrun 2s", "replaced"),
         ("deploy app replicas=2\nrun 2s\ndeploy app image=app:2 delay=60s\nrun 2s", "replaced"),
         ("hold app:2 preparing\ndeploy app image=app:2\nrun 1s", "abandoned"),
     ],
@@ -191,6 +191,16 @@ def test_any_release_can_be_chosen_and_a_second_call_changes_nothing() -> None:
     assert set(outcomes(world)) == {"succeeded"}
 
 
+def test_a_number_of_replicas_that_was_set_by_hand_outlasts_rollbacks() -> None:
+    world = started("action=rollback")
+    world.play("deploy app image=app:bad; worker image=w:2\nrun 4s")
+    update(world, "app", "replicas=2")
+    for _ in range(2):
+        roll_back(world, to=1)
+        assert images(world) == ["app:1", "app:1", "w:1"]
+    assert "release 2 did not complete" in roll_back(world, to=2).warnings[0]
+
+
 def test_a_target_that_cannot_be_restored_is_refused() -> None:
     world = started()
     for tag in range(2, limits.revisions_kept_per_service + 4):
@@ -215,7 +225,8 @@ def test_an_image_that_another_client_has_changed_is_listed_and_stays(app: str, 
     assert second.strip() == "image changed outside a deploy"
     assert len(history(world)) == 3
     (risk,) = roll_back(world, to=to).risks
-    assert "service app got the image app:3 after release 2" in risk
+    assert "service app got the image app:3 after the last deploy" in risk
+    roll_back(world, to=to)
     assert images(world) == ["app:3", "w:1", "w:1"]
 
 

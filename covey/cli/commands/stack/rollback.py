@@ -40,7 +40,7 @@ def rollback(host: Host, name: str, to: int | None, planned: bool, detach: bool,
     Without --to, it undoes the last release and the failed ones directly before it, and a second call changes nothing.
 
     Nothing is removed, and data stays as it is. Jobs without a schedule, services that were changed after the last
-    release, and databases whose image would change are skipped. STACK can also be a project of `covey compose`.
+    deploy, and databases whose image would change are skipped. STACK can also be a project of `covey compose`.
     """
 
     async def work() -> StackRollback:

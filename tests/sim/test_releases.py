@@ -1,0 +1,61 @@
+"""A few seeds of the profile "releases", and planted bugs that its checkers must find."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.model.states import ReleaseOutcome
+from manager.releases import outcomes, records
+from tests.sim.operations.release_world import ReleaseWorld
+from tests.sim.operations.releases import OutcomesAreTrue, RollbacksReachTheirTarget
+from tests.sim.planted import Plant, assert_detected
+
+
+def test_stored_outcomes_are_true_while_leaders_change() -> None:
+    seen, rollbacks, terms = set[ReleaseOutcome](), 0, 0
+    for seed in range(1, 31):
+        (world := ReleaseWorld(seed)).run()
+        terms += len(world.safety.leaders) - 1
+        for each in world.promises:
+            seen |= each.seen.keys() if isinstance(each, OutcomesAreTrue) else set()
+            rollbacks += each.rollbacks if isinstance(each, RollbacksReachTheirTarget) else 0
+        if rollbacks and terms and seen == set(ReleaseOutcome) - {ReleaseOutcome.UNKNOWN}:
+            return
+    pytest.fail(f"30 seeds had {rollbacks} rollbacks, {terms} changes of leader, and only {seen}")
+
+
+def blame_a_release_for_any_service(patch: pytest.MonkeyPatch) -> None:
+    """A release is judged by all services of its stack, so one that keeps crashing fails each of them."""
+    unchanged = records._unchanged
+    patch.setattr(
+        records, "_unchanged", lambda view, service: replace(unchanged(view, service), changed=True)
+    )
+
+
+def trust_new_services(patch: pytest.MonkeyPatch) -> None:
+    """A service without a rolling update succeeds, whether or not its tasks run."""
+    patch.setattr(outcomes, "_judge_tasks", lambda *_: outcomes.ServiceOutcome(ReleaseOutcome.SUCCEEDED))
+
+
+def overlook_automatic_rollbacks(patch: pytest.MonkeyPatch) -> None:
+    """A service that was rolled back counts as changed by somebody."""
+    patch.setattr(outcomes, "AUTOMATIC", "nobody")
+    patch.setattr(outcomes, "_has_failure", lambda tasks: False)
+
+
+def undo_good_releases(patch: pytest.MonkeyPatch) -> None:
+    """A rollback goes on past releases that have succeeded."""
+    patch.setattr("covey.derived.releases.is_unfit", lambda release: release.number > 1)
+
+
+@pytest.mark.parametrize(
+    ("plant", "expected"),
+    [
+        (blame_a_release_for_any_service, "claims to have changed"),
+        (trust_new_services, "is stored as succeeded, but"),
+        (overlook_automatic_rollbacks, "its update was paused or rolled back"),
+        (undo_good_releases, "a rollback returns to release"),
+    ],
+    ids=lambda value: getattr(value, "__name__", ""),
+)
+def test_a_planted_bug_is_found(plant: Plant, expected: str) -> None:
+    assert_detected(plant, "releases", expected)
