@@ -31,7 +31,7 @@ UNDONE_WITHOUT_RISK_MAX = 2  # a failed deploy and its fix
 
 
 class RolledBackStack(Struct, frozen=True):
-    """What a rollback did; see `RollBackStackResponse` in the API. `risks` are for `warn_or_refuse`."""
+    """What a rollback did; see `RollBackStackResponse` in the API. `risks` are for `check_change`."""
 
     parts: tuple[DeployedPart, ...]
     warnings: tuple[str, ...]

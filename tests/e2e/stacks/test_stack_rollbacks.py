@@ -1,5 +1,6 @@
 """Bad releases of an application with a migration, and the ways back, with real containers."""
 
+import json
 import os
 from pathlib import Path
 
@@ -7,8 +8,9 @@ import pytest
 
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.commands import warm_covey
+from tests.support.monitoring.dashboard import Dashboard
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
 STACK = """
 name: shop
@@ -32,6 +34,47 @@ secrets:
 """
 
 
+WITH_EXPORTER = """
+services:
+  worker:
+    image: %s
+    entrypoint: [sh, -c, "echo %d >/release; exec sleep 999"]
+    stop_grace_period: 100ms
+    deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}
+"""
+EXPORTER = "  exporter: {image: %s, entrypoint: ['false'], deploy: {restart_policy: {condition: none}}}"
+
+
+def test_a_broken_service_fails_only_its_own_release(
+    dev: DevCluster, dashboard: Dashboard, tmp_path: Path
+) -> None:
+    def outcomes() -> list[str]:
+        return [each["outcome"] for each in json.loads(dev.covey("stack", "history", "-f", "json", "kept"))]
+
+    def release() -> str:
+        dev.until("its file", lambda: dev.covey("exec", "kept_worker", "ls", "/").count("release"))
+        return dev.covey("exec", "kept_worker", "cat", "/release").strip()
+
+    for number in (1, 2, 3, 4):
+        (file := tmp_path / "kept.yml").write_text(
+            WITH_EXPORTER % (dev.tools, number) + (EXPORTER % dev.tools if number > 1 else "")
+        )
+        dev.covey("stack", "deploy", "--detach", "-c", str(file), "kept")
+        dev.until("its outcome", lambda: outcomes()[0] != "in-progress")
+    assert outcomes() == ["succeeded", "succeeded", "failed", "succeeded"]
+    said = dev.covey("stack", "rollback", "kept")
+    assert said.startswith("Target: release 3 of stack kept")
+    assert release() == "3"
+    dev.covey("stack", "rollback", "--to", "1", "kept")
+    assert release() == "1"
+    print(said, history := dev.covey("stack", "history", "kept"), sep="")
+    for text in ("task kept_exporter.1 failed", "rollback to release 1"):
+        assert text in history
+        dev.until(text, lambda text=text: text in dashboard.request("stacks/kept")[1])
+    dev.covey("stack", "rm", "kept")
+
+
+@pytest.mark.campaign
 @pytest.mark.parametrize("deploy", ["stack deploy -c {}", "compose -f {} up -d"])
 def test_the_release_that_last_served_comes_back(dev: DevCluster, tmp_path: Path, deploy: str) -> None:
     (file := tmp_path / "compose.yaml").write_text(STACK)

@@ -10,7 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster
+from covey.model.objects import Cluster, Release
+from covey.model.states import ReleaseOutcome
 from manager.store.draft import Draft
 from tests.support.commands.cli_command import covey, listed
 from tests.support.commands.fake_cluster import FakeCluster
@@ -218,6 +219,28 @@ def test_releases_are_listed_and_a_changed_image_is_a_risk(fake_cluster: FakeClu
     assert "got the image a:3" in covey(fake_cluster, "stack", "rollback", "-d", "--accept-risk", "s")[1]
     assert history() == [(3, "rollback", ["a:3", "b:1"]), *before]
     assert "rollback to release 1" in covey(fake_cluster, "stack", "history", "s")[0]
+
+
+def test_a_rollback_of_three_deploys_is_refused_and_names_the_way(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    def fail_all_but_the_first(draft: Draft) -> None:
+        for each in draft.all(Release):
+            outcome = ReleaseOutcome.FAILED if each.number > 1 else ReleaseOutcome.SUCCEEDED
+            draft.put(replace(each, outcome=outcome))
+
+    fake_cluster.change(_upgrade)
+    fake_cluster.change(_refuse_risks)
+    for number in "1234":
+        (file := tmp_path / "s.yml").write_text(
+            f"services: {{a: {{image: a, deploy: {{labels: {{n: '{number}'}}}}}}}}"
+        )
+        covey(fake_cluster, "stack", "deploy", "-d", "-c", str(file), "s")
+    fake_cluster.change(fail_all_but_the_first)
+    out, err = covey(fake_cluster, "stack", "rollback", "-d", "s", code=1)
+    assert "This undoes releases 2 to 4." in out
+    assert "`covey stack rollback --to RELEASE s`" in err
+    assert "service s_a to revision 1" in covey(fake_cluster, "stack", "rollback", "-d", "--to", "1", "s")[0]
 
 
 def test_each_rollback_says_that_a_sidecar_leaves_its_owner(

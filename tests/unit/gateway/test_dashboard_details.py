@@ -12,7 +12,7 @@ from covey.errors import InvalidArgument
 from covey.model import objects as o
 from covey.model import specs
 from covey.model.stacks import NAMESPACE_LABEL
-from covey.model.states import FileKind, NodeState, RunState
+from covey.model.states import FileKind, NodeState, ReleaseOutcome, RunState
 from covey.v1 import cluster_images_pb2 as pb
 from gateway.dashboard.page import stack_url
 from gateway.dashboard.pages import (
@@ -162,6 +162,28 @@ def test_the_map_offers_running_services_first_and_the_others_on_request() -> No
         tables.change("task", id, replace(task(S.COMPLETE), id=id, service_id=id, revision_id=id))
     assert all(each in html(cluster_map.cluster_map, tables) for each in ('id="f-s"', "and 4 more"))
     assert html(cluster_map.cluster_map, tables, services="all").count('id="f-') == 16
+
+
+def test_the_page_of_a_stack_lists_its_releases_as_text() -> None:
+    class Manager:
+        async def stack_history(self, name: str) -> list[o.Release]:
+            web = o.ReleasedService("web", image="<b>:2", image_digest="sha256:" + "c" * 64, changed=True)
+            return [
+                o.Release(
+                    stack=name,
+                    number=7,
+                    author="<i>",
+                    services=(web,),
+                    reason="`<u>`",
+                    outcome=ReleaseOutcome.FAILED,
+                )
+            ]
+
+    tables = tables_with([], replace(WEB, labels={NAMESPACE_LABEL: "shop"}))
+    visit = visit_of(tables, {"name": "shop"})
+    assert "The releases cannot be read" in html_of(services.stack, visit)
+    page = html_of(services.stack, dataclasses.replace(visit, client=Manager))
+    assert all(each in page for each in (">Failed<", "c" * 12, "&lt;b&gt;", "&lt;i&gt;", "&lt;u&gt;"))
 
 
 @pytest.mark.parametrize("name", ["team/a {b}", "..", "."])

@@ -1,12 +1,28 @@
 """What the history of a stack stores, and where it takes a rollback."""
 
+import json
+from pathlib import Path
+from random import Random
+
+import msgspec
 import pytest
 from msgspec.structs import replace
 
 from covey import limits
 from covey.derived.releases import is_rolled_out, numbered
+from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, NotFound
-from covey.model.objects import Cluster, LastDeploy, Release, Service
+from covey.model.objects import (
+    Cluster,
+    FileContent,
+    LastDeploy,
+    Meta,
+    Network,
+    Release,
+    Revision,
+    Service,
+    StoredFile,
+)
 from covey.model.states import ReleaseKind, UpdateState
 from covey.wording.releases import history_table, outcome_text, target_text
 from manager.control.services import changes
@@ -15,8 +31,11 @@ from manager.releases.automatic_rollback import roll_back_release
 from manager.releases.records import record_image_changes
 from manager.releases.stacks import services_of, stack_history
 from manager.store.draft import Draft
+from manager.store.tables import Tables
 from tests.support.planners.scenario import World, spec_with
 from tests.unit.stacks.test_deploy_order import JOB, complete, deployed, failed, running
+
+STORED = Path(__file__).parents[2] / "compat" / "stored"
 
 
 def started(app: str = "") -> World:
@@ -269,6 +288,21 @@ def test_a_deploy_from_before_the_upgrade_is_rolled_back(is_upgraded: bool) -> N
     assert images(world) == ["app:2", "w:1"]
     roll_back(world, to=3)
     assert images(world) == ["app:3", "w:1"]
+
+
+def test_the_stack_that_release_0_6_0_has_stored_is_rolled_back() -> None:
+    stored = json.loads((STORED / "51fd0811" / "contents.json").read_text())["objects"]
+    draft = Draft(tables := Tables())
+    for kind in (Cluster, Network, StoredFile, FileContent, Service, Revision):
+        for each in stored[kind.__name__].values():
+            draft.put(replace(msgspec.convert(each, kind), meta=Meta()))
+    tables.commit(draft.transaction())
+    done = roll_back_stack(draft := Draft(tables), "blog", Random(1), 1)
+    assert (done.target, [(each.name, each.restores) for each in done.parts]) == (1, [("blog_front", 1)])
+    assert (
+        current_revision(draft, services_of(draft, "blog")["blog_front"]).spec.task.container.image[-5:]
+        == "web:1"
+    )
 
 
 def test_an_old_record_of_many_merged_deploys_is_a_risk() -> None:
