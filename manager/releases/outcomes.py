@@ -112,8 +112,8 @@ def _has_recovered(plan: PlanContext, entry: ReleasedService, timer_of: TimerOf)
         return False
     current, before = current_revision(plan.draft, service).spec, history.get(entry.revision_before)
     served = before and last_served(before, history.values())
-    is_back = served is not None and same_image(current, served.spec)
-    if is_back and not same_settings(current, history[entry.revision].spec):
+    may_be_back = entry.revision_before > 0 and (served is None or same_image(current, served.spec))
+    if may_be_back and not same_settings(current, history[entry.revision].spec):
         return False
     return has_slots(plan, current_revision(plan.draft, service)) and (
         _judge_current(plan, service, timer_of) == _SUCCEEDED
