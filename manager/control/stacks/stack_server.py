@@ -102,9 +102,7 @@ class StackServer:
     ) -> AsyncIterator[pb.ListReleasesResponse]:
         require(self._store, RELEASES)
         for each in history_of_stack(self._store, request.name, services_of(self._store, request.name)):
-            yield pb.ListReleasesResponse(
-                releases=[to_message(each, objects_pb2.Release)]
-            )  # one may be large
+            yield pb.ListReleasesResponse(releases=[to_message(each, objects_pb2.Release)])
 
     async def _roll_back_stack(
         self, request: pb.RollBackStackRequest, caller: Caller

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.releases import is_rolled_out, numbered
+from covey.derived.releases import numbered
 from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.objects import (
@@ -319,10 +319,6 @@ def test_an_old_record_of_many_merged_deploys_is_a_risk() -> None:
 # --- what a planner can do with a release ---
 
 
-def watch(world: World) -> None:
-    world.write(lambda draft: draft.put(replace(history(world)[-1], is_watched=True)))
-
-
 def fail(world: World) -> Release:
     number = history(world)[-1].number
     world.write(lambda draft: roll_back_release(draft, history(world)[-1], "errors", world.rng, 1))
@@ -330,23 +326,11 @@ def fail(world: World) -> Release:
     return next(each for each in history(world) if each.number == number)
 
 
-def test_a_watched_release_succeeds_only_when_the_watch_ends() -> None:
-    world = started()
-    world.play("deploy app image=app:2")
-    watch(world)
-    world.run(5)
-    assert (outcomes(world)[-1], is_rolled_out(history(world)[-1])) == ("in progress", True)
-    world.write(lambda draft: draft.put(replace(history(world)[-1], is_watched=False)))
-    world.run(1)
-    assert outcomes(world)[-1] == "succeeded"
-
-
 def test_a_planner_rolls_back_one_release_without_its_job_and_database() -> None:
     world = deployed(app="monitor=1s")
     world.play("deploy db image=postgres:16 monitor=1s; worker image=w:1 monitor=1s\nrun 2s")
     world.play("break x:1\ndeploy worker image=w:2; exporter image=x:1 restart=none\nrun 3s")
     world.play("deploy app image=app:2 replicas=2; migrate image=m:2; db image=postgres:17")
-    watch(world)
     world.run(6)
     release = fail(world)
     assert (outcomes(world)[-3:], release.reason) == (["failed", "failed", "succeeded"], "errors")
@@ -362,7 +346,6 @@ def test_a_planner_rolls_back_nothing_if_one_service_cannot_go_back() -> None:
         world.file.services["app"], endpoint=world.file.services["worker"].endpoint
     )
     world.play("deploy worker image=w:2; new image=n:1 publish=81:80")
-    watch(world)
     world.run(6)
     assert fail(world).notes == ("Nothing was rolled back: service new has taken a port of app",)
     assert images(world) == ["app:1", "w:2"]
