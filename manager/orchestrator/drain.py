@@ -2,8 +2,9 @@
 
 * A running task of a replicated service gets a *replacement* on another node, and stops when `hand_over` allows it.
   While the replacement finds no node, or fails, the old task runs on.
-* If the replacement waits for its data on the drained node, the old task stops at once: the drain must complete.
-* But a member of a clustered service runs on while another member is missing (`covey.derived.members`).
+* If the replacement waits for its data on the drained node, the old task stops last, once the other replicas of the node
+  run elsewhere. So its outage is short, and their replacements can still reach it while they start.
+* A member of a clustered service also runs on while another member is missing (`covey.derived.members`).
 * A sidecar gets no replacement: it ends with its owner, and follows that.
 * A task of a job runs to its end if it can.
 * All others stop at once (`eviction`): those of global services, whose slot is the node, and those that do not run yet.
@@ -19,27 +20,33 @@ If a condition of a node makes its tasks unreachable, they are replaced in the s
 a node, tasks with local volumes stay, and so do the tasks of jobs and global services.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from covey import limits
 from covey.derived.members import lacks_other_member
 from covey.model.missing_data import awaited_data
-from covey.model.objects import Node, Task
+from covey.model.objects import Node, Service, Task
 from covey.model.states import Availability, NodeState, TaskState
 from manager.scheduler.sidecars import sidecars_of
+from manager.store.view import BY_NODE, BY_SERVICE, View
 
 from . import backoff, hand_over
+from .plan_context import PlanContext
 from .service_context import ServiceContext
 from .slots import Slot, age_key
 from .trackers import DrainReplacement
 
+MOVES_CHECK_MS = 250  # how often a task that stops last checks whether the others have moved
+
 
 class DrainDeadlines:
-    """Until when drained nodes may keep their tasks."""
+    """Until when drained nodes may keep their tasks, and which slots have to leave them."""
 
     def __init__(self) -> None:
         self._since_ms: dict[str, int | None] = {}  # by node; None until the next pass, which has a clock
         self._allowed_ms: dict[str, int] = {}
+        self.slots: dict[str, dict[str, set[int]]] = {}
+        """By node and service: the slots that ran there when the drain began."""
 
     def observe(self, id: str, node: Node | None) -> None:
         """Take note of a node as it is now; None if it was removed."""
@@ -54,15 +61,27 @@ class DrainDeadlines:
         else:
             self._since_ms.pop(id, None)
             self._allowed_ms.pop(id, None)
+            self.slots.pop(id, None)
 
-    def at(self, now_ms: int) -> Mapping[str, int]:
+    def at(self, view: View, now_ms: int) -> Mapping[str, int]:
         """Return the deadline of each node that is being drained."""
         deadlines: dict[str, int] = {}
         for id, since_ms in self._since_ms.items():
             if since_ms is None:
                 since_ms = self._since_ms[id] = now_ms
+                self.slots[id] = _running_slots(view, id)
             deadlines[id] = since_ms + self._allowed_ms[id]
         return deadlines
+
+
+def _running_slots(view: View, node_id: str) -> dict[str, set[int]]:
+    """Find the slots that run on a node, by service. Sidecars and canaries do not count."""
+    slots = dict[str, set[int]]()
+    for task in view.find(Task, BY_NODE, node_id):
+        runs = task.desired_state.wants_up and task.status.state is TaskState.RUNNING
+        if runs and not (task.owner_id or task.canary):
+            slots.setdefault(task.service_id, set()).add(task.slot)
+    return slots
 
 
 def may_stay(ctx: ServiceContext, task: Task) -> bool:
@@ -118,19 +137,48 @@ def _may_leave(ctx: ServiceContext, slot: Slot, leaving: list[Task], others: lis
     if _is_needed_for_quorum(ctx, slot, leaving) and not any(map(ctx.serves, others)):
         return False
     replacement = max(others, key=lambda task: task.status.state)
-    awaited = awaited_data(replacement)
-    if awaited and any(task.node_id == awaited.node_id for task in leaving):
-        return True  # the replacement waits for the data on the drained node, so it cannot take over first
-    if not replacement.node_id and (
-        drained := {task.node_id for task in leaving} & ctx.plan.drain_until_ms.keys()
-    ):
-        sidecars = sidecars_of(ctx.plan.draft, ctx.service.name)
-        if any(each.waits_for_data and each.data_nodes == frozenset(drained) for each in sidecars):
-            return True  # likewise
+    for node_id in sorted({task.node_id for task in leaving}):
+        if _waits_for_node(ctx.plan, ctx.service, replacement, node_id):  # so it cannot take over first
+            return _others_have_moved(ctx.plan, node_id)
     in_other_slots = (task for other in ctx.slots.values() if other is not slot for task in other.live)
     order = ctx.plan.revision(replacement.revision_id).spec.update.order
     last_waits = any(not task.canary for task in in_other_slots)
     return hand_over.may_stop(ctx, leaving, replacement, order, last_waits=last_waits)
+
+
+def _waits_for_node(plan: PlanContext, service: Service, replacement: Task, node_id: str) -> bool:
+    """Tell whether a replacement waits for data on the node that its slot leaves: its own, or that of a sidecar."""
+    if (awaited := awaited_data(replacement)) and awaited.node_id == node_id:
+        return True
+    if replacement.node_id or node_id not in plan.drain_until_ms:
+        return False
+    sidecars = sidecars_of(plan.draft, service.name)
+    return any(each.waits_for_data and each.data_nodes == frozenset({node_id}) for each in sidecars)
+
+
+def _others_have_moved(plan: PlanContext, node_id: str) -> bool:
+    """Tell whether all replicas that can leave a drained node have done so. If not, this is checked again soon."""
+    if all(_have_moved(plan, node_id, *each) for each in plan.drained_slots.get(node_id, {}).items()):
+        return True
+    plan.wake_at(plan.now_ms + MOVES_CHECK_MS)
+    return False
+
+
+def _have_moved(plan: PlanContext, node_id: str, service_id: str, slots: Collection[int]) -> bool:
+    """Tell whether each of these slots has ended on a node and runs elsewhere, unless it waits for that node."""
+    service = plan.draft.get(Service, service_id)
+    if service is None or service.pending_delete:
+        return True
+    if (kind := plan.revision(service.revision_id).spec.mode.kind).job or kind.everywhere:
+        return True
+    tasks = [each for each in plan.draft.find(Task, BY_SERVICE, service_id) if each.slot in slots]
+    there, coming, waiting = set[int](), set[int](), set[int]()
+    for task in (each for each in tasks if not (each.status.state.terminal or each.canary)):
+        if task.node_id == node_id:
+            there.add(task.slot)
+        elif task.desired_state.wants_up and task.status.state is not TaskState.RUNNING:
+            (waiting if _waits_for_node(plan, service, task, node_id) else coming).add(task.slot)
+    return there | coming <= waiting
 
 
 def _is_needed_for_quorum(ctx: ServiceContext, slot: Slot, leaving: list[Task]) -> bool:

@@ -244,7 +244,7 @@ class Orchestrator:
         changed_nodes = sorted(self._changed_nodes)
         self._changed_nodes.clear()
         plan.evictions = self._check_nodes(draft, changed_nodes)
-        plan.drain_until_ms = self._drains.at(now_ms)
+        plan.drain_until_ms, plan.drained_slots = self._drains.at(draft, now_ms), self._drains.slots
         if self._outages.happened(draft):
             self._restart_in_order(draft)
         self._dirty |= dict.fromkeys([id for id, ms in self._due_ms.items() if ms <= now_ms])

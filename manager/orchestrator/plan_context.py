@@ -47,6 +47,10 @@ class PlanContext:
     """The tasks that must leave their node because it lacks something now: their ids, with the reason."""
     drain_until_ms: Mapping[str, int] = field(default_factory=dict[str, int])
     """The deadlines of the drained nodes that may keep their tasks for now."""
+    drained_slots: Mapping[str, Mapping[str, set[int]]] = field(
+        default_factory=dict[str, dict[str, set[int]]]
+    )
+    """By such a node and by service: the slots that ran there when its drain began."""
     unreachable_nodes: frozenset[str] = frozenset()
     """Nodes whose running tasks get no requests, because of a condition."""
     outages: OutageDetector = field(default_factory=OutageDetector)

@@ -52,13 +52,17 @@ class DataCluster(PlannerCluster):
         return service_id
 
     def deploy_on_c(self, name: str = "db", words: str = "", *mounts: Mount) -> str:
-        """Deploy a service whose only task gets node c, and make that the fullest node."""
+        """Deploy a service whose only task gets node c, and make that the fullest node.
+
+        The tasks that fill it cannot leave, so a drain of c lasts until its deadline. That is short.
+        """
         self.only("c")
         service_id = self.deploy(name, words, *mounts)
         self.create(
             spec_with(replace(FRESH, name=f"load-{name}"), ["replicas=3", "constraint=node.hostname==c"])
         )
         self.run(1)
+        self.set_node("c", deadline_s=0.2)
         self.only("a", "b", "c")
         assert self.where(service_id) == ["c"]
         return service_id
