@@ -12,6 +12,7 @@ The functions are pure, and are not part of the public API.
 * `copy_state`: the state of a copy of a volume, which decides whether tasks use it, and the table of transitions.
 * `releases`: which releases of a stack a rollback undoes.
 * `database_servers`: whether a task is a database server, and on which files; `server_programs`: those that are known.
+* `split_volumes`: databases and shared files that have separate copies on several nodes.
 * `container_lifecycle`: the requests that each state of a single container allows.
 * `objects_by_id`: lets these functions read objects from dictionaries instead of the store.
 """

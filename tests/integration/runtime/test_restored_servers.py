@@ -131,9 +131,7 @@ def test_a_command_waits_only_for_a_server_that_may_come(
 ) -> None:
     db = DatabaseBed(bed, REDIS)
     monkeypatch.setattr(limits, "backup_database_ready_s", 3)
-    script = (
-        f'{database_image.START}\n[ "$2" != client ] || exec sleep 600\nhttpd -f -p 127.0.0.1:27017\n'
-    )
+    script = f'{database_image.START}\n[ "$2" != client ] || exec sleep 600\nhttpd -f -p 127.0.0.1:27017\n'
     bed.add_layer(*database_image.entry_point(script))
 
     async def steps() -> None:

@@ -40,7 +40,11 @@ def test_every_flag_sets_the_field_with_its_label_or_has_code_of_its_own(command
     with_code |= {"backup", "backup_command", "backup_database", "update_max_errors"}
     with_code |= {"data_wait", "linger", "autoscale", "schedule", "update_canary", "place", "time_limit"}
     with_code |= {"allow_from", "route_login", "drain_time", "volume_sharing", "unhealthy_action"}
-    flags = {param.name or "" for param in command.params} - with_code - {*LEFT_TO_US, "service"}
+    flags = (
+        {param.name or "" for param in command.params if param.expose_value}
+        - with_code
+        - {*LEFT_TO_US, "service"}
+    )
     unknown = {flag.removesuffix("_add").removesuffix("_rm") for flag in flags} - {*SCALARS, *MAPS, *LISTS}
     assert unknown <= with_code, "give the field the flag's name as label, in covey/model/specs.py"
     assert not {*SCALARS, *MAPS, *LISTS} & {*with_code, *LEFT_TO_US}
