@@ -615,6 +615,7 @@ BAD: dict[str, object] = {
             "privileged": None,
             "pid_mode": "container:db",
             "ipc_mode": "none",
+            "userns_mode": "auto",
             "blkio_weight": 9,
             **{f"device_{limit}[].path": "sda" for limit in DISK_LIMITS},
             **{f"device_{limit}[].rate": 0 for limit in DISK_LIMITS},
