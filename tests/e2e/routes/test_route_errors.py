@@ -2,7 +2,9 @@
 
 import json
 import os
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -11,7 +13,7 @@ import pytest
 from tests.e2e.routes.test_route_proxies import SHOP, clients_of, until_served
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.commands import warm_covey
-from tests.support.routes.route_clients import posting
+from tests.support.routes.route_clients import RouteClient
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("quick_commands"), pytest.mark.timeout(600)]
 
@@ -52,8 +54,20 @@ class Site:
 
     @contextmanager
     def visited(self) -> Iterator[None]:
-        with posting(self.clients[-1:], SHOP, pause_s=0.2):
-            yield
+        ended = threading.Event()
+
+        def visit(client: RouteClient) -> None:
+            while not ended.wait(0.2):
+                client.get(SHOP)
+
+        with ThreadPoolExecutor() as pool:
+            visitors = [pool.submit(visit, each) for each in self.clients * 3]
+            try:
+                yield
+            finally:
+                ended.set()
+        for each in visitors:
+            each.result()
         until_served(self.dev, self.clients, SHOP)
 
 

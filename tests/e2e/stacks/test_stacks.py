@@ -215,3 +215,11 @@ def test_each_stack_reaches_its_own_service_on_a_shared_network(dev: DevCluster,
         dev.until_ready(each)
     assert versions("blog_app", "db") == versions("shop_app", "blog_db") == {"1"}
     assert versions("shop_app", "db") == {"2"}
+
+
+def test_a_deploy_does_not_bring_back_a_revoked_secret(dev: DevCluster, shop: StackFolder) -> None:
+    shop.run("deploy")
+    (new := shop.folder / "new").write_text("changed")
+    dev.covey("secret", "update", "--revoke", "shop_key", str(new))
+    assert "secret shop_key stays at version 2" in shop.run("deploy")
+    assert dev.covey("exec", "shop_db", "cat", "/run/secrets/key") == "changed"
