@@ -1,68 +1,30 @@
-"""The nodes that a command about volumes is for."""
+"""Finds the nodes that `--node` of a command about volumes names."""
 
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
 
-from covey import limits
+from covey.client.chosen_nodes import ChosenNodes
 from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
-from covey.client.volumes import NodeAnswers, ask_nodes, find_volumes
-from covey.feature_level import VOLUME_LOCATIONS
-from covey.model.objects import Node, VolumeLocation
-from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.wire.channel import Channel
-from covey.wording.volume_copies import VolumeCopies
+from covey.model.objects import Node
 
 from .nodes import find_node
-
-
-@dataclass(frozen=True, slots=True)
-class ChosenNodes:
-    """The manager, and the nodes that the user means."""
-
-    channel: Channel
-    nodes: Sequence[Node]
-
-    async def ask(
-        self, request: NodeCallRequest, timeout_s: float = limits.volume_node_answer_s
-    ) -> NodeAnswers:
-        """Ask the nodes. Raises the error if there is only one node, and it has one."""
-        return checked(await ask_nodes(self.channel, self.nodes, request, timeout_s))
-
-    async def ask_some(self, node_ids: Collection[str], request: NodeCallRequest) -> NodeAnswers:
-        """Ask those of the nodes that have these ids."""
-        nodes = [each for each in self.nodes if each.id in node_ids]
-        return await ask_nodes(self.channel, nodes, request)
-
-    async def locations(self, name: str = "") -> Sequence[VolumeLocation] | None:
-        """Return what the managers know of the volumes of all nodes; None while some run an earlier release."""
-        cluster = ClusterClient(self.channel)
-        tracked = (await cluster.cluster()).feature_level >= VOLUME_LOCATIONS.level
-        return await cluster.list_volume_locations(name) if tracked else None
-
-    async def copies(self, name: str = "", *, sizes: bool = False) -> VolumeCopies:
-        """Return the volumes of the nodes with what the managers know of them, even if no node answers."""
-        answers = await find_volumes(self.channel, self.nodes, name, sizes=sizes)
-        locations = await self.locations(name)
-        moves = any(each.move for each in locations or ())
-        return VolumeCopies(
-            answers, locations, await ClusterClient(self.channel).nodes() if moves else self.nodes
-        )
-
-
-def checked(found: NodeAnswers) -> NodeAnswers:
-    """Raise the error of a node if none has answered."""
-    if found.problems and not found.answers:
-        raise found.problems[0][1]
-    return found
 
 
 @asynccontextmanager
 async def choose_nodes(host: Host, names: Sequence[str]) -> AsyncIterator[ChosenNodes]:
     """Connect to the manager, and find the nodes with these names; without names, all."""
+    async with connect_for_nodes(host, names) as (cluster, nodes):
+        yield await ChosenNodes.of(cluster, nodes)
+
+
+@asynccontextmanager
+async def connect_for_nodes(
+    host: Host, names: Sequence[str]
+) -> AsyncIterator[tuple[ClusterClient, Sequence[Node] | None]]:
+    """Yield the first arguments of an operation of the client: the manager, and the named nodes or None for all."""
     async with open_manager(host) as channel:
         cluster = ClusterClient(channel)
         found = {each.id: each for each in [await find_node(cluster, host, name) for name in names]}
-        yield ChosenNodes(channel, list(found.values()) if names else await cluster.nodes())
+        yield cluster, list(found.values()) or None

@@ -13,9 +13,9 @@ take and return structs of `covey.model`, never protobuf messages, and raise the
 subclasses of `Refused` if the request is refused, `Unavailable` if there is no response.
 
 Operations of several steps, which the command, the dashboard and the gateway share, have modules of their own: `actions`,
-`one_offs`, `one_off_changes`,
-`volume_moves`, `image_loads` and `image_exports`. `all_nodes` and `volumes` ask many nodes at once.
-`volume_owners` finds out whose the volumes are.
+`one_offs`, `one_off_changes`, `volume_moves`, `volume_removal`, `volume_restores`, `trash`, `image_loads` and
+`image_exports`. `all_nodes`, `volumes` and `chosen_nodes` ask many nodes at once. `volume_copies` joins their answers
+with what the managers know, and `volume_owners` finds out whose the volumes are.
 `connection` reaches a cluster from another machine.
 
 Calls that are safe to repeat (reads, and changes that were certainly not made) are retried for the few seconds

@@ -11,10 +11,12 @@
 """
 
 import re
+from collections.abc import Sequence
 from decimal import Decimal
 
 from covey.errors import InvalidArgument
 
+_NAMES_MAX = 8
 _UNITS_NS = {
     "h": 3_600_000_000_000,
     "m": 60_000_000_000,
@@ -183,3 +185,14 @@ def rounded(number: int) -> int:
     """Round down to 1, 2 or 5 followed by zeros."""
     power = 10 ** (len(str(number)) - 1)
     return max((each * power for each in (1, 2, 5) if each * power <= number), default=0)
+
+
+def ago(at_ns: int, now_ns: int) -> str:
+    """Return how long ago a time was, or nothing if it is 0."""
+    return f"{age((now_ns - at_ns) / 1e9)} ago" if at_ns else ""
+
+
+def first_few(names: Sequence[str]) -> str:
+    """List the first few names, and count the others."""
+    more = len(names) - _NAMES_MAX
+    return ", ".join((*names[:_NAMES_MAX], *([f"and {more} more"] if more > 0 else []))) or "none"

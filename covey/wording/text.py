@@ -5,13 +5,13 @@ from datetime import UTC, datetime
 from enum import IntEnum
 
 from covey.ids import SHORT_LENGTH
-from covey.model.quantity import age
+from covey.model.quantity import ago as ago
+from covey.model.quantity import first_few as first_few
 
 _GAP = "   "
 _ELLIPSIS = "…"
 _ERROR_CHARS = 60
 _ERROR_AND_REMEDY_CHARS = 120
-_NAMES = 8
 
 
 def table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -27,12 +27,6 @@ def table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 def short(identifier: str, whole: bool = False) -> str:
     """Return the first 12 characters of an id. All commands accept this form."""
     return identifier if whole else identifier[:SHORT_LENGTH]
-
-
-def first_few(names: Sequence[str]) -> str:
-    """List the first few names, and count the others."""
-    more = len(names) - _NAMES
-    return ", ".join((*names[:_NAMES], *([f"and {more} more"] if more > 0 else []))) or "none"
 
 
 def first_line(text: str, whole: bool = False, *, keep_end: bool = False) -> str:
@@ -53,11 +47,6 @@ def first_line(text: str, whole: bool = False, *, keep_end: bool = False) -> str
     elif not whole and not keep_end and len(shown) > _ERROR_CHARS:
         shown = shown[: _ERROR_CHARS - 1] + _ELLIPSIS
     return f'"{shown}"'
-
-
-def ago(at_ns: int, now_ns: int) -> str:
-    """Return how long ago a time was, or nothing if it is 0."""
-    return f"{age((now_ns - at_ns) / 1e9)} ago" if at_ns else ""
 
 
 def date(ns: int) -> str | None:

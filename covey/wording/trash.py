@@ -3,12 +3,11 @@
 import shlex
 from collections.abc import Sequence
 
-from msgspec import Struct
-
+from covey.client.trash import TrashItem
+from covey.client.volume_removal import RemovedFiles, deletion_warnings, names_of
 from covey.gotemplate import Fields
 from covey.model.quantity import age, data_size
 from covey.trash.entries import OLD_COPY_CAUSE, TrashKind
-from covey.v1.trash_pb2 import TrashEntry
 
 from . import text
 
@@ -16,24 +15,6 @@ HEADERS = {
     each: each.upper() for each in ("ID", "Node", "Kind", "Name", "Size", "Removed", "Cause", "Expires")
 }
 _IDS_MAX = 8  # in the command that undoes a removal
-
-
-class TrashItem(Struct, frozen=True):
-    """An entry of a node's trash. `size_bytes` -1: not known. `expires_at_ns` 0: never."""
-
-    id: str
-    node: str
-    node_id: str
-    kind: str
-    name: str
-    size_bytes: int = -1
-    removed_at_ns: int = 0
-    cause: str = ""
-    expires_at_ns: int = 0
-    unwritten: bool = False
-    path: str = ""
-    task_id: str = ""
-    ended_at_ns: int = 0
 
 
 def row(item: TrashItem, now_ns: int, *, whole: bool = True) -> tuple[str, ...]:
@@ -61,16 +42,9 @@ def fields(item: TrashItem, now_ns: int) -> Fields:
     return Fields(**dict(zip(HEADERS, row(item, now_ns), strict=True)), Path=item.path)
 
 
-def undo_notes(entries: Sequence[TrashEntry]) -> list[str]:
+def undo_notes(entries: Sequence[RemovedFiles]) -> list[str]:
     """Say in one line how to get removed files back, and in one for each reason which files are gone for good."""
-
-    def named(some: Sequence[TrashEntry]) -> str:
-        return text.first_few(list(dict.fromkeys(each.name for each in some)))
-
-    notes = [
-        f"the files of {named([e for e in entries if e.deleted_because == why])} are permanently deleted: {why}"
-        for why in sorted({each.deleted_because for each in entries} - {""})
-    ]
+    notes = deletion_warnings(entries)
     if not (kept := [each for each in entries if not each.deleted_because]):
         return notes
     # A restored copy counts as current, so a service could start on an old one.
@@ -89,4 +63,4 @@ def undo_notes(entries: Sequence[TrashEntry]) -> list[str]:
             "`covey trash restore ID --into VOLUME` (see `covey trash ls` and `covey volume ls`)"
         )
     others = " (as do anonymous volumes: see `covey trash ls`)" if len(first) < len(kept) else ""
-    return [*notes, f"the files of {named(first)} go to the trash{others}; to get them back: {undo}"]
+    return [*notes, f"the files of {names_of(first)} go to the trash{others}; to get them back: {undo}"]

@@ -3,13 +3,12 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from covey.client.volumes import NodeVolume, SetAsideCopy
-from covey.feature_level import SET_ASIDE
+from covey.client.volume_copies import status
+from covey.client.volume_restores import set_aside_text
+from covey.client.volumes import NodeVolume
 from covey.gotemplate import Fields
-from covey.model.names import node_name
-from covey.model.objects import BackupSeries, Node, VolumeLocation, location_id
+from covey.model.objects import BackupSeries, VolumeLocation, location_id
 from covey.model.quantity import data_size
-from covey.model.volumes import REPLACED, UNMOUNTED, VANISHED
 
 from . import text
 from .backups import last_backup_text
@@ -59,61 +58,6 @@ def table(
     return text.table(headers, rows)
 
 
-def status(item: NodeVolume) -> str:
-    """Say what the managers know of a copy."""
-    parts = (
-        f"data of {text.first_few(item.claimed_by)}" if item.claimed_by else "",
-        item.superseded and "old copy",
-        item.unconfirmed
-        and ("emptied since the backup" if item.claimed_by else "may be newer than the backup"),
-        item.moving_to and f"moving to {item.moving_to}",
-        item.fault == VANISHED and "files have vanished",
-        item.fault == REPLACED and "directory was replaced",
-        item.fault == UNMOUNTED and "disk is not mounted",
-        item.unreachable and not item.fault and "node is down or does not answer",
-    )
-    return "; ".join(part for part in parts if part)
-
-
-def set_aside_text(copy: SetAsideCopy, now_ns: int) -> str:
-    """Say when files were set aside and by what, and their size if it is known."""
-    known = (copy.cause, data_size(copy.size_bytes, 4) if copy.size_bytes >= 0 else "")
-    about = ", ".join(each for each in known if each)
-    return text.ago(copy.at_ns, now_ns) + (f" ({about})" if about else "")
-
-
-def set_aside_notes(before: NodeVolume | None, after: NodeVolume) -> list[str]:
-    """Say how to get back the files that a command has just replaced, if it has set them aside."""
-    earlier = {each.id for each in before.set_aside} if before else set[str]()
-    if all(each.id in earlier for each in after.set_aside):
-        return []
-    choice = " --newest" if len(after.set_aside) > 1 else ""
-    return [
-        "its previous files are set aside in the trash; to get them back: covey volume revert "
-        f"--node {after.node}{choice} {after.name}",
-    ]
-
-
-def not_kept_warnings(item: NodeVolume, node: Node) -> list[str]:
-    """Warn, before the files of a volume are replaced, if they cannot be set aside."""
-    if item.options:
-        why = "it has options"
-    elif item.trash_off:
-        why = f"the trash of node {node_name(node)} is turned off"
-    elif node.description.feature_level < SET_ASIDE.level:
-        why = f"node {node_name(node)} runs an earlier release"
-    else:
-        return []
-    return [
-        f"the files that volume {item.name} has now will be deleted, not set aside: {why}; this cannot be undone"
-    ]
-
-
-def where(item: NodeVolume) -> str:
-    """Name the node of a copy, with its status."""
-    return f"{item.node} ({status(item)})" if status(item) else item.node
-
-
 def forgotten_lines(node: str, volumes: Sequence[VolumeLocation]) -> Iterator[str]:
     """Say which data has left the cluster with a node."""
     if volumes:
@@ -159,8 +103,3 @@ def fields(item: NodeVolume) -> Fields:
         Status=status(item),
         Label=lambda key: item.labels.get(key, ""),
     )
-
-
-def kept_notes(node: str, kept: Mapping[str, str]) -> list[str]:
-    """Say which volumes a prune has left on a node although no task uses them."""
-    return [f"volume {name} on {node} is kept: {reason}" for name, reason in sorted(kept.items())]

@@ -5,6 +5,7 @@
 from typing import NamedTuple
 
 from covey.client.backups import BackupClient
+from covey.client.volume_copies import claimants
 from covey.derived.copy_state import OLD, CopyState, copy_state
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.backups import series_by_copy
@@ -13,7 +14,6 @@ from covey.model.objects import Node, VolumeLocation
 from covey.model.states import NodeState
 from covey.version_gate import refusal
 from covey.wording.backups import last_backup_text
-from covey.wording.volume_copies import claimants
 
 from ..page import Html, Visit
 from .states import TONES, Standing, by_name

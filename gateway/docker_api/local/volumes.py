@@ -2,20 +2,23 @@
 
 # shell: asks the agent of this node
 
+import json
 from collections.abc import Sequence
+from functools import partial
 
 import msgspec
 from aiohttp import web
 
 from covey import docker_json
 from covey.client.volume_owners import find_copies
+from covey.client.volume_removal import VolumeRemoval, prune_on_host, remove_on_host
 from covey.client.volumes import NodeVolume, volume_from
 from covey.docker_json.parse.decode import decode
 from covey.errors import Conflict, FailedPrecondition, InvalidArgument, NotFound
 from covey.model.compose_client import OWNER_LABEL, project_of
 from covey.v1.containers_pb2 import ContainerDetails
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from covey.v1.volumes_pb2 import CreateVolume, ListVolumes, RemoveVolumes
+from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
 
 from ..compose_guard import check_new_volume, check_project, check_volume_removal, is_compose
 from ..docker_request import TRUE, is_set
@@ -93,15 +96,21 @@ async def _remove(request: LocalRequest) -> web.Response:
     if is_compose(request.http.headers):
         await _check_removal_by_compose(request, request.wanted[0])
     force = is_set(request.query, "force")
-    removal = RemoveVolumes(names=[request.wanted[0]], force=force)
     try:
         check_unused(request.wanted[0], await request.containers())
-        await _ask(request, NodeCallRequest(remove_volumes=removal))
+        done = await remove_on_host(partial(_ask, request), request.wanted[0], force=force)
     except NotFound:
         raise NotFound(f"get {request.wanted[0]}: no such volume") from None
     except (FailedPrecondition, Conflict) as error:  # clients know this status: the volume is in use
         return json_answer(409, {"message": f"remove {request.wanted[0]}: {error}"})
-    return web.Response(status=204, headers=HEADERS)
+    return _with_warnings(web.Response(status=204, headers=HEADERS), done)
+
+
+def _with_warnings(response: web.Response, done: VolumeRemoval) -> web.Response:
+    """Say in a header (RFC 7234, 5.5) which files were deleted at once. Docker's answers have no field for that."""
+    for warning in done.warnings:
+        response.headers.add("Warning", f"299 - {json.dumps(warning)}")
+    return response
 
 
 async def _check_removal_by_compose(request: LocalRequest, name: str) -> None:
@@ -127,9 +136,9 @@ async def _prune(request: LocalRequest) -> web.Response:
     filters = parse_filters(request.query.get("filters", ""), ("all", "label", "label!"))
     labels = [*filters.get("label", ()), *(f"!{each}" for each in filters.get("label!", ()))]
     named = any(each in TRUE for each in filters.get("all", ()))
-    answer = await _ask(request, NodeCallRequest(remove_volumes=RemoveVolumes(named=named, labels=labels)))
-    removed = answer.removed
-    return json_answer(200, {"VolumesDeleted": list(removed.names), "SpaceReclaimed": removed.bytes})
+    done = await prune_on_host(partial(_ask, request), named=named, labels=labels)
+    body = {"VolumesDeleted": [each.name for each in done.removed], "SpaceReclaimed": done.freed_bytes}
+    return _with_warnings(json_answer(200, body), done)
 
 
 ROUTES: tuple[LocalRoute, ...] = (

@@ -11,6 +11,7 @@ from covey import limits
 from covey.backups.databases import database_of
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup
+from covey.client.volume_restores import not_kept_warnings, set_aside_notes
 from covey.client.volumes import NodeVolume, volume_from
 from covey.derived.serving import is_healthy
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
@@ -27,7 +28,6 @@ from covey.v1 import backups_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
 from covey.wire.codec import to_message
-from covey.wording.volumes import not_kept_warnings, set_aside_notes
 from manager.backups.planner import record_restore_error
 from manager.backups.restore_plan import (
     RestoredVolume,

@@ -2,11 +2,20 @@
 
 import os
 import shlex
+import subprocess
+import tarfile
+import time
+from collections.abc import AsyncIterator
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from covey.client.cluster import ClusterClient
+from covey.client.trash import TrashRemoval, list_trash, remove_trash, restore_trash
+from covey.client.volume_removal import RemovedVolume, prune_volumes, remove_volumes
+from covey.client.volume_restores import restore_volume, revert_volume
+from covey.errors import FailedPrecondition, NotFound
 from devcluster import cluster, nodes
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.managers import several_managers
@@ -63,6 +72,40 @@ def test_a_service_finds_its_restored_volume(dev: DevCluster) -> None:
     assert "Total reclaimed space: 0B" in dev.covey("volume", "prune", "--all", "--force")
     dev.covey("trash", "rm", "VOLUME")
     assert not list(dev.paths.state("w2").glob("trash/*"))
+
+
+def test_the_python_client_removes_and_restores_as_the_commands_do(dev: DevCluster) -> None:
+    async def archive() -> AsyncIterator[bytes]:
+        yield tarfile.TarInfo("other").tobuf() + bytes(1024)
+
+    async def work(client: ClusterClient) -> None:
+        refused = await remove_volumes(client, ["data", "typo"])
+        assert [type(error) for _, error in refused.errors] == [FailedPrecondition, NotFound]
+        assert not refused.removed
+
+        on_w2 = [await client.get_node("w2")]
+        done = await remove_volumes(client, ["data"], on_w2)
+        assert (done.removed, done.errors, done.warnings) == ((RemovedVolume("w2", "data"),), (), [])
+        (item,) = (await list_trash(client)).items
+        assert [item.id] == [each.id for each in done.files]
+        assert (await restore_trash(client, item)).volume.node == "w2"
+        assert [each.used for each in await client.list_volume_locations("data", item.node_id)] == [True]
+
+        assert "covey volume revert" in (await restore_volume(client, "data", archive(), on_w2)).notes[0]
+        assert not rows.exists()
+        await revert_volume(client, "data", on_w2)
+        assert rows.read_text() == "precious"
+
+        assert [each.node for each in (await prune_volumes(client, named=True)).removed] == ["w1", "w2"]
+        (item,) = (await list_trash(client)).items
+        assert await remove_trash(client, [item]) == TrashRemoval((item.id,))
+        assert not (await list_trash(client)).items
+
+    dev.covey("volume", "create", "--node=w1", "--node=w2", "data")
+    (rows := dev.paths.state("w2") / "volumes/data/data/rows").write_text("precious")
+    dev.call(work)
+    anonymous = dev.covey("volume", "create", "--node=w1")
+    assert f"Deleted Volumes:\nw1: {anonymous}" in dev.covey("system", "prune", "--force", "--volumes")
 
 
 def test_the_anonymous_volume_of_a_replaced_task_comes_back(dev: DevCluster) -> None:
@@ -168,3 +211,25 @@ def test_commands_on_a_short_disk_and_without_a_trash(tmp_path: Path) -> None:
             dev.restart_with("m1", settings + 'trash-retention = "0"\n')
             dev.until_agents_answer()
             assert "turned off; this cannot be undone" in stderr("volume", "restore", "new", archive)
+            assert_that_dockers_api_reports_deletions(dev, disk)
+
+
+def assert_that_dockers_api_reports_deletions(dev: DevCluster, volumes: Path) -> None:
+    api, why = dev.paths.docker_socket("m1"), "the trash is turned off"
+    for method, path in (("DELETE", "gone"), ("POST", 'prune?filters={"all":["true"]}')):
+        dev.covey("volume", "create", "gone")
+        (volumes / "gone/data/rows").touch()
+        curl = ["curl", "-sSig", "--unix-socket", api, "-X", method, f"http://localhost/volumes/{path}"]
+        (warning,) = (
+            each for each in subprocess.check_output(curl, text=True).splitlines() if "Warning" in each
+        )
+        assert "gone" in warning
+        assert warning.endswith(f'are permanently deleted: {why}"')
+    events = (
+        "events",
+        "--since=1",
+        f"--until={time.time()}",
+        "--filter=event=destroy",
+        "--filter=volume=gone",
+    )
+    assert " ".join(shown(api, *events)).count(f"reason={why}") == 2

@@ -15,6 +15,7 @@ from agent.calls.volume_operations import VolumeOperations
 from agent.runtime.node_trash import TrashPolicy
 from agent.runtime.runtime import Container
 from agent.tasks.events import AssignmentsReceived
+from covey.client.volume_restores import not_kept_warnings
 from covey.client.volumes import volume_from
 from covey.errors import AlreadyExists, Conflict, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.model.objects import Node
@@ -33,7 +34,6 @@ from covey.v1.volumes_pb2 import (
     RevertVolume,
     Volume,
 )
-from covey.wording.volumes import not_kept_warnings
 from tests.fakes.fake_runtime import FakeRuntime
 from tests.support.agents.task_host import TaskHost, full, revision, task
 

@@ -2,16 +2,16 @@
 
 import pytest
 
-from covey.cli.commands.volume.archives import choose_set_aside
 from covey.cli.show.images import usage_entry, usage_fields, usage_table
 from covey.cli.show.jsonable import jsonable
 from covey.cli.show.pretty import pretty
+from covey.client.volume_copies import VolumeCopies
+from covey.client.volume_restores import choose_set_aside, not_kept_warnings, set_aside_notes
 from covey.client.volumes import NodeAnswers, NodeVolume, SetAsideCopy
 from covey.errors import FailedPrecondition, NotFound
 from covey.model.objects import Node, NodeDescription
 from covey.v1.images_pb2 import DiskUsage
-from covey.wording.volume_copies import VolumeCopies
-from covey.wording.volumes import not_kept_warnings, set_aside_notes, table
+from covey.wording.volumes import table
 
 FIRST, LAST = SetAsideCopy("1", 10**9, "restore", 2000), SetAsideCopy("2", 6 * 10**9, "revert")
 NEW, OLD = (Node(description=NodeDescription(hostname="w1", feature_level=level)) for level in (5, 4))

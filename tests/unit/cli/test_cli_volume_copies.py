@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from covey.client.volume_copies import VolumeCopies, status
 from covey.client.volumes import NodeAnswers
 from covey.errors import CoveyError, Unavailable
 from covey.model.objects import (
@@ -18,8 +19,7 @@ from covey.model.objects import (
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Volume, VolumeList, VolumeUser
-from covey.wording.volume_copies import VolumeCopies
-from covey.wording.volumes import status, table
+from covey.wording.volumes import table
 
 DB = (VolumeClaim("db", 1),)
 

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
+from covey.client.volume_copies import VolumeCopies, status
 from covey.client.volumes import NodeAnswers
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.bootstrap import ClusterContent
@@ -12,8 +13,6 @@ from covey.model.objects import KINDS, Cluster, Node, Object, VolumeLocation
 from covey.model.specs import ClusterSpec
 from covey.model.states import DataState, NodeState, TaskState
 from covey.problems.stored_data import volumes_in_doubt
-from covey.wording.volume_copies import VolumeCopies
-from covey.wording.volumes import status
 from manager.control.nodes import remove_node
 from manager.control.volumes.empty_start import start_empty
 from manager.group.bootstrap.content import restored_content

@@ -9,22 +9,21 @@ from covey.cli.app import SomeFailedError, print_notes, print_warnings, run
 from covey.cli.chosen_nodes import choose_nodes
 from covey.cli.options import example
 from covey.cli.terminal import is_terminal
-from covey.cli.undo import undo_note
+from covey.cli.undo import print_removal, undo_note
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.one_offs import OneOffs
 from covey.client.views import ServiceDetail
-from covey.client.volumes import NodeVolume, find_volumes
+from covey.client.volume_removal import RemovedFiles, remove_copies
+from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.names import listed, node_name
 from covey.model.stacks import StackMaker, maker_of, stack_of
-from covey.v1.trash_pb2 import TrashEntry
 from covey.wording import text
 
 from ..service import group as service
 from ..stack.makers import take_over_option
 from ..stack.remove import remove_stack
-from ..volume.group import removal_order, remove_copies
 from .order import dependents_first, stop_in_order
 from .project import ComposeProject
 
@@ -154,15 +153,10 @@ def _confirm(volumes: Sequence[NodeVolume], *, asks: bool) -> None:
     )
 
 
-async def _remove_volumes(host: Host, volumes: Sequence[NodeVolume], trashed: list[TrashEntry]) -> None:
-    failed = False
+async def _remove_volumes(host: Host, volumes: Sequence[NodeVolume], trashed: list[RemovedFiles]) -> None:
     async with choose_nodes(host, ()) as chosen:
-        names, node_ids = dict.fromkeys(each.name for each in volumes), {each.node_id for each in volumes}
-        listing = await find_volumes(chosen.channel, [each for each in chosen.nodes if each.id in node_ids])
-        for name in await removal_order(chosen, names, listing):
-            copies = [each for each in volumes if each.name == name]
-            failed |= not await remove_copies(
-                chosen, name, copies, trashed, force=True, asks=False, said="Removing volume "
-            )
-    if failed:
+        done = await remove_copies(
+            chosen, volumes, lambda part: print_removal(part, trashed, "Removing volume ")
+        )
+    if done.errors:
         raise SomeFailedError

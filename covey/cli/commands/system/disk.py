@@ -6,20 +6,20 @@ from collections.abc import Sequence
 import click
 from click import echo
 
-from covey.cli.app import SomeFailedError, as_usage_error, print_notes, run
+from covey.cli.app import SomeFailedError, as_usage_error, print_error, print_notes, run
 from covey.cli.nodes import ask, of_nodes, those_that_answered
 from covey.cli.options import Filters, example, filters, output_format
 from covey.cli.show import images as show
 from covey.cli.show.jsonable import json_array
 from covey.cli.show.templates import ListTemplate
-from covey.cli.undo import trashed_volumes, undo_note
 from covey.client.cluster import connect
 from covey.client.host import Host
+from covey.client.volume_removal import VolumeRemoval, prune_volumes
+from covey.model.objects import Node
 from covey.model.quantity import data_size, duration_ns
 from covey.v1.images_pb2 import ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.volumes_pb2 import RemoveVolumes
-from covey.wording.volumes import kept_notes
+from covey.wording.trash import undo_notes
 
 from ..image.group import print_removed, prune_request, prune_untagged
 from ..network import remove_unused_networks
@@ -94,18 +94,23 @@ def prune(host: Host, every: bool, volumes: bool, force: bool, filters: Filters)
     size = print_removed("Deleted Images", answers)
     size += run(lambda: prune_untagged(host, images.remove_images))
     if volumes:
-        request = NodeCallRequest(remove_volumes=RemoveVolumes(labels=[value for _, value in labels]))
-        of_volumes = run(lambda: ask(host, [each.node.id for each in answers if each.error is None], request))
-        size += print_removed("Deleted Volumes", of_volumes)
-        with undo_note() as trashed:
-            for answer in of_volumes:
-                for each in answer.responses:
-                    print_notes(kept_notes(answer.name, each.removed.kept))
-                    trashed += trashed_volumes(answer.node, each.removed)
-        answers += of_volumes
+        nodes = [each.node for each in answers if each.error is None]
+        done = run(lambda: _prune_volumes(host, nodes, [value for _, value in labels]))
+        size, failed = size + done.freed_bytes, failed or bool(done.errors)
     echo(f"Total reclaimed space: {data_size(size)}")
     if failed or any(answer.error is not None for answer in answers):
         raise SomeFailedError
+
+
+async def _prune_volumes(host: Host, nodes: Sequence[Node], labels: Sequence[str]) -> VolumeRemoval:
+    async with connect(host) as cluster:
+        done = await prune_volumes(cluster, nodes, labels=labels)
+    if done.removed:
+        echo("\n".join(["Deleted Volumes:", *(f"{each.node}: {each.name}" for each in done.removed), ""]))
+    for node, error in done.errors:
+        print_error(f"{node}: {error}")
+    print_notes([*done.notes, *undo_notes(done.files)])
+    return done
 
 
 def _is_sure(every: bool, volumes: bool) -> bool:

@@ -1,10 +1,9 @@
-"""`covey volume backup`, `restore` and `revert`. The last two also say what that means for the slots of the volume."""
+"""`covey volume backup`, `restore` and `revert`."""
 
 import asyncio
 import os
 import sys
-import time
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -13,24 +12,17 @@ from click import echo
 
 from covey import limits
 from covey.cli.app import print_notes, print_warnings, run
-from covey.cli.chosen_nodes import ChosenNodes, checked, choose_nodes
+from covey.cli.chosen_nodes import choose_nodes, connect_for_nodes
 from covey.cli.options import example
 from covey.cli.output_file import output_file
-from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.node_calls import call_node
-from covey.client.volumes import NodeVolume, SetAsideCopy, volume_from
-from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
-from covey.feature_level import SET_ASIDE
+from covey.client.volume_restores import VolumeRestore, find_current, restore_volume, revert_volume
+from covey.errors import InvalidArgument, NotFound
 from covey.io.file_pieces import read_pieces
-from covey.io.waiting import Poll
-from covey.model.missing_data import awaited_data
-from covey.model.names import listed, node_name
-from covey.model.objects import Node, Task
+from covey.model.names import listed
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.volumes_pb2 import BackUpVolume, RestoreVolume, RevertVolume, VolumeList
-from covey.wording.volume_copies import VolumeCopies, claimants
-from covey.wording.volumes import not_kept_warnings, set_aside_notes, set_aside_text, where
+from covey.v1.volumes_pb2 import BackUpVolume
 
 on_node = click.option(
     "--node", default="", metavar="NODE", help="Node of the volume. [default: the node whose copy tasks use]"
@@ -46,9 +38,6 @@ without_keeping = click.option(
     is_flag=True,
     help="Delete the replaced files instead of moving them to the trash.",
 )
-
-TAKEOVER_WAIT_S = 10.0  # for the node to report the restore, and the leader to give it a task that waits
-TAKEOVER_POLL_S = 0.2
 
 
 @click.command(
@@ -74,7 +63,9 @@ def backup(host: Host, name: str, output: Path | None, node: str) -> None:
 
     async def work() -> None:
         async with choose_nodes(host, [node] if node else []) as chosen:
-            _, found = await _find(chosen, name)
+            _, found, notes, warnings = await find_current(chosen, name)
+            print_warnings(warnings)
+            print_notes(notes)
             if found is None:
                 raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
             if found.used_by:
@@ -113,16 +104,19 @@ def restore(host: Host, name: str, file: Path | None, force: bool, no_keep: bool
 
     async def work() -> None:
         with _read(file) as fd:
-            async with choose_nodes(host, [node] if node else []) as chosen:
-                copies, found = await _find(chosen, name)
-                target = restore_target(chosen, name, found)
-                if found is not None and not no_keep:
-                    print_warnings(not_kept_warnings(found, target))
-                wanted = RestoreVolume(name=name, force=force, no_keep=no_keep, bytes=os.fstat(fd).st_size)
-                request = NodeCallRequest(node_id=target.id, restore_volume=wanted)
-                async with call_node(chosen.channel, request) as call:
-                    restored = (await call.upload(read_pieces(fd, limits.node_call_data_bytes))).volumes
-                await tell_outcome(chosen, copies, target, restored, force=force)
+            async with connect_for_nodes(host, [node] if node else []) as (cluster, nodes):
+                archive, size = read_pieces(fd, limits.node_call_data_bytes), os.fstat(fd).st_size
+                done = await restore_volume(
+                    cluster,
+                    name,
+                    archive,
+                    nodes,
+                    force=force,
+                    keep=not no_keep,
+                    size_bytes=size,
+                    warn=print_warnings,
+                )
+        print_restore(done)
 
     run(work)
 
@@ -148,50 +142,20 @@ def revert(host: Host, name: str, oldest: bool, newest: bool, force: bool, no_ke
         raise click.UsageError("--oldest and --newest cannot be combined; choose one")
 
     async def work() -> None:
-        async with choose_nodes(host, [node] if node else []) as chosen:
-            copies, found = await _find(chosen, name)
-            if found is None:
-                raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
-            target = restore_target(chosen, name, found)
-            copy = choose_set_aside(copies, found, target, oldest=oldest, newest=newest)
-            print_warnings([] if no_keep else not_kept_warnings(found, target))
-            wanted = RevertVolume(name=name, set_aside_id=int(copy.id), force=force, no_keep=no_keep)
-            async with call_node(
-                chosen.channel, NodeCallRequest(node_id=target.id, revert_volume=wanted)
-            ) as call:
-                response = await anext(call.responses, None)
-            if response is None:
-                raise Unavailable("the node closed the connection without a response; see `covey volume ls`")
-            await tell_outcome(chosen, copies, target, response.volumes, force=force)
+        async with connect_for_nodes(host, [node] if node else []) as (cluster, nodes):
+            done = await revert_volume(
+                cluster,
+                name,
+                nodes,
+                oldest=oldest,
+                newest=newest,
+                force=force,
+                keep=not no_keep,
+                warn=print_warnings,
+            )
+        print_restore(done)
 
     run(work)
-
-
-def choose_set_aside(
-    copies: VolumeCopies, found: NodeVolume, node: Node, *, oldest: bool, newest: bool
-) -> SetAsideCopy:
-    """Choose the files to bring back to the volume `found`. Raises an error if there are none, or it is not clear."""
-    name, aside = found.name, list(found.set_aside)
-    if node.description.feature_level < SET_ASIDE.level:
-        raise FailedPrecondition(
-            f"node {found.node} runs an earlier release, which does not keep replaced files; "
-            f"restore a backup of volume {name}"
-        )
-    if not aside:
-        others = [each.node for each in copies.named(name) if each.set_aside]
-        remedy = (
-            f"there are some on {listed(others)}: choose with --node"
-            if others
-            else "see `covey trash ls`, or restore a backup of it"
-        )
-        raise NotFound(f"no files of volume {name} are set aside on node {found.node}; {remedy}")
-    if len(aside) > 1 and not (oldest or newest):
-        first, last = (set_aside_text(each, time.time_ns()) for each in (aside[0], aside[-1]))
-        raise FailedPrecondition(
-            f"volume {name} has {len(aside)} copies; choose --oldest, set aside {first}, or --newest, set aside {last}"
-            + ("; for the others, see `covey trash ls`" if len(aside) > 2 else "")
-        )
-    return aside[0] if oldest else aside[-1]
 
 
 @contextmanager
@@ -206,88 +170,8 @@ def _read(path: Path | None) -> Iterator[int]:
         raise InvalidArgument(f"cannot read {path}: {error.strerror or error}") from error
 
 
-async def _find(chosen: ChosenNodes, name: str) -> tuple[VolumeCopies, NodeVolume | None]:
-    """Find the copies of a volume, and the one that counts. Raises an error if that is not clear."""
-    copies = await chosen.copies(name)
-    found, all_copies = copies.current(name), copies.named(name)
-    checked(copies.answers)
-    known = {each.node_id for each in all_copies}
-    print_warnings(
-        f"cannot check whether {node_name(node)} also has the volume: {error}"
-        for node, error in copies.answers.problems
-        if node.id not in known
-    )
-    if found is not None and len(all_copies) > 1:
-        print_notes([f"{len(all_copies)} nodes have a volume {name}; this is the one on {where(found)}"])
-    return copies, found
-
-
-def restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> Node:
-    """Choose the node for a restore of the volume `found`. Refuses a volume that is being moved."""
-    if found is None:
-        if len(chosen.nodes) > 1:
-            raise NotFound(f"no node has a volume {name}; use --node to choose where to create it")
-        return chosen.nodes[0]
-    if found.moving_to:
-        raise FailedPrecondition(
-            f"volume {name} is being moved to node {found.moving_to}; restore it afterwards"
-        )
-    return next(node for node in chosen.nodes if node.id == found.node_id)
-
-
-async def tell_outcome(
-    chosen: ChosenNodes, before: VolumeCopies, node: Node, answer: VolumeList, *, force: bool
-) -> None:
+def print_restore(done: VolumeRestore) -> None:
     """Print the name of a restored volume, how to undo the restore, and what it means for tasks."""
-    now = volume_from(answer.volumes[0], node)
-    echo(now.name)
-    earlier = next((each for each in before.named(now.name) if each.node_id == node.id), None)
-    print_notes(set_aside_notes(earlier, now))
-    print_warnings(answer.warnings)
-    try:
-        print_notes(await restore_notes(ClusterClient(chosen.channel), before, now.name, node))
-    except CoveyError as error:
-        print_warnings([f"the volume is restored, but it is not known whether tasks use it: {error}"])
-    if force and now.used_by:  # without it, they came after the restore
-        print_notes(
-            [
-                f"{listed(now.used_by)} may still be using the old files; `covey service restart` replaces tasks"
-            ]
-        )
-
-
-async def restore_notes(cluster: ClusterClient, before: VolumeCopies, name: str, node: Node) -> list[str]:
-    """Say whether a task that waited starts on the node of a restored volume, or else how to switch to it."""
-    claimed = [each for each in before.locations or () if each.name == name and each.claims]
-    if not claimed or any(each.node_id == node.id for each in claimed):
-        return []
-    slots = {slot for each in claimed for slot in claimants(each)}
-    services = {each.service.id: each.service.name for each in await cluster.services()}
-    services = {id: each for id, each in services.items() if any(s.startswith(f"{each}.") for s in slots)}
-    if not services:
-        return []
-    poll = Poll(TAKEOVER_POLL_S, TAKEOVER_WAIT_S)
-    while True:
-        tasks = [
-            (slot, task)
-            for id, service in services.items()
-            for task in await cluster.tasks(service_id=id)
-            if (slot := f"{service}.{task.slot}") in slots and task.desired_state.wants_up
-        ]
-        if arrived := [slot for slot, task in tasks if task.node_id == node.id]:
-            return [f"{listed(arrived)} starts on node {node_name(node)} now, with the restored files"]
-        waiting = [slot for slot, task in tasks if _waits(task)]
-        if not waiting or not await poll.again():
-            return [_switch_text(waiting, slots, name, node_name(node))]
-
-
-def _waits(task: Task) -> bool:
-    return not task.node_id or awaited_data(task) is not None
-
-
-def _switch_text(waiting: Sequence[str], slots: Collection[str], name: str, node: str) -> str:
-    switch = f"to switch to the restored copy: covey volume use {name} --node {node}"
-    if waiting:
-        service = waiting[0].rpartition(".")[0]
-        return f"{listed(waiting)} is still waiting; `covey service why {service}` shows why; {switch}"
-    return f"the active data of {listed(sorted(slots))} is still the copy on another node; {switch}"
+    echo(done.volume.name)
+    print_notes(done.notes)
+    print_warnings(done.warnings)

@@ -1,7 +1,8 @@
 """`covey volume`: the volumes of all nodes."""
 
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, TypeVar
 from uuid import uuid4
 
@@ -9,9 +10,8 @@ import click
 from click import echo
 from msgspec.structs import replace
 
-from covey import limits
 from covey.cli.app import SomeFailedError, print_error, print_notes, print_warnings, run
-from covey.cli.chosen_nodes import ChosenNodes, checked, choose_nodes
+from covey.cli.chosen_nodes import choose_nodes, connect_for_nodes
 from covey.cli.lazy_group import LazyCommand, LazyGroup
 from covey.cli.nodes import of_nodes
 from covey.cli.options import (
@@ -28,12 +28,13 @@ from covey.cli.options import (
 from covey.cli.show.jsonable import json_array
 from covey.cli.show.pretty import pretty
 from covey.cli.show.templates import ListTemplate
-from covey.cli.undo import trashed_volumes, undo_note
+from covey.cli.undo import print_removal, undo_note
 from covey.client.backups import BackupClient
-from covey.client.cluster import ClusterClient
+from covey.client.chosen_nodes import checked
 from covey.client.host import Host
-from covey.client.volumes import NodeAnswers, NodeVolume, find_volumes
-from covey.errors import FailedPrecondition, NotFound
+from covey.client.volume_removal import prune_volumes, remove_volumes, several_copies_text
+from covey.client.volumes import NodeAnswers, NodeVolume
+from covey.errors import NotFound
 from covey.gotemplate import Template
 from covey.model.backups import series_by_copy
 from covey.model.names import listed, node_name
@@ -43,8 +44,7 @@ from covey.model.volumes import ANONYMOUS_LABEL, options_fault
 from covey.parse.labelled_options import BACKUP_OPTIONS, misspelled_labels
 from covey.parse.pairs import key_value
 from covey.v1.node_calls_pb2 import NodeCallRequest
-from covey.v1.trash_pb2 import TrashEntry
-from covey.v1.volumes_pb2 import CreateVolume, RemoveVolumes
+from covey.v1.volumes_pb2 import CreateVolume
 from covey.wording import text
 from covey.wording import volumes as show
 
@@ -270,86 +270,19 @@ def rm(host: Host, names: Sequence[str], force: bool, nodes: Sequence[str]) -> N
     """
 
     async def work() -> None:
-        failed = False
-        async with choose_nodes(host, nodes) as chosen:
-            copies = await chosen.copies()
-            checked(copies.answers)
-            for name in await removal_order(chosen, dict.fromkeys(names), copies.answers):
-                try:
-                    failed |= not await remove_copies(
-                        chosen, name, copies.named(name), trashed, force=force, asks=not nodes
-                    )
-                except (NotFound, FailedPrecondition) as error:
-                    print_error(error)
-                    failed = True
-        _fail_if(copies.answers)
-        if failed:
+        async with connect_for_nodes(host, nodes) as (cluster, chosen):
+            show_part = partial(print_removal, files=trashed)
+            done = await remove_volumes(cluster, names, chosen, force=force, confirm=_sure, done=show_part)
+        if done.errors:
             raise SomeFailedError
 
     with undo_note() as trashed:
         run(work)
 
 
-async def removal_order(chosen: ChosenNodes, names: Collection[str], listing: NodeAnswers) -> list[str]:
-    """Put the largest volumes of short disks first: once they are deleted, the trash may have room for the others."""
-    short = [node for node, answer in listing.answers if answer.volumes.disk_short]
-    if len(names) < 2 or not short:
-        return list(names)
-    measured = (await find_volumes(chosen.channel, short, sizes=True)).volumes
-    return sorted(names, key=lambda name: -max((e.size_bytes for e in measured if e.name == name), default=0))
-
-
-async def remove_copies(
-    chosen: ChosenNodes,
-    name: str,
-    copies: Sequence[NodeVolume],
-    trashed: list[TrashEntry],
-    *,
-    force: bool,
-    asks: bool,
-    said: str = "",
-) -> bool:
-    """Remove the copies of a volume whose nodes answer, and print its name after `said`. False: a node has refused.
-
-    Adds to `trashed` what became of their files.
-    """
-    if not copies and not force:
-        raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
-    node_ids, several = {each.node_id for each in copies if not each.unreachable}, asks and len(copies) > 1
-    if several and any(each.unconfirmed for each in copies):
-        places = listed([show.where(each) for each in copies])
-        raise FailedPrecondition(f"volume {name} is on {places}; choose with --node")
-    if several and any(each.superseded for each in copies):
-        _refuse_data_with_old_copy(name, copies, await ClusterClient(chosen.channel).service_names())
-    if not node_ids or (several and not force and not _sure(name, copies)):
-        return True
-    removal = RemoveVolumes(names=[name], force=force)
-    done = await chosen.ask_some(node_ids, NodeCallRequest(remove_volumes=removal))
-    for node, error in done.problems:
-        print_error(f"{node_name(node)}: {error}")
-    trashed += [each for node, answer in done.answers for each in trashed_volumes(node, answer.removed)]
-    if done.answers:
-        echo(said + name)
-    gone = [each for each in copies if any(node.id == each.node_id for node, _ in done.answers)]
-    if several and force and any(map(show.status, gone)):
-        print_notes([f"removed {name} on {listed([show.where(each) for each in gone])}"])
-    return not done.problems
-
-
-def _refuse_data_with_old_copy(name: str, copies: Sequence[NodeVolume], services: Collection[str]) -> None:
-    """Whoever removes a volume that a service still has most likely means its old copy."""
-    if any(slot.rpartition(".")[0] in services for each in copies for slot in each.claimed_by):
-        old = next(each.node for each in copies if each.superseded)
-        raise FailedPrecondition(
-            f"volume {name} is on {listed([show.where(each) for each in copies])}; choose with --node, such as "
-            f"`covey volume rm --node {old} {name}` for the old copy"
-        )
-
-
-def _sure(name: str, copies: Sequence[NodeVolume]) -> bool:
+def _sure(copies: Sequence[NodeVolume]) -> bool:
     """Ask before the data of several nodes is deleted."""
-    places = listed([show.where(each) for each in copies])
-    echo(f"{len(copies)} nodes have a volume {name}, each with its own files: {places}.", err=True)
+    echo(f"{several_copies_text(copies)}.", err=True)
     return click.confirm("Remove all of them? (--node chooses one, --force does not ask)", err=True)
 
 
@@ -387,23 +320,23 @@ def prune(host: Host, named: bool, force: bool, filters: Filters, nodes: Sequenc
         if not click.confirm("Continue?", err=True):
             return
     labels = [f"{'!' if key == 'label!' else ''}{value}" for key, value in filters]
-    removal = NodeCallRequest(remove_volumes=RemoveVolumes(named=named, labels=labels, set_aside=named))
 
     async def work() -> None:
-        async with choose_nodes(host, nodes) as chosen:
-            done = await chosen.ask(removal, limits.volume_node_answer_s + limits.volume_size_timeout_s)
-        rows = [(node_name(node), name) for node, answer in done.answers for name in answer.removed.names]
-        if rows:
-            echo(text.table(("NODE", "REMOVED VOLUME"), sorted(rows)))
-        rows = [(node_name(node), name) for node, answer in done.answers for name in answer.removed.set_aside]
-        if rows:
-            echo(text.table(("NODE", "REMOVED REPLACED FILES OF"), sorted(rows)))
-        for node, answer in done.answers:
-            print_notes(show.kept_notes(node_name(node), answer.removed.kept))
-            trashed.extend(trashed_volumes(node, answer.removed))
-        total = sum(answer.removed.bytes for _, answer in done.answers)
-        echo(f"Total reclaimed space: {data_size(total, 4)}")
-        _fail_if(done)
+        async with connect_for_nodes(host, nodes) as (cluster, chosen):
+            done = await prune_volumes(cluster, chosen, named=named, labels=labels)
+        trashed.extend(done.files)
+        for title, volumes in (
+            ("REMOVED VOLUME", done.removed),
+            ("REMOVED REPLACED FILES OF", done.set_aside),
+        ):
+            if volumes:
+                echo(text.table(("NODE", title), [(each.node, each.name) for each in sorted(volumes)]))
+        print_notes(done.notes)
+        echo(f"Total reclaimed space: {data_size(done.freed_bytes, 4)}")
+        for node, error in done.errors:
+            print_error(f"{node}: {error}")
+        if done.errors:
+            raise SomeFailedError
 
     with undo_note() as trashed:
         run(work)

@@ -1,21 +1,19 @@
-"""How `covey trash` finds entries, and what removing commands promise."""
+"""How the client finds entries of the trash, and what removals promise."""
 
 import asyncio
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from covey.cli.commands import trash
-from covey.cli.commands.trash import find_entry, find_to_restore, plan_restores
-from covey.cli.commands.volume import group
-from covey.cli.undo import trashed_volumes
+from covey.client import trash, volume_removal
+from covey.client.trash import TrashItem, find_entry, find_to_restore, plan_restores
+from covey.client.volume_removal import RemovedFiles, outcome_of
 from covey.client.volumes import NodeAnswers
-from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.errors import FailedPrecondition, Interrupted, InvalidArgument, NotFound, Unavailable
 from covey.model.objects import Node, VolumeLocation
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.v1.trash_pb2 import TrashEntry
 from covey.v1.volumes_pb2 import Removed, Volume, VolumeList
-from covey.wording.trash import TrashItem, undo_notes
+from covey.wording.trash import undo_notes
 
 OLD, NEW = (TrashItem(id, "w1", "n1", "volume", "data") for id in ("db01", "db02"))
 BOX = TrashItem("db03", "w1", "n1", "container", "box")
@@ -40,12 +38,12 @@ def test_each_entry_needs_a_volume_of_its_own() -> None:
 
 
 def test_an_undo_is_promised_only_for_what_is_kept() -> None:
-    kept = [TrashEntry(id=f"id{each}", kind="volume", name=each) for each in "ab"]
-    gone, undo = undo_notes([*kept, TrashEntry(name="c", deleted_because="the disk is 91 % full")])
+    kept = [RemovedFiles(id=f"id{each}", kind="volume", name=each) for each in "ab"]
+    gone, undo = undo_notes([*kept, RemovedFiles(name="c", deleted_because="the disk is 91 % full")])
     assert gone == "the files of c are permanently deleted: the disk is 91 % full"
     assert undo.endswith(": covey trash restore ida idb")
     assert undo_notes([]) == []
-    (of_old_node,) = undo_notes(trashed_volumes(Node(), Removed(names=["a"])))
+    (of_old_node,) = undo_notes(outcome_of(Node(), Removed(names=["a"])).files)
     assert "earlier release" in of_old_node
 
 
@@ -61,28 +59,33 @@ def test_a_name_means_the_removed_volume_and_not_its_earlier_files() -> None:
 
 
 def test_the_undo_has_the_steps_for_anonymous_volumes() -> None:
-    steps, _ = undo_notes([TrashEntry(id="a", kind="volume"), TrashEntry(id="b", kind="anonymous-volume")])
+    steps, _ = undo_notes(
+        [RemovedFiles(id="a", kind="volume"), RemovedFiles(id="b", kind="anonymous-volume")]
+    )
     assert "--into VOLUME" in steps
 
 
 def test_a_lost_connection_is_not_called_a_failed_restore(monkeypatch: pytest.MonkeyPatch) -> None:
-    chosen = Mock(nodes=[Node(id="n1")], copies=AsyncMock(return_value=Mock(named=lambda _: [])))
+    cluster = Mock(get_node=AsyncMock(return_value=Node(id="n1")))
+    monkeypatch.setattr(trash.ChosenNodes, "copies", AsyncMock(return_value=Mock(named=lambda _: [])))
     monkeypatch.setattr(trash, "call_node", Mock(side_effect=Unavailable("connection lost")))
-    with pytest.raises(trash._OutcomeUnknownError):
-        asyncio.run(trash._restore(chosen, OLD, "data"))
+    with pytest.raises(Interrupted, match="connection lost; it may have succeeded"):
+        asyncio.run(trash.restore_trash(cluster, OLD))
 
 
 @pytest.mark.parametrize("short", [True, False])
 def test_a_short_disk_loses_its_largest_volume_first(monkeypatch: pytest.MonkeyPatch, short: bool) -> None:
     volumes = VolumeList(volumes=[Volume(name="db", bytes=1), Volume(name="logs", bytes=9)], disk_short=short)
     listing = NodeAnswers([(Node(), NodeCallResponse(volumes=volumes))], [])
-    monkeypatch.setattr(group, "find_volumes", AsyncMock(return_value=listing))
-    assert asyncio.run(group.removal_order(Mock(), ["db", "logs"], listing))[0] == ("logs" if short else "db")
+    monkeypatch.setattr(volume_removal, "find_volumes", AsyncMock(return_value=listing))
+    assert asyncio.run(volume_removal.removal_order(Mock(), ["db", "logs"], listing))[0] == (
+        "logs" if short else "db"
+    )
 
 
 def test_the_undo_leaves_out_the_old_copy_of_a_moved_volume() -> None:
-    old = TrashEntry(id="old", kind="volume", name="data", cause="remove-old-copy")
-    new = TrashEntry(id="new", kind="volume", name="data", cause="remove")
+    old = RemovedFiles(id="old", kind="volume", name="data", cause="remove-old-copy")
+    new = RemovedFiles(id="new", kind="volume", name="data", cause="remove")
     assert undo_notes([old, new]) == undo_notes([new])
     assert undo_notes([old])[0].endswith("restore old")
 

@@ -7,15 +7,17 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from covey.client.volumes import NodeAnswers, NodeVolume
 from covey.derived.copy_state import IN_DOUBT, OLD, copy_state
 from covey.errors import InvalidArgument, Unavailable
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.conditions import DISK_UNMOUNTED, in_effect
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
+from covey.model.quantity import first_few
 from covey.model.volume_doubts import copies_to_follow, doubt_texts
-from covey.model.volumes import UNMOUNTED
+from covey.model.volumes import REPLACED, UNMOUNTED, VANISHED
+
+from .volumes import NodeAnswers, NodeVolume
 
 
 @dataclass(frozen=True)
@@ -122,3 +124,24 @@ def _lacks_disk(node: Node) -> bool:
 def claimants(location: VolumeLocation) -> tuple[str, ...]:
     """Name the slots that return to a volume, like `db.1`."""
     return tuple(f"{claim.service}.{claim.slot}" for claim in location.claims)
+
+
+def status(item: NodeVolume) -> str:
+    """Say what the managers know of a copy."""
+    parts = (
+        f"data of {first_few(item.claimed_by)}" if item.claimed_by else "",
+        item.superseded and "old copy",
+        item.unconfirmed
+        and ("emptied since the backup" if item.claimed_by else "may be newer than the backup"),
+        item.moving_to and f"moving to {item.moving_to}",
+        item.fault == VANISHED and "files have vanished",
+        item.fault == REPLACED and "directory was replaced",
+        item.fault == UNMOUNTED and "disk is not mounted",
+        item.unreachable and not item.fault and "node is down or does not answer",
+    )
+    return "; ".join(part for part in parts if part)
+
+
+def where(item: NodeVolume) -> str:
+    """Name the node of a copy, with its status."""
+    return f"{item.node} ({status(item)})" if status(item) else item.node

@@ -1,0 +1,198 @@
+"""Lists, restores and deletes the entries of the nodes' trash."""
+
+import time
+from collections.abc import Collection, Sequence
+
+from msgspec import Struct
+
+from covey import limits
+from covey.derived.copy_state import CopyState, copy_state
+from covey.errors import CoveyError, FailedPrecondition, Interrupted, InvalidArgument, NotFound, Unavailable
+from covey.feature_level import TRASH
+from covey.io.waiting import Poll
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, VolumeLocation
+from covey.model.quantity import ago, first_few
+from covey.model.volumes import is_volume_name
+from covey.trash.entries import OLD_COPY_CAUSE, TrashKind
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.trash_pb2 import ListTrash, RemoveTrash, RestoreTrash, TrashEntry
+from covey.version_gate import node_refusal, require_nodes
+
+from .chosen_nodes import ChosenNodes
+from .cluster import ClusterClient
+from .node_calls import call_node
+from .volume_restores import TAKEOVER_POLL_S, TAKEOVER_WAIT_S, FoundCopy, Replacement, VolumeRestore, Warn
+from .volumes import ask_nodes
+
+
+class TrashItem(Struct, frozen=True):
+    """An entry of a node's trash. `size_bytes` -1: not known. `expires_at_ns` 0: never."""
+
+    id: str
+    node: str
+    node_id: str
+    kind: str
+    name: str
+    size_bytes: int = -1
+    removed_at_ns: int = 0
+    cause: str = ""
+    expires_at_ns: int = 0
+    unwritten: bool = False
+    path: str = ""
+    task_id: str = ""
+    ended_at_ns: int = 0
+
+
+class TrashListing(Struct, frozen=True):
+    """The entries of some nodes, newest first. `silent` names the nodes that did not answer."""
+
+    items: tuple[TrashItem, ...] = ()
+    silent: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+class TrashRemoval(Struct, frozen=True):
+    """The `ids` of the entries that were deleted, and the `errors` of nodes, each after the node's name."""
+
+    ids: tuple[str, ...] = ()
+    errors: tuple[tuple[str, CoveyError], ...] = ()
+
+
+async def list_trash(
+    cluster: ClusterClient, nodes: Sequence[Node] | None = None, *, sizes: bool = False
+) -> TrashListing:
+    """List the trash of `nodes`, or of all nodes. Raises an error if none has a trash, or none answers."""
+    wanted = (await ChosenNodes.of(cluster, nodes)).nodes
+    if not (able := [each for each in wanted if not node_refusal(TRASH, each)]):
+        require_nodes(TRASH, *wanted)
+    timeout_s = limits.volume_node_answer_s + (limits.volume_size_timeout_s if sizes else 0)
+    request = NodeCallRequest(list_trash=ListTrash(sizes=sizes))
+    found = await ChosenNodes(cluster.channel, able).ask(request, timeout_s)
+    items = [_item(node, each) for node, answer in found.answers for each in answer.trash.entries]
+    return TrashListing(
+        tuple(sorted(items, key=lambda each: -each.removed_at_ns)),
+        tuple(node_name(node) for node, _ in found.problems),
+        (
+            *filter(None, (node_refusal(TRASH, each) for each in wanted)),
+            *(f"cannot read the trash of {node_name(node)}: {error}" for node, error in found.problems),
+        ),
+    )
+
+
+def _item(node: Node, entry: TrashEntry) -> TrashItem:
+    what = (entry.kind, entry.name, entry.bytes, entry.removed_ns, entry.cause, entry.expires_ns)
+    return TrashItem(
+        entry.id, node_name(node), node.id, *what, entry.unwritten, entry.path, entry.task_id, entry.ended_ns
+    )
+
+
+def find_entry(items: Sequence[TrashItem], wanted: str, silent: Sequence[str] = ()) -> TrashItem:
+    """Find an entry by its whole id or its name. No prefix is taken, as a name such as `db` could be one."""
+    found = by_id = [each for each in items if each.id == wanted]
+    if not by_id and wanted:
+        found = [each for each in items if each.name == wanted]
+    if not found:
+        raise NotFound(f"no such entry in the trash: {wanted!r}; see `covey trash ls`")
+    if len(found) > 1 or (silent and not by_id):
+        now_ns = time.time_ns()
+        choices = [f"{e.id} ({e.kind} on {e.node}, {ago(e.removed_at_ns, now_ns)})" for e in found]
+        problem = f"matches {len(found)} entries" if len(found) > 1 else f"may also be on {listed(silent)}"
+        raise FailedPrecondition(f"{wanted!r} {problem}; use --node or an id: {first_few(choices)}")
+    return found[0]
+
+
+def find_to_restore(items: Sequence[TrashItem], wanted: str, silent: Sequence[str] = ()) -> TrashItem:
+    """As `find_entry`, but the name of a removed volume means that volume, not the files that it had earlier."""
+    removed = {e.node_id: e.removed_at_ns for e in items if (e.kind, e.name) == (TrashKind.VOLUME, wanted)}
+
+    def is_earlier(item: TrashItem) -> bool:
+        return item.kind == TrashKind.REPLACED and item.removed_at_ns < removed.get(item.node_id, 0)
+
+    return find_entry([each for each in items if not is_earlier(each)], wanted, silent)
+
+
+def plan_restores(items: Sequence[TrashItem], into: str | None) -> dict[TrashItem, str]:
+    """Name the volume for each entry. Refuses if one has none, or would replace another."""
+    if into is not None and not is_volume_name(into):
+        raise InvalidArgument(f"{into!r} is not a valid volume name; use letters, digits, '_', '.' and '-'")
+    targets = dict[tuple[str, str], TrashItem]()
+    for item in items:
+        if not into and item.kind not in (TrashKind.VOLUME, TrashKind.REPLACED):
+            raise InvalidArgument(
+                f"{item.id} was not a named volume; name a volume for its files with --into"
+            )
+        if (other := targets.setdefault((item.node_id, into or item.name), item)) != item:
+            raise InvalidArgument(
+                f"{other.id} and {item.id} would both go into volume {into or item.name}; restore one of them"
+            )
+    return {item: name for (_, name), item in targets.items()}
+
+
+async def restore_trash(
+    cluster: ClusterClient, item: TrashItem, into: str | None = None, *, warn: Warn | None = None
+) -> VolumeRestore:
+    """Restore an entry on its node: into the volume that it was of, or `into` another, whose files go to the trash.
+
+    Returns once the managers know of the files, so that a new service finds them. After `Interrupted`, the restore may
+    have succeeded.
+    """
+    name = plan_restores([item], into)[item]
+    chosen = ChosenNodes(cluster.channel, [await cluster.get_node(item.node_id)])
+    copies = await chosen.copies(name)
+    current = next((each for each in copies.named(name) if each.node_id == item.node_id), None)
+    keep = current is not None and not current.options  # the node refuses one with options
+    replacement = Replacement(chosen, name, FoundCopy(copies, current, (), ()), keep=keep, warn=warn)
+    request = NodeCallRequest(node_id=item.node_id, restore_trash=RestoreTrash(id=item.id, name=name))
+    try:
+        async with call_node(chosen.channel, request) as call:
+            response = await anext(call.responses, None)
+        if response is None:
+            raise Unavailable("the node closed the connection")
+    except Unavailable as error:
+        raise Interrupted(
+            f"the restore of {item.id} was not confirmed: {error}; it may have succeeded, "
+            "so repeat it only if `covey trash ls` still lists the entry"
+        ) from error
+    replacement.warnings += await _wait_until_reported(chosen, copies.locations or (), name)
+    replacement.warnings += _copy_warnings(item, name, copies.locations or ())
+    return await replacement.outcome(response.volumes, force=False)
+
+
+def _copy_warnings(item: TrashItem, name: str, before: Sequence[VolumeLocation]) -> list[str]:
+    """Warn if a service could start on the wrong copy of a restored volume."""
+    if item.cause == OLD_COPY_CAUSE and name == item.name:
+        problem = f"volume {name} on {item.node} was an old copy, and a new service may now start on it"
+    elif any(e.node_id != item.node_id and copy_state(e) is CopyState.CURRENT for e in before):
+        problem = f"volume {name} also has data on another node, and a new service may start on that copy"
+    else:
+        return []
+    return [f"{problem}; to choose a copy: covey volume use {name} --node NODE"]
+
+
+async def _wait_until_reported(chosen: ChosenNodes, before: Sequence[VolumeLocation], name: str) -> list[str]:
+    """Wait until the managers know of a restore, or return a warning. A new service could start empty on another node."""
+    (node,), poll = chosen.nodes, Poll(TAKEOVER_POLL_S, TAKEOVER_WAIT_S)
+    earlier = {0, *(each.restored_ns for each in before if each.node_id == node.id)}
+    try:
+        while all(
+            e.node_id != node.id or e.restored_ns in earlier for e in await chosen.locations(name) or ()
+        ):
+            if not await poll.again():
+                return [
+                    f"{node_name(node)} has not reported volume {name} yet; tasks may not find it until it has"
+                ]
+    except Unavailable as error:
+        return [f"volume {name} is restored, but tasks may not find it yet: {error}"]
+    return []
+
+
+async def remove_trash(cluster: ClusterClient, items: Collection[TrashItem]) -> TrashRemoval:
+    """Delete entries for good. One that is gone already is neither in the result nor an error."""
+    nodes = [node for node in await cluster.nodes() if any(each.node_id == node.id for each in items)]
+    request = NodeCallRequest(remove_trash=RemoveTrash(ids=[each.id for each in items]))
+    done = await ask_nodes(cluster.channel, nodes, request, limits.volume_work_timeout_s)
+    return TrashRemoval(
+        tuple(id for _, answer in done.answers for id in answer.removed.names),
+        tuple((node_name(node), error) for node, error in done.problems),
+    )

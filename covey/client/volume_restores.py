@@ -1,0 +1,262 @@
+"""Replaces the files of a volume, by an archive or by those that were set aside, and says what follows for tasks."""
+
+import time
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from covey.errors import CoveyError, FailedPrecondition, Interrupted, InvalidArgument, NotFound
+from covey.feature_level import SET_ASIDE
+from covey.io.waiting import Poll
+from covey.model.missing_data import awaited_data
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, Task
+from covey.model.quantity import ago, data_size
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.volumes_pb2 import RestoreVolume, RevertVolume, VolumeList
+
+from .chosen_nodes import ChosenNodes, checked
+from .cluster import ClusterClient
+from .node_calls import call_node
+from .volume_copies import VolumeCopies, claimants, where
+from .volumes import NodeVolume, SetAsideCopy, volume_from
+
+TAKEOVER_WAIT_S = 10.0  # for the node to report the restore, and the leader to give it a task that waits
+TAKEOVER_POLL_S = 0.2
+Warn = Callable[[Sequence[str]], None]
+"""Gets the warnings that are known before any file is replaced. They are then left out of the outcome."""
+
+
+class VolumeRestore(Struct, frozen=True):
+    """The outcome of a restore: the volume as it is now. `notes` say how to undo it, and whether tasks use the volume."""
+
+    volume: NodeVolume
+    notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+class FoundCopy(NamedTuple):
+    """The `copies` of a volume, and the `current` one, if there is any."""
+
+    copies: VolumeCopies
+    current: NodeVolume | None
+    notes: Sequence[str]
+    warnings: Sequence[str]
+
+
+async def find_current(chosen: ChosenNodes, name: str) -> FoundCopy:
+    """Find the copies of a volume, and the one that counts. Raises an error if that is not clear."""
+    copies = await chosen.copies(name)
+    current, all_copies = copies.current(name), copies.named(name)
+    known = {each.node_id for each in all_copies}
+    warnings = [
+        f"cannot check whether {node_name(node)} also has the volume: {error}"
+        for node, error in checked(copies.answers).problems
+        if node.id not in known
+    ]
+    notes = list[str]()
+    if current is not None and len(all_copies) > 1:
+        notes.append(f"{len(all_copies)} nodes have a volume {name}; this is the one on {where(current)}")
+    return FoundCopy(copies, current, notes, warnings)
+
+
+class Replacement:
+    """One replacement of a volume's files on the node `node`, which collects what there is to say of it."""
+
+    def __init__(
+        self, chosen: ChosenNodes, name: str, found: FoundCopy, *, keep: bool, warn: Warn | None
+    ) -> None:
+        """Choose the node. Refuses a volume that is being moved."""
+        self._cluster, self._before = ClusterClient(chosen.channel), found.copies
+        self.node = restore_target(chosen, name, found.current)
+        self._notes, self.warnings = list(found.notes), list(found.warnings)
+        if keep and found.current is not None:
+            self.warnings += not_kept_warnings(found.current, self.node)
+        if warn is not None:
+            warn(self.warnings)
+            self.warnings = []
+
+    async def outcome(self, answer: VolumeList, *, force: bool) -> VolumeRestore:
+        """Return the outcome, given the node's answer."""
+        now = volume_from(answer.volumes[0], self.node)
+        earlier = next((each for each in self._before.named(now.name) if each.node_id == now.node_id), None)
+        notes, warnings = [*self._notes, *set_aside_notes(earlier, now)], [*answer.warnings, *self.warnings]
+        try:
+            notes += await restore_notes(self._cluster, self._before, now.name, self.node)
+        except CoveyError as error:
+            warnings.append(f"the volume is restored, but it is not known whether tasks use it: {error}")
+        if force and now.used_by:  # without it, they came after the restore
+            notes.append(
+                f"{listed(now.used_by)} may still be using the old files; `covey service restart` replaces tasks"
+            )
+        return VolumeRestore(now, tuple(notes), tuple(warnings))
+
+
+async def restore_volume(
+    cluster: ClusterClient,
+    name: str,
+    archive: AsyncIterator[bytes],
+    nodes: Sequence[Node] | None = None,
+    *,
+    force: bool = False,
+    keep: bool = True,
+    size_bytes: int = 0,
+    warn: Warn | None = None,
+) -> VolumeRestore:
+    """Replace all files of a volume by those of a tar archive, which may be compressed.
+
+    Of the copies on `nodes`, or on all nodes, that is the one which tasks use. A new volume needs exactly one node.
+    `force` does it while tasks use the volume. Without `keep`, the old files are deleted instead of being set aside.
+    With the archive's `size_bytes`, one that cannot fit is refused at once.
+    """
+    chosen = await ChosenNodes.of(cluster, nodes)
+    replacement = Replacement(chosen, name, await find_current(chosen, name), keep=keep, warn=warn)
+    wanted = RestoreVolume(name=name, force=force, no_keep=not keep, bytes=size_bytes)
+    request = NodeCallRequest(node_id=replacement.node.id, restore_volume=wanted)
+    async with call_node(chosen.channel, request) as call:
+        response = await call.upload(archive)
+    return await replacement.outcome(response.volumes, force=force)
+
+
+async def revert_volume(
+    cluster: ClusterClient,
+    name: str,
+    nodes: Sequence[Node] | None = None,
+    *,
+    oldest: bool = False,
+    newest: bool = False,
+    force: bool = False,
+    keep: bool = True,
+    warn: Warn | None = None,
+) -> VolumeRestore:
+    """Bring back the files that a restore has set aside; of several, the `oldest` or the `newest`.
+
+    The other arguments are those of `restore_volume`.
+    """
+    if oldest and newest:
+        raise InvalidArgument("oldest and newest cannot be combined; choose one")
+    chosen = await ChosenNodes.of(cluster, nodes)
+    found = await find_current(chosen, name)
+    if found.current is None:
+        raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
+    node = restore_target(chosen, name, found.current)
+    aside = choose_set_aside(found.copies, found.current, node, oldest=oldest, newest=newest)
+    replacement = Replacement(chosen, name, found, keep=keep, warn=warn)
+    wanted = RevertVolume(name=name, set_aside_id=int(aside.id), force=force, no_keep=not keep)
+    async with call_node(chosen.channel, NodeCallRequest(node_id=node.id, revert_volume=wanted)) as call:
+        response = await anext(call.responses, None)
+    if response is None:
+        raise Interrupted("the node closed the connection without a response; see `covey volume ls`")
+    return await replacement.outcome(response.volumes, force=force)
+
+
+def choose_set_aside(
+    copies: VolumeCopies, found: NodeVolume, node: Node, *, oldest: bool, newest: bool
+) -> SetAsideCopy:
+    """Choose the files to bring back to the volume `found`. Raises an error if there are none, or it is not clear."""
+    name, aside = found.name, list(found.set_aside)
+    if node.description.feature_level < SET_ASIDE.level:
+        raise FailedPrecondition(
+            f"node {found.node} runs an earlier release, which does not keep replaced files; "
+            f"restore a backup of volume {name}"
+        )
+    if not aside:
+        others = [each.node for each in copies.named(name) if each.set_aside]
+        remedy = (
+            f"there are some on {listed(others)}: choose with --node"
+            if others
+            else "see `covey trash ls`, or restore a backup of it"
+        )
+        raise NotFound(f"no files of volume {name} are set aside on node {found.node}; {remedy}")
+    if len(aside) > 1 and not (oldest or newest):
+        first, last = (set_aside_text(each, time.time_ns()) for each in (aside[0], aside[-1]))
+        raise FailedPrecondition(
+            f"volume {name} has {len(aside)} copies; choose --oldest, set aside {first}, or --newest, set aside {last}"
+            + ("; for the others, see `covey trash ls`" if len(aside) > 2 else "")
+        )
+    return aside[0] if oldest else aside[-1]
+
+
+def restore_target(chosen: ChosenNodes, name: str, found: NodeVolume | None) -> Node:
+    """Choose the node for a restore of the volume `found`. Refuses a volume that is being moved."""
+    if found is None:
+        if len(chosen.nodes) != 1:
+            raise NotFound(f"no node has a volume {name}; use --node to choose where to create it")
+        return chosen.nodes[0]
+    if found.moving_to:
+        raise FailedPrecondition(
+            f"volume {name} is being moved to node {found.moving_to}; restore it afterwards"
+        )
+    return next(node for node in chosen.nodes if node.id == found.node_id)
+
+
+async def restore_notes(cluster: ClusterClient, before: VolumeCopies, name: str, node: Node) -> list[str]:
+    """Say whether a task that waited starts on the node of a restored volume, or else how to switch to it."""
+    claimed = [each for each in before.locations or () if each.name == name and each.claims]
+    if not claimed or any(each.node_id == node.id for each in claimed):
+        return []
+    slots = {slot for each in claimed for slot in claimants(each)}
+    services = {each.service.id: each.service.name for each in await cluster.services()}
+    services = {id: each for id, each in services.items() if any(s.startswith(f"{each}.") for s in slots)}
+    if not services:
+        return []
+    poll = Poll(TAKEOVER_POLL_S, TAKEOVER_WAIT_S)
+    while True:
+        tasks = [
+            (slot, task)
+            for id, service in services.items()
+            for task in await cluster.tasks(service_id=id)
+            if (slot := f"{service}.{task.slot}") in slots and task.desired_state.wants_up
+        ]
+        if arrived := [slot for slot, task in tasks if task.node_id == node.id]:
+            return [f"{listed(arrived)} starts on node {node_name(node)} now, with the restored files"]
+        waiting = [slot for slot, task in tasks if _waits(task)]
+        if not waiting or not await poll.again():
+            return [_switch_text(waiting, slots, name, node_name(node))]
+
+
+def _waits(task: Task) -> bool:
+    return not task.node_id or awaited_data(task) is not None
+
+
+def _switch_text(waiting: Sequence[str], slots: Collection[str], name: str, node: str) -> str:
+    switch = f"to switch to the restored copy: covey volume use {name} --node {node}"
+    if waiting:
+        service = waiting[0].rpartition(".")[0]
+        return f"{listed(waiting)} is still waiting; `covey service why {service}` shows why; {switch}"
+    return f"the active data of {listed(sorted(slots))} is still the copy on another node; {switch}"
+
+
+def set_aside_text(copy: SetAsideCopy, now_ns: int) -> str:
+    """Say when files were set aside and by what, and their size if it is known."""
+    known = (copy.cause, data_size(copy.size_bytes, 4) if copy.size_bytes >= 0 else "")
+    about = ", ".join(each for each in known if each)
+    return ago(copy.at_ns, now_ns) + (f" ({about})" if about else "")
+
+
+def set_aside_notes(before: NodeVolume | None, after: NodeVolume) -> list[str]:
+    """Say how to get back the files that a command has just replaced, if it has set them aside."""
+    earlier = {each.id for each in before.set_aside} if before else set[str]()
+    if all(each.id in earlier for each in after.set_aside):
+        return []
+    choice = " --newest" if len(after.set_aside) > 1 else ""
+    return [
+        "its previous files are set aside in the trash; to get them back: covey volume revert "
+        f"--node {after.node}{choice} {after.name}",
+    ]
+
+
+def not_kept_warnings(item: NodeVolume, node: Node) -> list[str]:
+    """Warn, before the files of a volume are replaced, if they cannot be set aside."""
+    if item.options:
+        why = "it has options"
+    elif item.trash_off:
+        why = f"the trash of node {node_name(node)} is turned off"
+    elif node.description.feature_level < SET_ASIDE.level:
+        why = f"node {node_name(node)} runs an earlier release"
+    else:
+        return []
+    return [
+        f"the files that volume {item.name} has now will be deleted, not set aside: {why}; this cannot be undone"
+    ]
