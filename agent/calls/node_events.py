@@ -50,9 +50,9 @@ class NodeEvents:
         attributes = {"driver": "local", "kind": note.kind, "cause": note.cause, "reason": reason}
         self.publish("volume", action, note.name, attributes)
 
-    def publish_volume(self, action: str, name: str) -> None:
-        """Publish that a volume was created or removed."""
-        self.publish("volume", action, name, {"driver": "local"})
+    def publish_volume(self, action: str, name: str, reason: str) -> None:
+        """Publish that a volume was created or removed. A `reason` says why the trash has not taken its files."""
+        self.publish("volume", action, name, {"driver": "local"} | ({"reason": reason} if reason else {}))
 
     def publish(self, kind: str, action: str, id: str, attributes: Mapping[str, str]) -> None:
         """Tell what has just happened, in Docker's words: `container`, `die`."""

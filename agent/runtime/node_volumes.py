@@ -99,8 +99,8 @@ class NodeVolumes(Protocol):
     changed: asyncio.Event
     """Set when a volume was created, first used, restored or removed, or to ask for a report. The reporter clears it."""
 
-    on_event: Callable[[str, str], None]
-    """Set by the agent. Called with `create` or `destroy`, and the name of a volume."""
+    on_event: Callable[[str, str, str], None]
+    """Set by the agent. Called with `create` or `destroy`, a volume's name, and why its files were deleted at once."""
 
     async def report(self) -> VolumeReport:
         """All volumes, as the managers are told of them. No file server is asked."""

@@ -9,12 +9,14 @@ the process ends, and coveyd starts it again.
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Iterator, Sequence
+from collections.abc import Awaitable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from covey.errors import Bug, CoveyError
 from covey.metrics.family import MetricFamily, counter
+
+from .waiting import outlast
 
 T = TypeVar("T")
 
@@ -85,6 +87,16 @@ async def shielded(what: str, task: "asyncio.Future[T]") -> T:
         return await asyncio.shield(task)
     except asyncio.CancelledError:
         detach(what, task)
+        raise
+
+
+async def uncancelled(work: Coroutine[Any, Any, T]) -> T:
+    """Run `work`, which must not stop halfway, to its end. If the caller is cancelled, that is raised only afterwards."""
+    task = asyncio.create_task(work)
+    try:
+        return await shielded("the end of a cancelled call", task)
+    except asyncio.CancelledError:
+        await outlast(task)
         raise
 
 

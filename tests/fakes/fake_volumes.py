@@ -61,7 +61,7 @@ class FakeVolumes:
         self.warnings: Sequence[str] = ()  # of each restore
         self.left_out = dict[str, Sequence[str]]()  # of the last backup of each volume
         self.changed = asyncio.Event()
-        self.on_event: Callable[[str, str], None] = lambda _action, _name: None
+        self.on_event: Callable[[str, str, str], None] = lambda _action, _name, _reason: None
 
     async def report(self) -> VolumeReport:
         """All volumes. Directories that are bound count as local."""

@@ -17,7 +17,6 @@ from collections.abc import (
     Awaitable,
     Callable,
     Collection,
-    Coroutine,
     Iterator,
     Mapping,
     Sequence,
@@ -25,7 +24,7 @@ from collections.abc import (
 from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 from uuid import uuid4
 
 from msgspec.structs import replace
@@ -42,21 +41,21 @@ from agent.runtime.node_volumes import (
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
-from covey.io import call_errors, files
+from covey.io.call_errors import uncancelled
 from covey.io.host_mounts import HostMounts, NotMounted
-from covey.io.waiting import outlast
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import bound_directory, mounted_type
-from covey.trash.entries import TrashedFiles, TrashKind, TrashNote
+from covey.trash.entries import TrashedFiles, TrashKind
 from covey.trash.folders import VOLUME, is_same_mount, names_in
 
 from .io.layer_changes import remove_whiteouts
-from .io.trash import TURNED_OFF, Trash
+from .io.trash import Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
 from .io.volume_program import VolumeFault, digest, measure, pack, unpack, work_on_files
+from .io.volume_trash import plan_exchange, removal_note, replaced_note
 from .mounts import is_mounted
 from .volume_records import VolumeRecords
 from .volumes import UNWRITTEN, Volumes
@@ -77,7 +76,7 @@ class StoredVolumes:
         self._unresumed: set[str] | None = None  # see `_resume`; None until the volumes could be listed
         self._resuming = asyncio.Lock()
         self.changed = asyncio.Event()
-        self.on_event: Callable[[str, str], None] = lambda _action, _name: None
+        self.on_event: Callable[[str, str, str], None] = lambda _action, _name, _reason: None
 
     async def open(self, in_use: Collection[str] = ()) -> None:
         """Complete the previous agent's restores now, and its removals later. Its containers have `in_use`."""
@@ -128,7 +127,7 @@ class StoredVolumes:
         elif volume is not None and (volume.restoring or await _exists(self._volumes.stage(name))):
             await self._tidy(name, directory, self._volumes.stage(name))
         if volume is not None and await _exists(aside := directory.with_name("aside")):
-            await asyncio.to_thread(self._trash.folders.adopt_set_aside, aside, _replaced_note(volume))
+            await asyncio.to_thread(self._trash.folders.adopt_set_aside, aside, replaced_note(volume))
 
     async def report(self) -> VolumeReport:
         """See `NodeVolumes.report`."""
@@ -162,7 +161,7 @@ class StoredVolumes:
                 while self._records.events:
                     self.on_event(*self._records.events.popleft())
 
-        return await _uncancelled(change())
+        return await uncancelled(change())
 
     async def list(self) -> Sequence[VolumeRecord]:
         """See `NodeVolumes.list`."""
@@ -218,11 +217,11 @@ class StoredVolumes:
     ) -> Disposal | None:
         """See `NodeVolumes.remove`. Files that the trash does not take are deleted in the background."""
         with self._as_busy(name, "removed"):
-            return await _uncancelled(self._remove(name, uses, cause if keep else None))
+            return await uncancelled(self._remove(name, uses, cause if keep else None))
 
     async def _remove(self, name: str, uses: int, cause: str | None) -> Disposal | None:
         def rename(volume: VolumeRecord, directory: Path) -> Disposal | None:
-            note = self._removal_note(volume, cause) if cause else None
+            note = removal_note(self._volumes, volume, cause) if cause else None
             return self._trash.discard(directory, VOLUME, note, wait=False)
 
         async with self._closed(name, uses):
@@ -243,23 +242,12 @@ class StoredVolumes:
         finally:
             self._records.reopen(name)
 
-    def _removal_note(self, volume: VolumeRecord, cause: str) -> TrashNote | None:
-        """Describe a volume for the trash. None if it is empty, or only a link to files that stay where they are."""
-        data = self._volumes.named(volume.name)
-        if data.is_symlink() or data.parent.is_symlink() or not names_in(data):
-            return None
-        note = _replaced_note(volume, cause, unwritten=data.with_name(UNWRITTEN).exists())
-        if not volume.anonymous:
-            return replace(note, kind=TrashKind.VOLUME)
-        service = volume.made_for.partition(":")[0]
-        return replace(note, kind=TrashKind.ANONYMOUS, name=volume.made_for or volume.name, service=service)
-
     async def preview_removal(self, name: str) -> Disposal | None:
         """See `NodeVolumes.preview_removal`."""
 
         def preview() -> Disposal | None:
             volume = self._records.read(name)
-            note = self._removal_note(volume, "remove") if volume else None
+            note = removal_note(self._volumes, volume, "remove") if volume else None
             return Disposal(note, self._trash.refusal(self._records.directory / name, note)) if note else None
 
         with _disk_errors(name, "read"):
@@ -333,7 +321,7 @@ class StoredVolumes:
             yield known or await self.create(new)
         except BaseException:
             if known is None:
-                await _uncancelled(self._remove_if_unfilled(new.name, uses))
+                await uncancelled(self._remove_if_unfilled(new.name, uses))
             raise
 
     async def _remove_if_unfilled(self, name: str, uses: int) -> None:
@@ -437,6 +425,10 @@ class StoredVolumes:
         `labels` come with the files.
         """
         name = volume.name
+
+        def plan() -> str:
+            return plan_exchange(self._trash, self._volumes, self._records.read(name) or volume, cause)
+
         await self._resume(name)
         async with self._mounted(volume) as directory:
             # The stage is on the volume's file system, so that the files can be renamed.
@@ -449,15 +441,15 @@ class StoredVolumes:
                     with _disk_errors(name, "restored"):
                         if is_backup:
                             await self._change(partial(self._records.begin_restore, name))
-                        warning = await self._change(partial(self._plan_exchange, name, cause))
+                        warning = await self._change(plan)
                     is_marked = unwritten and uses is not None and not volume.options
-                    await _uncancelled(self._exchange(name, directory, stage, labels, unwritten=is_marked))
+                    await uncancelled(self._exchange(name, directory, stage, labels, unwritten=is_marked))
                 # Moves and imports take any warning to mean that the files differ.
                 return [*warnings, warning] if warning and is_backup and cause != IMPORT else warnings
             except VolumeFault as error:
                 raise InvalidArgument(f"volume {name} was not changed: {error}") from error
             finally:
-                await _uncancelled(self._tidy(name, directory, stage))
+                await uncancelled(self._tidy(name, directory, stage))
 
     async def _exchange(
         self, name: str, directory: Path, stage: Path, labels: Mapping[str, str] | None, *, unwritten: bool
@@ -470,24 +462,6 @@ class StoredVolumes:
         if labels is not None:
             with _disk_errors(name, "labelled"):
                 await self._change(partial(self._records.relabel, name, labels))
-
-    def _plan_exchange(self, name: str, cause: str | None) -> str:
-        """With a `cause`, have a volume's present files go to the trash. Returns a warning if they cannot stay there."""
-        volume, data = self._records.read(name), self._volumes.named(name)
-        unwritten = data.with_name(UNWRITTEN).exists()
-        files.remove(data.with_name(UNWRITTEN))
-        if cause is None or volume is None or volume.options:
-            return ""
-        note = _replaced_note(volume, cause, unwritten=unwritten)
-        if (refusal := self._trash.refusal(data, note)) == TURNED_OFF:
-            warning = f"the previous files of volume {name} were deleted: {refusal} on its node"
-        else:
-            self._trash.folders.plan_to_keep(self._volumes.stage(name), note)
-            warning = (
-                f"{refusal}, so the files of volume {name} that are set aside will be deleted within minutes; to keep "
-                "them, free some space on the node, or restore them into another volume (covey trash restore --into)"
-            )
-        return warning if refusal and names_in(data) else ""
 
     async def _tidy(self, name: str, directory: Path, stage: Path) -> str:
         """Complete an interrupted exchange, note its result in the volume's record, and then remove the stage.
@@ -521,7 +495,7 @@ class StoredVolumes:
             with suppress(VolumeFault):  # `rescue` sees from the stage whether the exchange has succeeded
                 await work_on_files("confirm", directory, stage)
         volume = await asyncio.to_thread(self._records.read, name) or VolumeRecord(name)
-        await self._change(partial(self._trash.folders.rescue, stage, _replaced_note(volume)))
+        await self._change(partial(self._trash.folders.rescue, stage, replaced_note(volume)))
 
     async def set_aside(self, names: Collection[str], *, sizes: bool = False) -> Sequence[SetAside]:
         """See `NodeVolumes.set_aside`."""
@@ -584,12 +558,7 @@ class StoredVolumes:
         try:
             yield directory
         finally:
-            await _uncancelled(asyncio.to_thread(self._mounts.release, user.id))
-
-
-def _replaced_note(volume: VolumeRecord, cause: str = "", *, unwritten: bool = False) -> TrashNote:
-    name = volume.name
-    return TrashNote(TrashKind.REPLACED, name, cause, name, volume.labels, volume.created_ns, unwritten)
+            await uncancelled(asyncio.to_thread(self._mounts.release, user.id))
 
 
 async def _after_first_piece(archive: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
@@ -622,13 +591,3 @@ def _disk_errors(name: str, what: str) -> Iterator[None]:
         yield
     except OSError as error:
         raise Unavailable(f"volume {name} cannot be {what}: {error}; check the disk of the node") from error
-
-
-async def _uncancelled(work: Coroutine[Any, Any, T]) -> T:
-    """Run `work`, which must not stop halfway, to its end. If the caller is cancelled, that is raised only afterwards."""
-    task = asyncio.create_task(work)
-    try:
-        return await call_errors.shielded("a call about a volume", task)
-    except asyncio.CancelledError:
-        await outlast(task)
-        raise

@@ -23,12 +23,12 @@ from collections import Counter, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 from uuid import uuid4
 
 import msgspec
 from msgspec.structs import replace
 
+from agent.runtime.node_trash import Disposal
 from agent.runtime.node_volumes import VolumeLost, VolumeRecord, is_named
 from agent.runtime.runtime import Container
 from covey import limits
@@ -59,7 +59,6 @@ from .used_volumes import UsedVolumes
 from .volumes import UNFILLED, UNWRITTEN, Volumes
 
 _FILE = "volume.json"
-T = TypeVar("T")
 _log = logging.getLogger(__name__)
 
 
@@ -80,9 +79,7 @@ class VolumeRecords:
         self._closed = set[str]()
         self._warned = set[str]()
         self.changes = 0
-        self.events = deque[
-            tuple[str, str]
-        ]()  # `create` or `destroy`, and a name; `StoredVolumes` takes them
+        self.events = deque[tuple[str, str, str]]()  # for `NodeVolumes.on_event`; `StoredVolumes` takes them
 
     def open(self) -> None:
         """Create the directory of the volumes."""
@@ -486,7 +483,7 @@ class VolumeRecords:
         """Undo `close`."""
         self._closed.discard(name)
 
-    def remove(self, name: str, rename: Callable[[VolumeRecord, Path], T]) -> T:
+    def remove(self, name: str, rename: Callable[[VolumeRecord, Path], Disposal | None]) -> Disposal | None:
         """Remove a volume by `rename`, which takes its directory away. Raises `NotFound`."""
         directory = self._directory_of(name)
         volume = self.read(name)
@@ -506,9 +503,9 @@ class VolumeRecords:
             directory.mkdir(mode=0o711, parents=True, exist_ok=True)  # that of a lost volume may be gone
             self._used.forget(name)
             self.changes += 1
-            renamed = rename(volume, directory)
-            self.events.append(("destroy", name))
-            return renamed
+            disposal = rename(volume, directory)
+            self.events.append(("destroy", name, disposal.deleted_because if disposal else ""))
+            return disposal
 
     def leftovers(self) -> Sequence[Path]:
         """The directories of volumes that were being made or deleted when the agent ended."""
@@ -528,7 +525,7 @@ class VolumeRecords:
             (fresh / UNFILLED).touch()
         self._write(fresh, made)
         os.rename(fresh, self._directory_of(made.name))
-        self.events.append(("create", made.name))
+        self.events.append(("create", made.name, ""))
         sync_directory(self.directory)
         return made
 

@@ -102,9 +102,9 @@ def test_files_that_return_despite_a_cancellation_bring_their_labels(
 
 
 def test_the_loop_runs_while_a_removal_waits_for_a_slow_disk(tmp_path: Path) -> None:
-    def stall(_volume: VolumeRecord, _directory: Path) -> bool:
+    def stall(_volume: VolumeRecord, _directory: Path) -> None:
         is_stalled.set()
-        return may_go_on.wait(10)
+        assert may_go_on.wait(10), "the loop stood still"
 
     async def main() -> None:
         async with agent(tmp_path) as volumes:
@@ -116,7 +116,7 @@ def test_the_loop_runs_while_a_removal_waits_for_a_slow_disk(tmp_path: Path) -> 
             for _ in range(10):
                 await asyncio.sleep(0)
             may_go_on.set()
-            assert await slow, "the loop stood still until the other thread gave up"
+            await slow
             assert (await removal).entry
 
     is_stalled, may_go_on = threading.Event(), threading.Event()

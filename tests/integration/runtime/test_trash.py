@@ -79,7 +79,10 @@ def test_a_removal_says_when_it_frees_the_space(tmp_path: Path, policy: TrashPol
             await restore(volumes, "a", size=4 * MIB)
             volumes._trash.policy = policy
             assert (await volumes.preview_removal("data")).deleted_because == reason
+            events = list[tuple[str, ...]]()
+            volumes.on_event = lambda *event: events.append(event)
             assert (await volumes.remove("data", 0)).deleted_because == reason
+            assert events == [("destroy", "data", reason)]
 
     with small_disk.mounted(tmp_path / "volumes", "8m"):
         asyncio.run(main())

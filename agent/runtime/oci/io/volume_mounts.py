@@ -25,9 +25,9 @@ from agent.runtime.oci.open_in_root import directory_in_root
 from agent.runtime.runtime import Container
 from covey import limits
 from covey.errors import InvalidArgument
+from covey.io.call_errors import uncancelled
 from covey.io.process import ProcessTimeout, run
 from covey.io.syscalls import memfd_create
-from covey.io.waiting import outlast
 from covey.model.specs import Mount
 from covey.model.volumes import mounted_type
 
@@ -66,11 +66,7 @@ class VolumeMounts:
             for number, volume in enumerate(container.mounts):
                 if volume.volume_options:
                     data = self.data(container.id, number, volume)
-                    noted = asyncio.ensure_future(asyncio.to_thread(self._use, data, container.id))
-                    try:
-                        await asyncio.shield(noted)
-                    finally:
-                        await outlast(noted)  # or the release below could overtake it
+                    await uncancelled(asyncio.to_thread(self._use, data, container.id))
                     async with self._turns.setdefault(data, asyncio.Lock()):
                         await _mount(volume, data, {} if is_mounted(data) else volume.volume_options)
         except BaseException:

@@ -1,0 +1,48 @@
+"""Decides what the trash gets of a volume that is removed, or whose files are replaced. All of it blocks."""
+
+from msgspec.structs import replace
+
+from agent.runtime.node_volumes import VolumeRecord
+from agent.runtime.oci.volumes import UNWRITTEN, Volumes
+from covey.io import files
+from covey.trash.entries import TrashKind, TrashNote
+from covey.trash.folders import names_in
+
+from .trash import TURNED_OFF, Trash
+
+
+def replaced_note(volume: VolumeRecord, cause: str = "", *, unwritten: bool = False) -> TrashNote:
+    """Describe the files that a volume has now."""
+    name = volume.name
+    return TrashNote(TrashKind.REPLACED, name, cause, name, volume.labels, volume.created_ns, unwritten)
+
+
+def removal_note(volumes: Volumes, volume: VolumeRecord, cause: str) -> TrashNote | None:
+    """Describe a volume for the trash. None if it is empty, or only a link to files that stay where they are."""
+    data = volumes.named(volume.name)
+    if data.is_symlink() or data.parent.is_symlink() or not names_in(data):
+        return None
+    note = replaced_note(volume, cause, unwritten=data.with_name(UNWRITTEN).exists())
+    if not volume.anonymous:
+        return replace(note, kind=TrashKind.VOLUME)
+    service = volume.made_for.partition(":")[0]
+    return replace(note, kind=TrashKind.ANONYMOUS, name=volume.made_for or volume.name, service=service)
+
+
+def plan_exchange(trash: Trash, volumes: Volumes, volume: VolumeRecord, cause: str | None) -> str:
+    """With a `cause`, have a volume's present files go to the trash. Returns a warning if they cannot stay there."""
+    name, data = volume.name, volumes.named(volume.name)
+    unwritten = data.with_name(UNWRITTEN).exists()
+    files.remove(data.with_name(UNWRITTEN))
+    if cause is None or volume.options:
+        return ""
+    note = replaced_note(volume, cause, unwritten=unwritten)
+    if (refusal := trash.refusal(data, note)) == TURNED_OFF:
+        warning = f"the previous files of volume {name} were deleted: {refusal} on its node"
+    else:
+        trash.folders.plan_to_keep(volumes.stage(name), note)
+        warning = (
+            f"{refusal}, so the files of volume {name} that are set aside will be deleted within minutes; to keep "
+            "them, free some space on the node, or restore them into another volume (covey trash restore --into)"
+        )
+    return warning if refusal and names_in(data) else ""
