@@ -22,7 +22,7 @@ from covey.version_gate import node_refusal, require_nodes
 from .chosen_nodes import ChosenNodes
 from .cluster import ClusterClient
 from .node_calls import call_node
-from .volume_restores import TAKEOVER_POLL_S, TAKEOVER_WAIT_S, FoundCopy, Replacement, VolumeRestore, Warn
+from .volume_restores import TAKEOVER_POLL_S, TAKEOVER_WAIT_S, FoundCopy, PendingRestore, VolumeRestore, Warn
 from .volumes import ask_nodes
 
 
@@ -142,7 +142,7 @@ async def restore_trash(
     copies = await chosen.copies(name)
     current = next((each for each in copies.named(name) if each.node_id == item.node_id), None)
     keep = current is not None and not current.options  # the node refuses one with options
-    replacement = Replacement(chosen, name, FoundCopy(copies, current, (), ()), keep=keep, warn=warn)
+    pending = PendingRestore(chosen, name, FoundCopy(copies, current, (), ()), keep=keep, warn=warn)
     request = NodeCallRequest(node_id=item.node_id, restore_trash=RestoreTrash(id=item.id, name=name))
     try:
         async with call_node(chosen.channel, request) as call:
@@ -154,9 +154,9 @@ async def restore_trash(
             f"the restore of {item.id} was not confirmed: {error}; it may have succeeded, "
             "so repeat it only if `covey trash ls` still lists the entry"
         ) from error
-    replacement.warnings += await _wait_until_reported(chosen, copies.locations or (), name)
-    replacement.warnings += _copy_warnings(item, name, copies.locations or ())
-    return await replacement.outcome(response.volumes, force=False)
+    pending.warnings += await _wait_until_reported(chosen, copies.locations or (), name)
+    pending.warnings += _copy_warnings(item, name, copies.locations or ())
+    return await pending.outcome(response.volumes, force=False)
 
 
 def _copy_warnings(item: TrashItem, name: str, before: Sequence[VolumeLocation]) -> list[str]:

@@ -61,7 +61,7 @@ async def find_current(chosen: ChosenNodes, name: str) -> FoundCopy:
     return FoundCopy(copies, current, notes, warnings)
 
 
-class Replacement:
+class PendingRestore:
     """One replacement of a volume's files on the node `node`, which collects what there is to say of it."""
 
     def __init__(
@@ -111,12 +111,12 @@ async def restore_volume(
     With the archive's `size_bytes`, one that cannot fit is refused at once.
     """
     chosen = await ChosenNodes.of(cluster, nodes)
-    replacement = Replacement(chosen, name, await find_current(chosen, name), keep=keep, warn=warn)
+    pending = PendingRestore(chosen, name, await find_current(chosen, name), keep=keep, warn=warn)
     wanted = RestoreVolume(name=name, force=force, no_keep=not keep, bytes=size_bytes)
-    request = NodeCallRequest(node_id=replacement.node.id, restore_volume=wanted)
+    request = NodeCallRequest(node_id=pending.node.id, restore_volume=wanted)
     async with call_node(chosen.channel, request) as call:
         response = await call.upload(archive)
-    return await replacement.outcome(response.volumes, force=force)
+    return await pending.outcome(response.volumes, force=force)
 
 
 async def revert_volume(
@@ -142,13 +142,13 @@ async def revert_volume(
         raise NotFound(f"there is no volume {name}; `covey volume ls` lists all volumes")
     node = restore_target(chosen, name, found.current)
     aside = choose_set_aside(found.copies, found.current, node, oldest=oldest, newest=newest)
-    replacement = Replacement(chosen, name, found, keep=keep, warn=warn)
+    pending = PendingRestore(chosen, name, found, keep=keep, warn=warn)
     wanted = RevertVolume(name=name, set_aside_id=int(aside.id), force=force, no_keep=not keep)
     async with call_node(chosen.channel, NodeCallRequest(node_id=node.id, revert_volume=wanted)) as call:
         response = await anext(call.responses, None)
     if response is None:
         raise Interrupted("the node closed the connection without a response; see `covey volume ls`")
-    return await replacement.outcome(response.volumes, force=force)
+    return await pending.outcome(response.volumes, force=force)
 
 
 def choose_set_aside(
