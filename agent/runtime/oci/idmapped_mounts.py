@@ -33,6 +33,7 @@ _AT_FDCWD, _AT_EMPTY_PATH, _AT_RECURSIVE = -100, 0x1000, 0x8000
 _OPEN_TREE_CLONE, _MOVE_FROM_FD = 1, 4
 _ATTR_READ_ONLY, _ATTR_IDMAP = 1, 0x100000
 _MS_BIND, _MS_PRIVATE = 0x1000, 0x40000
+_FLAGS = {"ro": os.ST_RDONLY, "nosuid": os.ST_NOSUID, "nodev": os.ST_NODEV, "noexec": os.ST_NOEXEC}
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -84,7 +85,7 @@ class StagedMounts:
         return str(root)
 
     def _bind(self, bound: BoundMount, memory: Path, userns: int) -> BoundMount:
-        """The staged mount has all flags already. In a user namespace, the kernel locks them against a remount."""
+        """The OCI runtime must be told all flags of the staged mount: crun would clear them, and runc may not."""
         if bound.type != "bind":
             return bound
         is_mapped = not (Path(bound.source).is_relative_to(memory) or bound.destination == INIT_TARGET)
@@ -95,7 +96,9 @@ class StagedMounts:
             recursive="rbind" in bound.options,
             read_only="ro" in bound.options,
         )
-        return replace(bound, source=source, options=("rbind", "rprivate"))
+        flags = os.statvfs(source).f_flag
+        kept = (name for name, flag in _FLAGS.items() if flags & flag)
+        return replace(bound, source=source, options=("rbind", "rprivate", *kept))
 
     def _clone(
         self,

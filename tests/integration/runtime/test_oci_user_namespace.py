@@ -51,6 +51,7 @@ def test_files_keep_their_owners_with_and_without_it(bed: ContainerBed, private:
     owners = "stat -c %u:%g /data/first /data/new /bound/new /bin/busybox /etc/hostname /run/secrets/key"
     expected = ["999:998", "7:8", "0:0", "0:0", "0:0", "999:998"]
     write = "touch /data/new /bound/new /scratch/new /bin/busybox.new && chown 7:8 /data/new && ! touch /read-only/a"
+    write += " && ! touch /run/secrets/key"
     assert said(bed, f"{write} && {owners}", mounts=mounts, files=files, **private) == expected
     assert said(bed, owners, mounts=mounts, files=files) == expected
     assert owner(bound / "new") == (0, 0)
