@@ -28,10 +28,9 @@ _NEEDS: dict[tuple[str, ...], str] = {
     ("CAP_SYS_PTRACE",): "pidfd_getfd",
 }
 """System calls by the capabilities of which they need one."""
-_NEW_NAMESPACES = tuple(1 << bit for bit in (17, 25, 26, 27, 28, 29, 30))  # the flags CLONE_NEW* of clone(2)
-_S390 = ("s390", "s390x")  # there, those flags are the second argument
-_REFUSED_FAMILIES = (38, 40)  # AF_ALG and AF_VSOCK
-_FAMILIES_END = 46  # AF_MAX
+_NEW_USER = 1 << 28  # a flag of clone(2). For the other namespaces, the kernel itself demands SYS_ADMIN
+_S390 = ("s390", "s390x")  # there, the flags are the second argument
+_AF_ALG = 38  # AF_VSOCK is 40
 
 
 @cache
@@ -78,19 +77,18 @@ def _clone_rules() -> Iterator[SeccompRule]:
         (1, SeccompCondition(arches=_S390), admin),
     ):
         rule = SeccompRule(_ALLOW, ("clone",), includes=includes, excludes=excludes)
-        yield replace(rule, args=_argument(index, "MASKED_EQ", sum(_NEW_NAMESPACES)))
-        for flag in _NEW_NAMESPACES:
-            args = _argument(index, "MASKED_EQ", flag, flag)
-            yield replace(rule, action=_ERRNO, args=args, errno_ret=errno.EPERM)
+        yield replace(rule, args=_argument(index, "MASKED_EQ", _NEW_USER))
+        args = _argument(index, "MASKED_EQ", _NEW_USER, _NEW_USER)
+        yield replace(rule, action=_ERRNO, args=args, errno_ret=errno.EPERM)
 
 
 def _socket_rules() -> Iterator[SeccompRule]:
-    """No rule allows all above some number: the filter compares 64 bits of the family, and the kernel reads 32."""
-    first = min(_REFUSED_FAMILIES)
-    yield SeccompRule(_ALLOW, ("socket",), args=_argument(0, "LT", first))
-    for family in range(first, _FAMILIES_END):
-        rule = SeccompRule(_ALLOW, ("socket",), args=_argument(0, "EQ", family))
-        yield replace(rule, action=_ERRNO, errno_ret=errno.EPERM) if family in _REFUSED_FAMILIES else rule
+    """The rare families after AF_ALG go with it: a rule for each would add 3 ms to every start.
+
+    One that allows all above some number would not do. The filter compares 64 bits, and the kernel reads 32.
+    """
+    yield SeccompRule(_ALLOW, ("socket",), args=_argument(0, "LT", _AF_ALG))
+    yield SeccompRule(_ERRNO, ("socket",), args=_argument(0, "GE", _AF_ALG), errno_ret=errno.EPERM)
 
 
 def _argument(index: int, comparison: str, value: int, second: int = 0) -> tuple[dict[str, int | str]]:

@@ -21,7 +21,8 @@ _NOT_LISTED = (
 _STRICTER = "the installed profile refuses it, and Covey only takes calls away"
 DIFFERENCES = {  # Covey's error, and why Docker's is another one
     "socket alg": ("EPERM", "Docker refuses it only since 2026"),
-    "socket alg+2^32": ("ENOSYS", "Docker 26 compares all 64 bits of the family, and the kernel reads 32"),
+    "socket xdp": ("EPERM", "one rule refuses all families from AF_ALG on, as more would slow down starts"),
+    "socket alg+2^32": ("EPERM", "Docker 26 compares all 64 bits of the family, and the kernel reads 32"),
     "add_key": ("ENOSYS", _NOT_LISTED),
     "request_key": ("ENOSYS", _NOT_LISTED),
     "io_uring_setup": ("ENOSYS", _NOT_LISTED),

@@ -39,7 +39,7 @@ def test_strict_confinement_refuses_calls_unless_a_capability_allows_them(bed: C
         "socket vsock",
     )
     assert {name: strict[name] for name in refused} == dict.fromkeys(refused, "EPERM")
-    assert (strict["clone3"], strict["socket alg+2^32"]) == ("ENOSYS", "ENOSYS")
+    assert (strict["clone3"], strict["socket alg+2^32"]) == ("ENOSYS", "EPERM")
     assert (strict["socket inet"], strict["socket netlink"]) == ("none", "none")
     assert (legacy["unshare"], legacy["clone"], legacy["socket alg"]) == ("none", "EINVAL", "EINVAL")
     able = errors(bed, "SYS_ADMIN", "SYS_NICE", strict_confinement=True)

@@ -16,6 +16,7 @@ CALLS: dict[str, tuple[int, ...]] = {
     "socket netlink": (16, 3, 0),
     "socket alg": (38, 0xFF, 0),
     "socket vsock": (40, 0xFF, 0),
+    "socket xdp": (44, 0xFF, 0),
     "socket alg+2^32": (38 + (1 << 32), 0xFF, 0),
     "personality": (0xFFFFFFFF,),
     **dict.fromkeys(
