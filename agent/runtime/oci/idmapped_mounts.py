@@ -38,11 +38,14 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class StagedMounts:
-    """The staging directory of one container, whose user namespace owns the network namespace `netns`."""
+    """The staging directory of one container, whose user namespace owns the network namespace `netns`.
 
-    def __init__(self, bundle: Bundle, netns: str) -> None:
+    `with_ids`: the OCI runtime must be told how that namespace maps users and groups.
+    """
+
+    def __init__(self, bundle: Bundle, netns: str, *, with_ids: bool) -> None:
         self._bundle, self._netns, self._directory = bundle, netns, _directory_of(bundle)
-        self._count = 0
+        self._with_ids, self._count = with_ids, 0
 
     def stage(
         self, spec: Mapping[str, Any], layers: Sequence[str], files: Bundle, memory: Path, *, durable: bool
@@ -59,7 +62,9 @@ class StagedMounts:
             mounts = [self._bind(each, memory, userns) for each in spec["mounts"]]
         ids = [{"containerID": 0, "hostID": FIRST_ID, "size": limits.user_namespace_ids}]
         namespaces = [{"type": "user", "path": str(path)}, *spec["linux"]["namespaces"]]
-        linux = {**spec["linux"], "namespaces": namespaces, "uidMappings": ids, "gidMappings": ids}
+        linux = {**spec["linux"], "namespaces": namespaces}
+        if self._with_ids:
+            linux |= {"uidMappings": ids, "gidMappings": ids}
         return {**spec, "root": {**spec["root"], "path": root}, "mounts": mounts, "linux": linux}
 
     def _make_directory(self) -> None:

@@ -1,5 +1,6 @@
 """The OCI runtimes that a host may have, and which of them suits it. They are judged by what they say of themselves."""
 
+import re
 from collections.abc import Sequence
 
 from msgspec import Struct
@@ -23,6 +24,12 @@ class OciProgram(Struct, frozen=True, gc=False):
     def is_crun(self) -> bool:
         """Whether it is crun, whatever its file is called."""
         return self.version.startswith("crun")
+
+    @property
+    def needs_id_mappings(self) -> bool:
+        """Whether it must be told the ids of a user namespace that it joins. From 1.1.11 on, runc warns of that."""
+        found = re.match(r"runc version v?(\d+)\.(\d+)\.(\d+)", self.version)
+        return found is None or tuple(map(int, found.groups())) < (1, 1, 11)
 
     def problem(self, layout: CgroupLayout) -> str:
         """Why no container can run with it on this host; empty if they can."""

@@ -216,7 +216,8 @@ class OciRuntime:
             await self._shutdown_order.update()
             await self._volume_mounts.mount(container)
         async with self._slots:
-            record = await asyncio.to_thread(self._prepare, container, bundle, kept)
+            with_ids = bool(container.spec.userns_mode) and await self._programs.needs_id_mappings()
+            record = await asyncio.to_thread(self._prepare, container, bundle, kept, with_ids=with_ids)
             try:
                 await self.volumes.note_directories(container)
                 await self.kept.note_prepared(container, bundle, record.volumes or ())
@@ -466,11 +467,13 @@ class OciRuntime:
             raise NotFound(f"container {container_id} does not exist on this node")
         return handle
 
-    def _prepare(self, container: Container, bundle: Bundle, kept: Bundle | None = None) -> ContainerRecord:
+    def _prepare(
+        self, container: Container, bundle: Bundle, kept: Bundle | None = None, *, with_ids: bool = False
+    ) -> ContainerRecord:
         """Make what the container needs on disk, or nothing of it. It blocks: call it in a thread."""
         existed = bundle.directory.exists()
         try:
-            return self._preparation.prepare(container, bundle, kept)
+            return self._preparation.prepare(container, bundle, kept, with_ids=with_ids)
         except BaseException:
             if not existed:
                 remove_staged(bundle)

@@ -83,10 +83,12 @@ class Preparation:
         """Whether systemd makes the cgroups. It does if it runs, and the parent is one of its slices."""
         return self._host.systemd and self._cgroup_parent.endswith(".slice")
 
-    def prepare(self, container: Container, bundle: Bundle, kept: Bundle | None = None) -> ContainerRecord:
+    def prepare(
+        self, container: Container, bundle: Bundle, kept: Bundle | None = None, *, with_ids: bool = False
+    ) -> ContainerRecord:
         """Prepare `bundle` for the OCI runtime's `create`; returns the record that was written there.
 
-        The container writes to the layer in `kept`, if that is given.
+        The container writes to the layer in `kept`, if that is given. `with_ids`: as in `StagedMounts`.
 
         Raises `AlreadyExists`, `InvalidArgument` for an error in the container's spec, and `Unavailable` for an error
         of the disk or the kernel.
@@ -99,14 +101,23 @@ class Preparation:
         _check_sources(mounts, container.made_sources)
         _warn_of_private_sources(container.id, mounts)
         try:
-            return self._prepare(replace(container, mounts=mounts), links, bundle, init, kept or bundle)
+            return self._prepare(
+                replace(container, mounts=mounts), links, bundle, init, kept or bundle, with_ids=with_ids
+            )
         except OSError as error:
             full = error.errno in (errno.ENOSPC, errno.EDQUOT)
             remedy = "free some disk space" if full else "check the node"
             raise Unavailable(f"container {container.id} cannot be prepared: {error}; {remedy}") from error
 
     def _prepare(
-        self, container: Container, links: Sequence[SocketLink], bundle: Bundle, init: str, files: Bundle
+        self,
+        container: Container,
+        links: Sequence[SocketLink],
+        bundle: Bundle,
+        init: str,
+        files: Bundle,
+        *,
+        with_ids: bool,
     ) -> ContainerRecord:
         try:
             bundle.directory.mkdir(mode=0o700)
@@ -144,7 +155,7 @@ class Preparation:
         self._link_sockets(links, bundle.rootfs)
         spec, staged = self._specify(container, bundle, record, init), None
         if is_mapped:
-            mounts = StagedMounts(bundle, container.netns)
+            mounts = StagedMounts(bundle, container.netns, with_ids=with_ids)
             staged = mounts.stage(spec, layers, files, self._memory_files.root, durable=durable)
         values = {each.name: each.value for each in container.secret_variables}
         write_specification(bundle, spec, values, self._memory_files, staged)

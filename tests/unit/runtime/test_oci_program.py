@@ -58,3 +58,13 @@ def test_without_a_suitable_one_the_remedy_is_named(
 ) -> None:
     with pytest.raises(Unavailable, match=words):
         choose_program(layout, installed, None)
+
+
+def test_only_recent_runc_finds_the_ids_of_a_user_namespace_itself() -> None:
+    versions = (
+        "runc version 1.1.5+ds1",
+        "runc version 1.1.11",
+        "runc version 1.3.0-rc.1",
+        "crun version 1.21",
+    )
+    assert [OciProgram("/p", each).needs_id_mappings for each in versions] == [True, False, False, True]

@@ -39,6 +39,10 @@ class OciPrograms:
         fifo = self._runtime_root / container_id / "exec.fifo"
         return fifo if not (await self._choose()).is_crun and fifo.is_fifo() else None
 
+    async def needs_id_mappings(self) -> bool:
+        """See `OciProgram.needs_id_mappings`."""
+        return (await self._choose()).needs_id_mappings
+
     async def must_delete(self) -> bool:
         """Whether the OCI runtime itself has to delete a container. runc would only remove its cgroups, unless systemd
         made them, and its folder below `runtime_root`.
