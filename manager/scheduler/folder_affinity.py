@@ -4,9 +4,11 @@ Unlike a claim, this never makes a task wait for a node that is down, drained or
 """
 
 from collections.abc import Callable, Iterable
+from functools import cached_property
 
 from msgspec.structs import replace
 
+from covey.derived.database_servers import database_server
 from covey.derived.slot_key import SlotKey
 from covey.model.missing_data import data_wait_ns
 from covey.model.names import node_name
@@ -14,8 +16,9 @@ from covey.model.objects import MissingData, Node, Task
 from covey.model.specs import FOREVER_NS
 from covey.model.states import DataState, MountKind, ServiceModeKind, UpdateOrder
 from covey.model.storage import may_hold_data, storage_of
+from covey.model.volume_sharing import SEPARATE
 from manager.store.lookup import get_cluster
-from manager.volumes.held_files import HeldFiles, SlotHistory
+from manager.volumes.held_files import HeldFiles, SlotHistory, nodes_of_database
 
 from .feasibility import fits_once_stopped
 from .node_set import NodeInfo, NodeSet
@@ -80,7 +83,18 @@ class FolderAffinity:
 
     def _last_node(self, task: Task) -> NodeInfo | None:
         held = self._held(task)
-        return None if held is None else self._nodes.nodes.get(held.node_id)
+        return self._nodes.nodes.get(self._node_of_database if held is None else held.node_id)
+
+    @cached_property
+    def _node_of_database(self) -> str:
+        """Where another service has the folder of this database. A new single replica goes there."""
+        spec = self._group.revision.spec
+        server = database_server(spec) if self.applies and spec.mode.replicas == 1 else None
+        if server is None or spec.task.placement.volume_sharing == SEPARATE:
+            return ""
+        folders = (storage_of(each, each.source) for each in server.mounts)
+        found = (nodes_of_database(self._group.view, spec, e) for e in folders if e and e in self._folders)
+        return min(frozenset[str]().union(*found), default="")
 
     def _held(self, task: Task) -> HeldFiles | None:
         files = self._history.files(SlotKey(task.slot)) if self.applies and not task.canary else ()

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from covey.derived.database_servers import database_server
 from covey.derived.slot_key import SlotKey, slot_key
 from covey.derived.stable_revision import stable_revision
 from covey.model.objects import (
@@ -20,6 +21,7 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.specs import Mount, ServiceSpec
+from covey.model.stacks import stack_of
 from covey.model.states import MountKind, ServiceModeKind
 from covey.model.storage import is_on_file_server, may_hold_data, mounted_storage, storage_of
 from covey.model.volume_doubts import copies_to_follow
@@ -143,6 +145,21 @@ class SlotHistory:
         if copy is not None and copy.superseded and not (mount.read_only and placed([task])):
             copy = next(iter(copies_to_follow(copies)), None) if mount.read_only else None
         return None if copy is None else _of_copy(mounted, copy)
+
+
+def nodes_of_database(view: View, spec: ServiceSpec, folder: Storage) -> frozenset[str]:
+    """Find the nodes on which other services of a stack have a database in a folder. One may have been renamed."""
+    found = set[str]()
+    for other in view.all(Service):
+        theirs = stable_revision(view, other).spec
+        if other.name == spec.name or stack_of(theirs.labels) != stack_of(spec.labels) or theirs.one_off:
+            continue
+        server = database_server(theirs, view.find(Task, BY_SERVICE, other.id))
+        if server is not None and any(storage_of(each, each.source) == folder for each in server.mounts):
+            history = SlotHistory(view, other.name, other)
+            held = (each for slot in history.last_tasks for each in history.files(slot))
+            found.update(each.node_id for each in held if each.storage == folder and each.node_id)
+    return frozenset(found)
 
 
 def _of_copy(mounted: MountedStorage, copy: VolumeLocation) -> HeldFiles | None:

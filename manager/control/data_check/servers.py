@@ -15,6 +15,7 @@ from covey.model.volume_doubts import copies_to_follow
 from covey.model.volume_sharing import SEPARATE, most_replicas
 from covey.model.volumes import is_common
 from manager.store.view import BY_SERVICE, BY_VOLUME, View
+from manager.volumes.held_files import nodes_of_database
 
 from . import texts
 from .forecast import Forecast
@@ -69,7 +70,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
             if (copies := min(servers, len(nodes))) > 1:
                 text = texts.replicas_split(name, storage)
                 yield (storage, name), danger(RiskKind.SECOND_COPY, files, text, copies)
-            elif holders := _out_of_reach(forecast, storage):
+            elif not _is_tool(view, forecast.service) and (holders := _out_of_reach(forecast, storage)):
                 text = texts.starts_elsewhere(view, name, storage, holders)
                 yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text)
 
@@ -119,7 +120,10 @@ def _other_servers(view: View, service: Service, storage: Storage) -> Iterator[S
 
 
 def _out_of_reach(forecast: Forecast, storage: Storage) -> set[str]:
-    """Return the nodes that have a volume's data, if the service has no copy and cannot run on any of them."""
+    """Return the nodes that have a database's files, if the service has no copy and cannot run on any of them."""
+    if not storage.volume:
+        nodes = nodes_of_database(forecast.view, forecast.spec, storage)
+        return set() if nodes & forecast.sharing.allowed_nodes else set(nodes)
     copies = copies_to_follow(forecast.view.find(VolumeLocation, BY_VOLUME, storage.volume))
     holders = {each.node_id for each in copies if each.used}
     followed = {copy.name for each in forecast.data(SlotKey(1)).copies for copy in each}

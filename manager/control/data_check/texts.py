@@ -97,12 +97,12 @@ def replicas_split(service: str, storage: Storage) -> str:
 
 
 def starts_elsewhere(view: View, service: str, storage: Storage, holders: Collection[str]) -> str:
-    """Say that a database cannot run on a node that has its volume."""
+    """Say that a database cannot run on a node that has its files."""
     nodes = listed(sorted(map(NodeNames(view.all(Node)).shown, holders)))
+    move = f"first move the volume (covey volume move {storage.volume} --to NODE), " * bool(storage.volume)
     return (
         f"service {service}: its constraints exclude node {nodes}, which has the database in {storage_text(storage)}, "
-        f"so it gets a separate copy; change the constraints, first move the volume (covey volume move "
-        f"{storage.volume} --to NODE), or {USE_SEPARATE}"
+        f"so it gets a separate copy; change the constraints, {move}or {USE_SEPARATE}"
     )
 
 

@@ -520,3 +520,21 @@ def test_removing_the_old_node_of_such_a_host_says_how_to_keep_its_folder() -> N
     rejoined(cluster)
     (risk,) = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=False)))
     assert "covey service update --constraint-add node.id==a2 db" in risk.text
+
+
+@pytest.mark.parametrize("prunes", [False, True])
+def test_a_renamed_database_goes_to_its_folder(prunes: bool) -> None:
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", "image=postgres", folder())
+    if prunes:
+        cluster.remove(id)
+    assert kinds(cluster, lambda: cluster.create(service("image=postgres", folder(), name="new"))) == []
+    assert cluster.where("svc-new") == ["c"]
+
+
+def test_a_database_that_cannot_go_to_its_folder_is_a_second_copy() -> None:
+    cluster = started(service("image=postgres", folder()))
+    other = service("image=postgres constraint=node.id==b", folder(), name="new")
+    assert kinds(cluster, lambda: cluster.create(other)) == [RiskKind.SECOND_COPY]
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=postgres:2"])) == []
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=postgres:2"]), "svc-new") == []
