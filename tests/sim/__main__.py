@@ -13,6 +13,7 @@ import traceback
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from contextlib import nullcontext
 
+from tests.sim.files.world import FilesWorld
 from tests.sim.operations.release_world import ReleaseWorld
 from tests.sim.operations.world import OperatorWorld
 from tests.sim.single_containers import ContainersWorld
@@ -20,6 +21,12 @@ from tests.sim.transcript import transcript
 from tests.sim.world import World
 
 _BATCH = 25
+_OWN_WORLDS = {
+    "operator": OperatorWorld,
+    "containers": ContainersWorld,
+    "releases": ReleaseWorld,
+    "files": FilesWorld,
+}
 PROFILES = (
     "cluster",
     "raft",
@@ -41,12 +48,8 @@ def profile_of(seed: int) -> str:
 
 
 def world_of(seed: int, profile: str = "") -> World:
-    """Make the world of a run. No seed has the profile "operator" or "containers" unless that is asked for."""
-    if profile == "containers":
-        return ContainersWorld(seed)
-    if profile == "releases":
-        return ReleaseWorld(seed)
-    return OperatorWorld(seed) if profile == "operator" else World(seed, profile or profile_of(seed))
+    """Make the world of a run. No seed has the profile of `_OWN_WORLDS` unless that is asked for."""
+    return _OWN_WORLDS[profile](seed) if profile in _OWN_WORLDS else World(seed, profile or profile_of(seed))
 
 
 def run_seed(seed: int, profile: str = "") -> str:

@@ -110,15 +110,20 @@ class AgentStream:
 
 
 class Agent:
-    """The agent of node `name`. Its process can crash and restart; the host and the disk survive that."""
+    """The agent of node `name`. Its process can crash and restart; the host and the disk survive that.
 
-    def __init__(self, world: "World", name: str) -> None:
+    A host that was the node `before` has that one's hostname and volumes.
+    """
+
+    def __init__(self, world: "World", name: str, before: "Agent | None" = None) -> None:
         self.world, self.name = world, name
         self.rng = Random(f"{world.seed} {name}")
         self.host = Host(world, name)
+        if before is not None:
+            self.host.volumes, self.host.restored_ns = set(before.host.volumes), dict(before.host.restored_ns)
         self.disk: dict[tuple[str, str], object] = {}
         self.description = NodeDescription(
-            hostname=name,
+            hostname=before.description.hostname if before else name,
             platform=Platform("linux", "amd64"),
             resources=Resources(nano_cpus=8_000_000_000, memory_bytes=8 << 30),
             data_address=f"192.0.2.{name[1:]}",
@@ -131,7 +136,7 @@ class Agent:
         self.incarnation = 0
         self.last_stream_number = 0
         self.clock_skew_ms = 0.0  # the offset of its wall clock from the true time
-        self._listed_ms = 0.0
+        self.listed_ms = 0.0  # when its last list of volumes is ready
         self.running = False
         self.is_lost = False  # its host never returns
         self.stop_requested_ms: dict[
@@ -171,16 +176,14 @@ class Agent:
     def list_volumes(self) -> None:
         """List the host's volumes now, and report them later: on a node that has thousands, much later."""
         used = {name: self.world.holds_data(self.name, name) for name in sorted(self.host.volumes)}
-        restored_ns = self.host.restored_ns
+        restored_ns, shared = self.host.restored_ns, self.world.is_on_server
         report = VolumeReport(
-            tuple(
-                ReportedVolume(name, used=used[name], restored_ns=restored_ns.get(name, 0)) for name in used
-            )
+            tuple(ReportedVolume(name, used[name], shared(name), restored_ns.get(name, 0)) for name in used)
         )
         deliver, now_ms = self._callback(), self.world.clock.now_ms
-        self._listed_ms = max(self._listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))
+        self.listed_ms = max(self.listed_ms + 1, now_ms + self.rng.choice((5.0, 5.0, 3_000.0)))
         listed = session_events.VolumesListed(report, self.session.epoch)
-        self.world.clock.after(self._listed_ms - now_ms, lambda: deliver(listed))
+        self.world.clock.after(self.listed_ms - now_ms, lambda: deliver(listed))
 
     def _restore(self, tables: dict[str, NetworkTable]) -> None:
         kinds = {name: [v for (k, _), v in sorted(self.disk.items()) if k == name] for name in KINDS}

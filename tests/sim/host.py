@@ -20,6 +20,7 @@ from agent.tasks.io.action_runner import _to_failure
 from agent.tasks.lifecycle import ActionKind
 from agent.tasks.task_files import FetchedFile
 from covey.errors import CoveyError, Unavailable
+from covey.model.objects import MountInspection
 from manager.control.files.references import fetch_content
 
 if TYPE_CHECKING:
@@ -46,6 +47,7 @@ class ImageBehavior:
     turns_unhealthy: float = 0.0
     unhealthy_after_ms: tuple[float, float] = (1_000.0, 6_000.0)  # from start to unhealthy
     volumes: tuple[str, ...] = ()  # the paths that it declares as volumes
+    program: str = "run"  # its default command
 
 
 BEHAVIORS = {
@@ -59,14 +61,17 @@ BEHAVIORS = {
     "degrading": ImageBehavior(has_health_check=True, turns_unhealthy=0.3),
     "slow-stop": ImageBehavior(ignores_signal=0.5, stops_ms=(200.0, 1_500.0)),
     "with-volume": ImageBehavior(volumes=("/files",)),
+    "postgres": ImageBehavior(program="postgres"),
+    "store": ImageBehavior(program="postgres"),
     "job": ImageBehavior(exits_after_ms=(100.0, 3_000.0)),
     "flaky-job": ImageBehavior(exits_after_ms=(100.0, 2_000.0), fails=0.3),
 }
 
 
 def behavior_of(image: str) -> ImageBehavior:
-    """Look up an image's behavior by its name."""
-    return BEHAVIORS[image.rpartition("/")[2].partition(":")[0]]
+    """Look up an image's behavior by its name. No image has the tag `absent`."""
+    name, _, tag = image.rpartition("/")[2].partition(":")
+    return BEHAVIORS[tag if tag == "absent" else name]
 
 
 @dataclass
@@ -76,6 +81,7 @@ class Container:
     id: str
     image: str
     secrets: list[bytes]
+    program: str
     state: ContainerState = ContainerState.CREATED
     exit: Exit | None = None
     ignores_signal: bool = False
@@ -93,7 +99,9 @@ def _config(behavior: ImageBehavior) -> ImageConfig:
         retries=2,
     )
     return ImageConfig(
-        cmd=("run",), healthcheck=check if behavior.has_health_check else None, volumes=behavior.volumes
+        cmd=(behavior.program,),
+        healthcheck=check if behavior.has_health_check else None,
+        volumes=behavior.volumes,
     )
 
 
@@ -187,15 +195,36 @@ class Host:
         self, inspect: task_events.InspectVolumes, report: Callable[[task_events.Event], None]
     ) -> None:
         """Search the volumes of a container for a database."""
-        task_id, use = inspect.task_id, inspect.use
-        if task_id in self.containers and self.containers[task_id].state is not ContainerState.EXITED:
-            locations = tuple(f"/{each}" for each in use.targets.values())
-            servers = (task_events.ServerFiles(use.database, locations, is_declared=True),) * use.is_declared
-            database = self.world.volumes.database_of(task_id)
-            result = task_events.VolumesInspected(task_id, database, locations=locations, servers=servers)
+        container = self.containers.get(inspect.task_id)
+        if container is not None and container.state is not ContainerState.EXITED:
+            result = self._inspection(container, inspect.use)
         else:
-            result = task_events.VolumesInspected(task_id, error="it has just ended")
+            result = task_events.VolumesInspected(inspect.task_id, error="it has just ended")
         self.world.clock.after(_ACTION_MS[1], lambda: report(result))
+
+    def _inspection(self, container: Container, use: task_events.VolumeUse) -> task_events.VolumesInspected:
+        """Return what `agent/tasks/io/database_scan.py` would find. A server keeps its files in its first mount."""
+        locations, held = (
+            tuple(f"/{each}" for each in use.targets.values()),
+            self.world.database_targets(container.id),
+        )
+        is_program = container.program == "postgres"
+        server = task_events.ServerFiles(
+            "" if use.is_exclusive else "PostgreSQL",
+            locations[:1],
+            has_files=bool(held),
+            is_declared=use.is_declared,
+            is_running=is_program and container.state is ContainerState.RUNNING,
+        )
+        inspection = MountInspection(
+            database_targets=held,
+            runs_server=is_program and bool(held),
+            shared_targets=tuple(path for path, name in use.targets.items() if self.world.is_on_server(name)),
+        )
+        servers = (server,) if is_program or use.is_declared else ()
+        return task_events.VolumesInspected(
+            container.id, "PostgreSQL" * bool(held), "", inspection, locations, servers
+        )
 
     def on_agent_crash(self) -> None:
         """Complete or drop each action in progress, at random."""
@@ -241,7 +270,9 @@ class Host:
             case task_events.CreateContainer(_, spec):
                 self._discard(id)
                 values = [each.value.encode() for each in spec.secret_variables]
-                self.containers[id] = Container(id, spec.layers[0], [f.data for f in spec.files] + values)
+                self.containers[id] = Container(
+                    id, spec.layers[0], [f.data for f in spec.files] + values, spec.args[0]
+                )
                 if new := set(volume_names(spec.mounts)) - self.volumes:
                     self.volumes |= new
                     self.world.agent(self.name).list_volumes()

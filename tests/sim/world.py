@@ -9,9 +9,10 @@ election, and "members" adds and removes managers all the time. "slow" has far a
 
 Orchestration profiles: "rollout" updates services while nodes crash, "drain" drains and labels nodes during partitions,
 "jobs" runs jobs while leaders crash, "secrets" updates the secrets that services use, and "data" does all sorts of
-things to services with volumes. The profile "operator" has a world of its own: `tests.sim.operations`.
+things to services with volumes. The profiles "operator" and "files" have worlds of their own.
 """
 
+import warnings
 from collections.abc import Callable
 from random import Random
 
@@ -122,6 +123,14 @@ class World:
         """Whether a volume that a node has is not empty."""
         return True
 
+    def is_on_server(self, volume: str) -> bool:
+        """Whether a volume is on a file server."""
+        return False
+
+    def database_targets(self, task_id: str) -> tuple[str, ...]:
+        """Return the paths of a task's writable mounts that hold the files of a database."""
+        return ("/data",) if self.volumes.database_of(task_id) else ()
+
     def on_power_off(self, manager: Manager) -> None:
         """Half of the time, let agents and peers notice at once that their connections to a crashed manager broke."""
         if self.rng.random() < 0.5:
@@ -137,7 +146,8 @@ class World:
 
     def run(self) -> None:
         """Start the cluster, inject faults and requests, heal everything, and check that the cluster converges."""
-        with pytest.MonkeyPatch.context() as patch:
+        with pytest.MonkeyPatch.context() as patch, warnings.catch_warnings():
+            warnings.simplefilter("error", RuntimeWarning)  # such as a transition that its table lacks
             if self.faults.short_terms:
                 patch.setattr("manager.raft.replication.RAFT_APPEND_BYTES_MAX", 1)
                 patch.setattr("manager.raft.progress.RAFT_INFLIGHT_MESSAGES_MAX", 1)

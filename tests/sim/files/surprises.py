@@ -1,0 +1,390 @@
+"""Compares the files that slots get with what was reported and declared. It judges by the disks alone.
+
+* A slot gets other, older or no files at a path only after a report, a declaration or the end of its data wait.
+* A database gets a second copy, or a second server on a file server's volume, only after a report.
+* Nothing is reported that does not happen then.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, NamedTuple
+
+from covey.model.objects import Node, Revision, Task
+from covey.model.risks import Risk, RiskKind
+from covey.model.specs import FOREVER_NS, ServiceSpec
+from covey.model.states import Availability, NodeState, TaskState
+from manager.store.transaction import Commit
+from manager.store.view import BY_SERVICE
+from tests.sim.checkers import InvariantViolation
+from tests.sim.containers import RunningContainer
+from tests.sim.files import stack
+from tests.sim.files.disks import FILE_SERVER, Mounted, Place, difference
+from tests.sim.operations.told import find_service
+
+if TYPE_CHECKING:
+    from tests.sim.files.world import FilesWorld
+
+FILES, SECOND_COPY, SHARED_FILES = "files", "second copy", "shared files"
+_TOPICS = {RiskKind.SECOND_COPY: SECOND_COPY, RiskKind.SHARED_FILES: SHARED_FILES}
+_ALL_SLOTS = range(4)
+_ANY = "*"
+
+
+class Slot(NamedTuple):
+    """A slot outlasts its service, because claims do. That of a global service has the number 0, and a host."""
+
+    service: str
+    number: int
+    host: str
+
+
+@dataclass
+class _Had:
+    """What a slot had when it last ran."""
+
+    container: RunningContainer
+    mounts: dict[str, Mounted]
+    at_ms: float
+
+
+@dataclass
+class _Notice:
+    """A report, or a command that asks for the change. It counts for a slot until that runs as it was asked to."""
+
+    topic: str
+    service: str
+    slots: set[int]
+    path: str = ""
+
+
+class Surprises:
+    """`seen` counts the changes by what has allowed them."""
+
+    def __init__(self, world: "FilesWorld") -> None:
+        self.world = world
+        self.seen = Counter[str]()
+        self._chosen: dict[tuple[str, str], str] = {}  # by volume and service: the host that was asked for
+        self._had: dict[Slot, _Had] = {}
+        self._notices: list[_Notice] = []
+        self._happened: set[tuple[str, str, str]] = set()  # since the last command: topic, service and path
+        self._outages: dict[str, list[list[float]]] = defaultdict(list)  # by node: begin and end
+        self._split: set[tuple[str, str]] = set()  # the topics that are true already, by volume or folder
+        self._started_late: set[str] = (
+            set()
+        )  # the services with a task that started after it was told to stop
+        self._on_file_server: set[str] = set()  # the servers that ran there before the last command
+        self._heard: set[str] = set()  # the tasks of whose start the managers know
+        self._recognized: set[str] = set()  # the tasks whose nodes have found their database
+        self._unrecognizable: set[str] = set()  # the revisions of services that had no such task
+
+    # --- what people were told, and have asked for ---
+
+    def before_command(self) -> None:
+        """Forget what earlier commands have brought about, and note where a report cannot be shown to be false.
+
+        That is so for a slot that was about to get its files, or had them only in a task that no client reached.
+        """
+        prepared = (t for t in self.world.tables.all(Task) if t.status.state <= TaskState.READY)
+        waiting = {self.world.history.name_of(t.service_id) for t in prepared if t.desired_state.wants_up}
+        self._happened = {(FILES, name, _ANY) for name in waiting | self._started_late}
+        served = ((id, self.world.served(each)) for id, each in self.world.containers.running.items())
+        self._on_file_server = {id for id, place in served if place and place.host == FILE_SERVER}
+
+    def on_report(self, risks: Iterable[Risk]) -> None:
+        for risk in risks:
+            topic, service = _TOPICS.get(risk.kind, FILES), find_service(self.world.tables, risk.service)
+            spec = self.world.history.revisions[service.revision_id].spec if service else ServiceSpec()
+            if topic == SECOND_COPY and spec.task.placement.volume_sharing == "separate":
+                raise InvariantViolation(f"a false alarm, as separate copies were declared: {risk.text}")
+            # A report need not name the slots that were scaled away.
+            unwanted = {
+                e.number for e in self._had if e.service == risk.service and e.number > spec.mode.replicas
+            }
+            slots = {*risk.slots, *unwanted} if topic == FILES and risk.slots else set(_ALL_SLOTS)
+            self._notices.append(_Notice(topic, risk.service, slots, risk.path if topic == FILES else ""))
+
+    def on_start_empty(self, service: str, slots: Collection[int]) -> None:
+        self._notices.append(_Notice(FILES, service, set(slots)))
+
+    def on_choice(self, place: Place) -> None:
+        """`volume use` or a restore has named a copy. That counts for a service until it runs on another one."""
+        self._chosen |= {(place.source, name): place.host for name in stack.NAMES}
+
+    def on_commit(self, commit: Commit) -> None:
+        now_ms = self.world.clock.now_ms
+        for change in commit.changes:
+            match change.after:
+                case Node() as node:
+                    outages = self._outages[node.id]
+                    is_out = (
+                        node.status.state is not NodeState.READY
+                        or node.spec.availability is not Availability.ACTIVE
+                    )
+                    if is_out and not (outages and outages[-1][1] == float("inf")):
+                        outages.append([now_ms, float("inf")])
+                    elif not is_out and outages:
+                        outages[-1][1] = min(outages[-1][1], now_ms)
+                case Task() as task if task.status.state in (TaskState.STARTING, TaskState.RUNNING):
+                    self._heard.add(task.id)
+                case Revision() as revision if change.before is None:
+                    tasks = (
+                        each.id for each in self.world.tables.find(Task, BY_SERVICE, revision.service_id)
+                    )
+                    if not stack.is_plainly_server(revision.spec) and self._recognized.isdisjoint(tasks):
+                        self._unrecognizable.add(revision.id)
+                case _:
+                    pass
+
+    # --- what slots get ---
+
+    def on_start(self, container: RunningContainer) -> None:
+        """Check the files of a container before it writes to them."""
+        had, mounts = self._had.get(self._slot(container)), self.world.mounted(container)
+        before = had.mounts if had else {}
+        self._check_file_server(container)
+        for path, old in before.items():
+            now = mounts.get(path)
+            if had and old.is_data and (how := difference(old.rows, now.rows if now else frozenset())):
+                text = f"has {how} files at {path}: {now.place if now else 'no mount'} after {old.place}"
+                self._judge(container, FILES, path, text, self._excuse(container, had, old, now))
+            elif (
+                had
+                and _is_unseen(old.place)
+                and (had.container.node != container.node or now is None or now.place != old.place)
+            ):
+                self._happened.add((FILES, container.revision.spec.name, path))
+        for path, now in mounts.items():
+            if path not in before or (before[path].place != now.place and not before[path].is_data):
+                self._check_new_place(container, path, now)
+        if (place := self.world.served(container)) and place.host != FILE_SERVER:
+            self._check_copies(container, place, had)
+        for host, source in (each.place for each in mounts.values()):
+            if self._chosen.get((source, container.revision.spec.name), host) != host:
+                del self._chosen[source, container.revision.spec.name]
+
+    def on_late_start(self, container: RunningContainer) -> None:
+        self._started_late.add(container.revision.spec.name)
+
+    def after_start(self, container: RunningContainer) -> None:
+        """Note the files of a slot. A canary is not the slot's task before it is promoted."""
+        if self.world.current(container.task).canary:
+            return
+        mounts = self.world.mounted(container)
+        self._had[self._slot(container)] = _Had(container, mounts, self.world.clock.now_ms)
+
+    def _check_new_place(self, container: RunningContainer, path: str, now: Mounted) -> None:
+        """A slot that comes to a volume or folder must not get an outdated copy of it, even if it had no data."""
+        if now.place in self.world.disks.moved_away:
+            text = f"has older files at {path}: {now.place}, which a move has left"
+            self._judge(container, FILES, path, text, self._declared(container))
+        elif self.world.disks.elsewhere(now.place):
+            self._happened.add((FILES, container.revision.spec.name, path))
+
+    def _check_file_server(self, container: RunningContainer) -> None:
+        place = self.world.served(container)
+        for other in self.world.containers.running.values() if place and place.host == FILE_SERVER else ():
+            if other is not container and self.world.served(other) == place and self.world.is_wanted(other):
+                text = f"is a second server on {place}, beside {self.world.title(other)}"
+                excuse = self._server_excuse(container, (SHARED_FILES, place.source))
+                self._judge(container, SHARED_FILES, "", text, excuse, other.revision.spec.name)
+                self._split.add((SHARED_FILES, place.source))
+
+    def _check_copies(self, container: RunningContainer, place: Place, had: _Had | None) -> None:
+        if self.world.disks.elsewhere(place):
+            self._happened.add((SECOND_COPY, container.revision.spec.name, ""))
+        is_own = had is not None and self.world.served(had.container) == place
+        for slot, other in self._had.items():
+            theirs = self.world.served(other.container)
+            is_other_copy = theirs in self.world.disks.elsewhere(place) and slot != self._slot(container)
+            if is_other_copy and self._is_wanted(slot) and not self._is_leaving(other.container, theirs):
+                text = f"starts a second copy of its database: {place}, beside {theirs}"
+                excuse = self._server_excuse(container, (SECOND_COPY, place.source))
+                if "separate" in (self._sharing(container), self._sharing(other.container)):
+                    excuse = "separate"
+                excuse = "known before" if is_own else excuse
+                self._judge(container, SECOND_COPY, "", text, excuse, slot.service)
+                self._split.add((SECOND_COPY, place.source))
+
+    def _is_leaving(self, last: RunningContainer, place: Place) -> bool:
+        """Whether a slot has been told to leave the files that it last had."""
+        chosen = self._chosen.get((place.source, last.revision.spec.name), place.host)
+        is_allowed = stack.allows(self._asked(last), place.host)
+        return place in self.world.disks.moved_away or chosen != place.host or not is_allowed
+
+    def _server_excuse(self, container: RunningContainer, state: tuple[str, str]) -> str:
+        if state in self._split:
+            return "known before"
+        if container.revision.spec.mode.kind.everywhere and self._was_out(container.node, container.revision):
+            return "a node came"  # nobody has typed anything for that
+        return "not recognizable" if container.revision.id in self._unrecognizable else ""
+
+    def _judge(
+        self, container: RunningContainer, topic: str, path: str, text: str, excuse: str, also: str = ""
+    ) -> None:
+        name, number = container.revision.spec.name, container.task.slot
+        self._happened |= {(topic, name, path), (topic, also, path)}
+        # The report that a server leaves its files stands for the copy that it begins elsewhere.
+        is_told = any(
+            each.topic in (topic, FILES if each.service == name and topic == SECOND_COPY else topic)
+            and each.service in (name, also)
+            and number in each.slots
+            and (not path or each.path in ("", path))
+            for each in self._notices
+        )
+        self.world.trace(f"      {self.world.title(container)} {text} ({'told' if is_told else excuse})")
+        if not (is_told or excuse):
+            raise InvariantViolation(f"{self.world.title(container)} {text}, and nobody was told")
+        self.seen[excuse or topic] += 1
+
+    def _excuse(self, container: RunningContainer, had: _Had, old: Mounted, now: Mounted | None) -> str:
+        """Say why a change of a slot's files needs no report; empty if it does."""
+        spec = container.revision.spec
+        is_same_source = now is not None and now.place.source == old.place.source
+        was_removed = had.container.task.service_id != container.task.service_id
+        if was_removed and not (is_same_source and old.writes and self.world.has_host(old.place.host)):
+            return "created again"  # all that is kept of a service is which copies it has written to
+        if (
+            not self.world.has_host(old.place.host)
+            and old.place.host != FILE_SERVER
+            and self._was_unknown(had)
+        ):
+            return "removed node"
+        if now is None or not is_same_source:
+            return self._declared(container) if now and (now.place.source, spec.name) in self._chosen else ""
+        if not now.writes and now.place.source.startswith("/"):
+            return "read-only folder"  # the docs give `:ro` as the way to let it run on any node
+        if not (old.is_tied and now.is_tied) and self._may_leave_folder(container, had):
+            return "plain bind mount"
+        if not now.writes and self._has_writer(container.node, now.place):
+            return "reader"  # it follows the service that writes, whose change was judged
+        return "data wait" if self._has_waited(container, had) else self._declared(container)
+
+    def _was_unknown(self, had: _Had) -> bool:
+        """Whether a slot had nothing to lose with its node: its start was never reported, or it was scaled away."""
+        last = self.world.history.tasks[had.container.task.id]
+        is_scaled_away = last.slot > 1 and last.desired_state is TaskState.REMOVE
+        return is_scaled_away or last.id not in self._heard
+
+    def _declared(self, container: RunningContainer) -> str:
+        if self._sharing(container) == "separate":
+            return "separate"
+        if self._asked(container).task.placement.data_wait_ns not in (None, FOREVER_NS):
+            return "--data-wait"
+        # A slot takes all of its volumes to the node that was chosen for one of them.
+        places = (each.place for each in self.world.mounted(container).values())
+        if any(self._chosen.get((each.source, container.revision.spec.name)) == each.host for each in places):
+            return "chosen"
+        return ""
+
+    def _has_writer(self, node: str, place: Place) -> bool:
+        """Whether a slot has written to these files, or has been sent there."""
+        tasks = (
+            each
+            for each in self.world.tables.all(Task)
+            if each.node_id == node and each.desired_state.wants_up
+        )
+        mounts = [self.world.mounted(self.world.container_of(task)) for task in tasks]
+        mounts += (each.mounts for each in self._had.values())
+        return any(each.writes and each.place == place for by_path in mounts for each in by_path.values())
+
+    def _may_leave_folder(self, container: RunningContainer, had: _Had) -> bool:
+        """A slot without a claim does not wait for the node of its folder, and only its last task remembers that node."""
+        last, spec = self.world.current(had.container.task), container.revision.spec
+        if last is None or last.desired_state is TaskState.REMOVE or container.task.canary:
+            return True
+        was_out = any(end >= had.at_ms for _, end in self._outages[had.container.node])
+        return was_out and stack.allows(spec, self.world.host_of(had.container.node))
+
+    def _has_waited(self, container: RunningContainer, had: _Had) -> bool:
+        """Whether the slot's last node could take no task for as long as its data wait."""
+        revisions = self.world.history.revisions.values()
+        since = (
+            each.spec
+            for each in revisions
+            if each.service_id == container.task.service_id
+            and (
+                each.number >= had.container.revision.number
+                or had.container.task.service_id != each.service_id
+            )
+        )
+        now_ms = self.world.clock.now_ms
+        return any(map(_waits_with_timeout, since)) and any(
+            end >= had.at_ms and min(end, now_ms) - begin >= stack.DATA_WAIT_MS
+            for begin, end in self._outages[had.container.node]
+        )
+
+    def _was_out(self, node: str, revision: Revision) -> bool:
+        made_ms = self.world.made_ms[revision.id]
+        return any(end >= made_ms for _, end in self._outages[node])
+
+    # --- at rest ---
+
+    def at_rest(self, reported: Iterable[Risk]) -> None:
+        """Check what the last command has reported, and forget the notices that have had their effect."""
+        running = list(filter(self.world.is_wanted, self.world.containers.running.values()))
+        for container in running:
+            self.after_start(container)
+            if self.world.served(container) in self.world.disks.databases:
+                self._recognized.add(container.task.id)
+        places = [
+            place
+            for slot, had in self._had.items()
+            if self._is_wanted(slot) and (place := self.world.served(had.container))
+        ]
+        self._split = {each for each in self._split if [place.source for place in places].count(each[1]) > 1}
+        done = {name: self.world.running_as_asked(name) for name in {e.revision.spec.name for e in running}}
+        has_one_stopped = not self._on_file_server <= self.world.containers.running.keys()
+        for risk in reported:
+            topic, slots = _TOPICS.get(risk.kind, FILES), done.get(risk.service)
+            if not slots or (topic == FILES and not slots >= set(risk.slots)):
+                continue  # it may still happen
+            if topic == SHARED_FILES and has_one_stopped:
+                continue  # had it been slower, it would have met its successor
+            paths = (risk.path, _ANY) if topic == FILES else ("",)
+            if self._happened.isdisjoint((topic, risk.service, path) for path in paths):
+                raise InvariantViolation(f"a false alarm: {risk.text}")
+            self.seen["true report"] += 1
+        self._started_late -= {name for name, slots in done.items() if slots}
+        for notice in self._notices:
+            if slots := done.get(notice.service):
+                notice.slots -= slots if notice.topic == FILES else set(_ALL_SLOTS)
+        self._notices = [each for each in self._notices if each.slots]
+
+    # --- looking up ---
+
+    def _slot(self, container: RunningContainer) -> Slot:
+        spec = container.revision.spec
+        return Slot(
+            spec.name, container.task.slot, self.world.host_of(container.node) * spec.mode.kind.everywhere
+        )
+
+    def _is_wanted(self, slot: Slot) -> bool:
+        """Whether a slot is meant to run, and still belongs to the service that it last ran for."""
+        last = self._had[slot].container.task
+        return any(
+            (task.service_id, task.slot) == (last.service_id, last.slot)
+            and task.desired_state.wants_up
+            and (not slot.host or task.node_id == last.node_id)
+            for task in self.world.tables.all(Task)
+        )
+
+    def _asked(self, container: RunningContainer) -> ServiceSpec:
+        """Return the service's present spec, whose declarations count for its old tasks too."""
+        service = find_service(self.world.tables, container.revision.spec.name)
+        return (self.world.history.revisions[service.revision_id] if service else container.revision).spec
+
+    def _sharing(self, container: RunningContainer) -> str:
+        return self._asked(container).task.placement.volume_sharing
+
+
+def _is_unseen(place: Place) -> bool:
+    """No node reports whether a folder or a file server has files, so a report must assume that it has."""
+    return place.host == FILE_SERVER or place.source.startswith("/")
+
+
+def _waits_with_timeout(spec: ServiceSpec) -> bool:
+    if (wait_ns := spec.task.placement.data_wait_ns) is not None:
+        return wait_ns != FOREVER_NS
+    has_members = any("{{" in each.source and not each.read_only for each in spec.task.container.mounts)
+    return spec.mode.replicas > 1 and not has_members
