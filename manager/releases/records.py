@@ -1,6 +1,6 @@
 """Stores the deploys, rollbacks and image changes of stacks, in the drafts that make them."""
 
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Container, Mapping, Sequence, Set
 
 from msgspec.structs import replace
 
@@ -10,7 +10,7 @@ from covey.derived.stable_revision import current_revision
 from covey.feature_level import RELEASES, STACK_ROLLBACKS, cluster_level
 from covey.model.dependencies import held_for
 from covey.model.history import deployed_revision, other_tasks, same_image, same_settings
-from covey.model.objects import Cluster, Release, ReleasedService, Revision, Service
+from covey.model.objects import Cluster, Release, ReleasedService, Service
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseKind, ReleaseOutcome
 from manager.store.draft import Draft
@@ -64,7 +64,9 @@ def record_deploy(
     entries = {each.service_id: each for each in changed_services(release)}
     for name in sorted(changed):
         entries[after[name].id] = _changed(draft, before.get(name), after[name], entries.get(after[name].id))
-    entries = _freed(draft, last, after, changed) | entries
+    if release is not last and (freed := _freed(draft, last, after, changed)):
+        entries |= freed
+        releases[-1] = _without_held(last, freed, now_ns)
     for name in sorted(changed | accepted):
         draft.put(replace(current_revision(draft, after[name]), deploy=release.number))
     release = replace(
@@ -182,17 +184,30 @@ def _changed(
 def _freed(
     view: View, last: Release, services: Mapping[str, Service], changed: Set[str]
 ) -> dict[str, ReleasedService]:
-    """Return the held updates that take effect with this deploy, because it changes what they wait for."""
+    """Return the held updates of the last release that become part of this one, since it changes what they wait for."""
     freed, names = dict[str, ReleasedService](), set(changed)
-    held = {each.id: each for each in services.values() if each.hold and each.name not in changed}
+    before = {each.service_id: each.revision_before for each in changed_services(last)}
+    held = {
+        each.id: each
+        for each in services.values()
+        if each.hold and each.id in before and each.name not in changed
+    }
     while found := [each for each in held.values() if any(one.service in names for one in held_for(each))]:
         for service in found:
             names.add(held.pop(service.id).name)
-            serving = service.hold and view.get(Revision, service.hold.serving_revision_id)
-            entries = (each for each in changed_services(last) if each.service_id == service.id)
-            number = next((each.revision_before for each in entries), serving.number if serving else 0)
-            freed[service.id] = replace(_changed(view, None, service), revision_before=number)
+            freed[service.id] = replace(_changed(view, None, service), revision_before=before[service.id])
     return freed
+
+
+def _without_held(release: Release, ids: Container[str], now_ns: int) -> Release:
+    """Return a release whose held updates the next one has taken over. It has never served as a whole."""
+    services = (
+        replace(each, outcome=ReleaseOutcome.ABANDONED)
+        if each.service_id in ids and each.outcome is ReleaseOutcome.IN_PROGRESS
+        else each
+        for each in release.services
+    )
+    return concluded(replace(release, services=tuple(services)), now_ns)
 
 
 def _accepted_failures(view: View, last: Release, services: Mapping[str, Service]) -> set[str]:

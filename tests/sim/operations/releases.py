@@ -83,6 +83,8 @@ class OutcomesAreTrue(Promise):
             if entry.changed and not (service.id in changes or service.hold):
                 raise InvariantViolation(f"release {release.number} claims to have changed {entry.name}")
             if entry.changed:
+                for earlier in (each for (_, id), each in self._open.items() if id == service.id):
+                    earlier.was_replaced = True  # also if this release only takes over its held update
                 change = _Change(revision, self.world.clock.now_ms, service.id in images)
                 self._open[release.id, service.id] = change
 

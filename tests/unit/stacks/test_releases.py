@@ -155,6 +155,15 @@ def test_a_held_update_belongs_to_the_release_that_fixes_its_migration() -> None
     assert history(world)[-1].reason.startswith("app: update paused")
 
 
+def test_a_release_whose_held_update_the_next_one_takes_over_is_no_target() -> None:
+    world = deployed(app="monitor=1s")
+    world.play("deploy worker image=w:1 monitor=1s\nrun 3s\nkeep m:2")
+    world.play("deploy app image=app:2; migrate image=m:2; worker image=w:2\nrun 3s")
+    world.play("deploy migrate image=m:3\nrun 6s")
+    assert (outcomes(world)[2:], images(world)) == (["abandoned", "succeeded"], ["app:2", "w:2"])
+    assert (roll_back(world).target, images(world)) == (2, ["app:1", "w:1"])
+
+
 def test_the_history_is_bounded_and_goes_with_its_stack() -> None:
     world, kept = started(), limits.releases_kept_per_stack
     for tag in range(2, kept + 3):
