@@ -1,6 +1,6 @@
 """Stores the deploys, rollbacks and image changes of stacks, in the drafts that make them."""
 
-from collections.abc import Container, Mapping, Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 
 from msgspec.structs import replace
 
@@ -48,10 +48,7 @@ def record_deploy(
     after = services_of(draft, stack)
     if not after or cluster_level(draft.all(Cluster)) < STACK_ROLLBACKS.level:
         return 0
-    if not before:  # the stack was removed, and the leader has yet to delete its history
-        for each in stored_history(draft, stack):
-            draft.delete(Release, each.id)
-    releases = numbered(stack_history(draft, stack, before))
+    releases = _earlier_releases(draft, stack, before)
     last = releases[-1] if releases else Release()
     changed = {name for name, service in after.items() if _has_changed(draft, before.get(name), service)}
     pruned, accepted = sorted(before.keys() - after.keys()), _accepted_failures(draft, last, after) & written
@@ -64,16 +61,15 @@ def record_deploy(
     entries = {each.service_id: each for each in changed_services(release)}
     for name in sorted(changed):
         entries[after[name].id] = _changed(draft, before.get(name), after[name], entries.get(after[name].id))
-    if release is not last and (freed := _freed(draft, last, after, changed)):
-        entries |= freed
-        releases[-1] = _without_held(last, freed, now_ns)
+    if releases and release is not last:
+        entries |= _freed(draft, last, after, changed)
+        releases[-1] = _without_taken_over(
+            draft, last, [each for each in before.values() if each.id in entries]
+        )
     for name in sorted(changed | accepted):
         draft.put(replace(current_revision(draft, after[name]), deploy=release.number))
-    release = replace(
-        release,
-        services=_all_services(draft, after, entries),
-        pruned=tuple(dict.fromkeys([*release.pruned, *pruned])),
-    )
+    all_pruned = tuple(dict.fromkeys([*release.pruned, *pruned]))
+    release = replace(release, services=_all_services(draft, after, entries), pruned=all_pruned)
     if changed and release.outcome is not ReleaseOutcome.FAILED:
         release = replace(release, outcome=ReleaseOutcome.IN_PROGRESS, ended_at_ns=0)
     write_summary(draft, after.values(), undone_by_default(_store(draft, releases, release, now_ns)))
@@ -127,6 +123,13 @@ def record_image_changes(draft: Draft, now_ns: int) -> None:
             services=(_changed(draft, before, after),),
         )
         _store(draft, releases, entry, now_ns)
+
+
+def _earlier_releases(draft: Draft, stack: str, services: Mapping[str, Service]) -> list[Release]:
+    if not services:  # the stack was removed, and the leader has yet to delete its history
+        for each in stored_history(draft, stack):
+            draft.delete(Release, each.id)
+    return numbered(stack_history(draft, stack, services))
 
 
 def _next_release(
@@ -199,15 +202,25 @@ def _freed(
     return freed
 
 
-def _without_held(release: Release, ids: Container[str], now_ns: int) -> Release:
-    """Return a release whose held updates the next one has taken over. It has never served as a whole."""
+def _without_taken_over(view: View, release: Release, changed: Sequence[Service]) -> Release:
+    """Abandon the updates of a release that are held or at their canaries, and go on as part of the next one.
+
+    `changed` are the services of the next release, as they were before it.
+    """
+    waiting = (each for each in changed if each.hold or each.trial)
+    pairs = ((each, view.get(Service, each.id) or each) for each in waiting)
+    ids = {
+        old.id
+        for old, new in pairs
+        if not other_tasks(current_revision(view, old), current_revision(view, new))
+    }
     services = (
         replace(each, outcome=ReleaseOutcome.ABANDONED)
         if each.service_id in ids and each.outcome is ReleaseOutcome.IN_PROGRESS
         else each
         for each in release.services
     )
-    return concluded(replace(release, services=tuple(services)), now_ns)
+    return replace(release, services=tuple(services))
 
 
 def _accepted_failures(view: View, last: Release, services: Mapping[str, Service]) -> set[str]:

@@ -164,6 +164,13 @@ def test_a_release_whose_held_update_the_next_one_takes_over_is_no_target() -> N
     assert (roll_back(world).target, images(world)) == (2, ["app:1", "w:1"])
 
 
+def test_a_release_whose_canaries_the_next_one_takes_over_is_no_target() -> None:
+    world = started()
+    world.play("deploy app image=app:2 canary=1\nrun 2s\ndeploy app replicas=2\nrun 2s")
+    assert outcomes(world) == ["succeeded", "abandoned", "in progress"]
+    assert roll_back(world).target == 1
+
+
 def test_the_history_is_bounded_and_goes_with_its_stack() -> None:
     world, kept = started(), limits.releases_kept_per_stack
     for tag in range(2, kept + 3):
