@@ -7,12 +7,18 @@ from msgspec.structs import replace
 
 from agent.tasks import volume_exclusion
 from covey.model.risks import Risk, RiskKind
+from covey.model.specs import Mount, ServiceSpec
+from covey.model.stacks import NAMESPACE_LABEL
+from covey.model.states import MountKind
 from manager.control.data_check import check
 from manager.control.risks import warn_or_refuse
 from manager.control.services.service_server import ServiceServer
 from tests.sim.__main__ import run_seeds
+from tests.sim.checkers import InvariantViolation
 from tests.sim.files.commands import COMMANDS
+from tests.sim.files.stack import ON_SERVER, STACK
 from tests.sim.files.world import FilesWorld
+from tests.sim.operations.stack import with_constraints, with_container
 from tests.sim.planted import Plant, assert_detected
 
 
@@ -29,7 +35,7 @@ def test_a_seed_gives_the_same_run_again() -> None:
 
 @pytest.mark.campaign
 def test_each_command_and_each_kind_of_change_happens_in_some_run() -> None:
-    reports = ("files", "second copy", "shared files", "true report", "refusal")
+    reports = ("files", "second copy", "true report", "refusal")
     missing = {*COMMANDS, *reports, "data wait", "separate", "chosen"}
     for seed in range(1, 401):
         world = FilesWorld(seed)
@@ -54,10 +60,6 @@ def overlook_empty_volumes(patch: pytest.MonkeyPatch) -> None:
 
 def overlook_second_copies(patch: pytest.MonkeyPatch) -> None:
     _overlook(patch, RiskKind.SECOND_COPY)
-
-
-def overlook_file_servers(patch: pytest.MonkeyPatch) -> None:
-    _overlook(patch, RiskKind.SHARED_FILES)
 
 
 def overlook_old_copies(patch: pytest.MonkeyPatch) -> None:
@@ -111,7 +113,6 @@ PLANTED: dict[Plant, str] = {
     overlook_empty_volumes: "has no files at .* nobody was told",
     overlook_old_copies: "has older files at .* nobody was told",
     overlook_second_copies: "starts a second copy .* nobody was told",
-    overlook_file_servers: "is a second server on .* nobody was told",
     report_every_change: "a false alarm",
     guard_only_the_own_slot: "two servers run on",
     take_tools_for_servers: "waits, and no server is in its way",
@@ -120,10 +121,22 @@ PLANTED: dict[Plant, str] = {
 }
 
 
-@pytest.mark.parametrize(
-    "plant",
-    [pytest.param(each, marks=[pytest.mark.campaign] * (each is overlook_file_servers)) for each in PLANTED],
-    ids=lambda each: each.__name__,
-)
+@pytest.mark.parametrize("plant", PLANTED, ids=lambda each: each.__name__)
 def test_a_planted_bug_is_found(plant: Plant) -> None:
     assert_detected(plant, "files", PLANTED[plant])
+
+
+def test_two_servers_on_a_file_server_are_found_without_their_report(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Few seeds have them, so the stack is given."""
+    _overlook(monkeypatch, RiskKind.SHARED_FILES)
+    world, nfs = FilesWorld(1), {"type": "nfs", "device": ":/export"}
+    mount = Mount(MountKind.VOLUME, f"{ON_SERVER}pg", "/data", volume_options=nfs)
+    spec = with_container(ServiceSpec(labels={NAMESPACE_LABEL: STACK}), image="postgres:1", mounts=(mount,))
+    hosts = {f"{STACK}_db": "w0", f"{STACK}_db2": "w1"}
+    world.file = {
+        name: with_constraints(replace(spec, name=name), f"node.hostname=={host}")
+        for name, host in hosts.items()
+    }
+    world.refuses = False
+    with pytest.raises(InvariantViolation, match=r"is a second server on .* nobody was told"):
+        world.run()

@@ -105,7 +105,9 @@ class Surprises:
             self._notices.append(_Notice(topic, risk.service, slots, risk.path if topic == FILES else ""))
 
     def on_start_empty(self, service: str, slots: Collection[int]) -> None:
-        self._notices.append(_Notice(FILES, service, set(slots)))
+        """That also counts under the service's other names, which follow it to its new copy."""
+        names = (each for each in stack.NAMES if each.startswith(service.rstrip("0123456789")))
+        self._notices += (_Notice(FILES, name, set(slots)) for name in names)
 
     def on_choice(self, place: Place) -> None:
         """`volume use` or a restore has named a copy. That counts for a service until it runs on another one."""
