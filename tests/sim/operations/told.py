@@ -97,7 +97,9 @@ def after(before: Told | None, typed: Typed, view: View, service: Service) -> To
     if before is None:
         number = None if asked.autoscale else asked.mode.replicas
         before = Told(service.id, asked, replicas=number)
-    rolls_out = not is_on_trial and asked.canary is not None and service.update_status.state.in_progress
+    # A held update has replaced no task. It has no trial if no task was healthy when it came, but nobody promoted it.
+    is_rolling = service.update_status.state.in_progress and not service.hold
+    rolls_out = not is_on_trial and asked.canary is not None and is_rolling
     now = replace_told(
         before, asked=asked, revision=revision.number, is_on_trial=is_on_trial, rolls_out_promoted=rolls_out
     )
