@@ -170,7 +170,8 @@ async def _require_no_majority(run: Path) -> None:
         if not await poll.again():
             raise FailedPrecondition(
                 "the cluster has a quorum, so there is no need for this; `covey cluster status` shows which managers "
-                "are missing. Demote them with `covey node demote`, then remove them with `covey node rm`"
+                "are missing. Start them again, which loses nothing. If they are lost, run `covey node demote`, then "
+                "`covey node recover` for their data, and only then `covey node rm`"
             )
 
 

@@ -62,6 +62,11 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
     chosen.sort(key=lambda each: bool(each.series.source.volume))  # a dump has no volume, and comes first
     first, volumes = chosen[0], [each.series.source.volume for each in chosen]
     slots = {(each.series.source.service, each.series.source.place) for each in chosen}
+    if len(services := sorted({service for service, _ in slots if service})) > 1:
+        raise InvalidArgument(
+            f"a restore takes one service at a time, not {listed(services)}; run it for each of them. After the loss "
+            "of a node, `covey node recover NODE` restores all"
+        )
     if len(slots) > 1 or len(set(volumes)) < len(volumes):
         raise FailedPrecondition(_ambiguity_text(names, chosen))
     if not first.series.source.volume:

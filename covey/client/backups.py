@@ -3,6 +3,7 @@
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
+from covey.derived.recovery_plan import RecoveryPlan
 from covey.errors import Unsupported
 from covey.model.backups import SeriesEntry
 from covey.model.objects import BackupSeries
@@ -83,6 +84,17 @@ class BackupClient:
         async with aclosing(self._channel.stream(Calls.restore_backups, request)) as steps:
             async for step in steps:
                 yield step
+
+    async def plan_recovery(self, node: str, replace: Sequence[str] = ()) -> RecoveryPlan:
+        """Ask which restores bring back the data of a lost node. The services in `replace` may lose present files."""
+        request = pb.PlanRecoveryRequest(node=node, replace=replace)
+        await require_known_options(self._channel, request)
+
+        async def read() -> RecoveryPlan:
+            (answer,) = [each async for each in self._channel.stream(Calls.plan_recovery, request)]
+            return from_message(answer.plan, RecoveryPlan)
+
+        return await retry_unavailable(read)
 
     def remove(self, names: Sequence[str]) -> BackupSteps:
         """Remove series, or single backups (`SERIES:BACKUP`)."""

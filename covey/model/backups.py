@@ -155,7 +155,12 @@ def has_dump(spec: ServiceSpec) -> bool:
 
 def time_text(backup: Backup) -> str:
     """Say when a backup was made."""
-    return f"{datetime.fromtimestamp(backup.at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S} UTC"
+    return moment_text(backup.at_ns)
+
+
+def moment_text(at_ns: int) -> str:
+    """Format the time of a backup."""
+    return f"{datetime.fromtimestamp(at_ns // 10**9, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def attempt_limit_ns(policy: BackupPolicy) -> int:

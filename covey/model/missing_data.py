@@ -12,6 +12,8 @@ from .specs import FOREVER_NS, ClusterSpec, ServiceSpec
 from .states import Availability, DataState, TaskState
 from .volumes import has_members, is_folder
 
+REPLACE_MEMBER = "replace the member with its program's tools"
+
 
 def awaited_data(task: Task) -> MissingData | None:
     """Return what a task waits for: it has no node yet, or its node is silent or has lost the volume."""
@@ -79,25 +81,36 @@ def data_wait_ns(
 
 
 def waiting_text(
-    service: str, missing: MissingData, obstacle: str, remedy: str, wait_ns: int, *, node_is_up: bool
+    service: str,
+    missing: MissingData,
+    obstacle: str,
+    remedy: str,
+    wait_ns: int,
+    *,
+    node_is_up: bool,
+    if_lost: str = "",
 ) -> str:
-    """Say why a task waits, and the ways out. `obstacle` is what is wrong with the node, and `remedy` mends that."""
+    """Say why a task waits, and the ways out. `obstacle` is what is wrong with the node, and `remedy` fixes that.
+
+    `if_lost` is the `restore_advice` for a node that is down.
+    """
     volume, node = missing.volume, missing.node_name
     begin = _waits(wait_ns)
+    lost = f"{remedy or f'start {node} again'}, which loses nothing; if {node} is lost for good, "
     if is_folder(volume):
         start = f"copy the folder to another node and start there (covey service start --empty {service})"
-        hint = f"{remedy}, or {start}" if remedy else start
+        hint = ", or ".join(filter(None, (remedy, start))) if node_is_up else lost + start
         return f"{begin} folder {volume} is on node {node} ({obstacle}); hint: {hint}"
     move = f"move the volume (covey volume move {volume} --to NODE)"
-    ways = (
-        remedy,
-        move if node_is_up else "",
-        f"restore a backup elsewhere (covey volume restore --node NODE {volume} FILE)",
-        f"start empty (covey service start --empty {service})",
-    )
-    later = "" if node_is_up else f"; only once {node} is back can you {move}"
-    hint = ", or ".join(filter(None, ways))
-    return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}{later}"
+    archive = f"(covey volume restore --node NODE {volume} FILE)"
+    empty = f"start empty (covey service start --empty {service})"
+    if node_is_up:
+        hint = ", or ".join(filter(None, (remedy, move, f"restore a backup elsewhere {archive}", empty)))
+    else:
+        restore = if_lost or f"there is no scheduled backup, so restore an archive {archive}"
+        joint = "then" if if_lost == REPLACE_MEMBER else "or"
+        hint = f"{lost}{restore}, {joint} {empty}; only once {node} is back can you {move}"
+    return f"{begin} volume {volume} is on node {node} ({obstacle}); hint: {hint}"
 
 
 def lost_text(service: str, missing: MissingData, wait_ns: int) -> str:

@@ -509,6 +509,22 @@ class ErrorWatch(Part, frozen=True):
     notes: tuple[str, ...] = ()
 
 
+class LostData(Part, frozen=True):
+    """Data with backups that a slot has left on a lost node. `node_name` outlives the node.
+
+    `volumes` are those that are not restored yet. Of the newest backups of the `series`, the oldest is from
+    `backup_at_ns`; 0 if none is known. `is_accepted`: somebody has chosen to go on without the data.
+    """
+
+    slot: int = 0
+    node_id: str = ""
+    node_name: str = ""
+    volumes: tuple[str, ...] = ()
+    series: tuple[str, ...] = ()
+    backup_at_ns: int = 0
+    is_accepted: bool = False
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -560,6 +576,7 @@ class Service(Part, frozen=True):
     left_files: Annotated[tuple[MountedStorage, ...], Option(since=7)] = ()
     """The data that changes of its mounts have taken from it, until somebody accepts that."""
     error_watch: Annotated[ErrorWatch | None, Option(since=7)] = None
+    lost_data: Annotated[tuple[LostData, ...], Option(since=7)] = ()
 
 
 class Scaling(Part, frozen=True):

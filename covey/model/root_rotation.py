@@ -78,9 +78,10 @@ def progress_text(cluster: Cluster, nodes: Sequence[Node]) -> str:
     done = len(nodes) - len(awaited)
     text = f"step {phase.value} of {len(RotationPhase)}: {done} of {len(nodes)} nodes {_DONE_BY_NODES[phase]}"
     if down := [node for node in awaited if node.status.state is not NodeState.READY]:
+        word = node_name(down[0]) if len(down) == 1 else "NODE"
         return (
             f"{text}; waiting for {node_names(down)} (down): start {'it' if len(down) == 1 else 'them'}, "
-            f"or run `covey node rm {node_name(down[0]) if len(down) == 1 else 'NODE'}`"
+            f"or run `covey node recover {word}` for the data, and then `covey node rm {word}`"
         )
     return f"{text}; waiting for {node_names(awaited)}" if awaited else text
 

@@ -103,7 +103,11 @@ def unheard_text(node_ids: Sequence[str], nodes: Iterable[Node], copy: VolumeLoc
     if not (absent := [each for each in node_ids if each not in managers]):
         return f"manager {listed(sorted(map(names.shown, node_ids)))} is about to report its volumes"
     what = "volumes" if copy is None else f"volume {copy.name}"
-    hint = f"start it, or remove it if it is lost (covey node rm {names.typed(absent[0])})"
+    word = names.typed(absent[0])
+    hint = (
+        f"start it, or if it is lost, restore its backups (covey node recover {word}) and remove it "
+        f"(covey node rm {word})"
+    )
     if copy is not None:
         hint += f", or continue with the backup's copy (covey volume use {copy.name} --node {names.typed(copy.node_id)})"
     who = listed(sorted(map(names.shown, absent)))

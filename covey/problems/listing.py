@@ -34,6 +34,7 @@ FINDERS: tuple[Finder, ...] = (
     nodes.audits,
     service_data.left_copies,  # before the services, whose problem with the same key names the task
     services.of_services,
+    service_data.left_backups,  # after them, since it replaces that problem
     service_data.left_mounts,
     service_data.split_files,
     routes.failing,

@@ -155,8 +155,9 @@ def _silent(
                 if spare
                 else "the cluster cannot lose another one"
             ),
-            "Start it again, or check the network if it runs. If it is lost for good, run `covey node demote` and "
-            "`covey node rm`, and promote another node",
+            "Start it again, which loses nothing, or check the network if it runs. If it is lost for good, run "
+            "`covey node demote`, then `covey node recover` for its data, and only then `covey node rm`; promote "
+            "another node",
             began_at_ns=facts.now_ns - silent_ms * 1_000_000 if silent_ms > 0 else 0,
             caused_by=min(facts.outage_of([manager.node_id]) for manager in missing),
             node_id=missing[0].node_id,

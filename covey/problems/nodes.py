@@ -4,12 +4,14 @@ from collections import Counter
 from collections.abc import Iterator
 
 from covey import limits
+from covey.derived.lost_data import data_on, is_member, is_restored, loss_of, recover_command
+from covey.derived.stable_revision import stable_revision
 from covey.model.conditions import LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.names import listed, node_name
 from covey.model.node_troubles import DOWN, trouble_name
 from covey.model.objects import AuditSummary, Node
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
-from covey.model.quantity import duration_text
+from covey.model.quantity import age, duration_text
 from covey.model.reasons import NodeReason
 from covey.model.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_cause, nodes_ahead
 from covey.model.released_texts import node_reason
@@ -17,6 +19,9 @@ from covey.model.states import Availability, NodeState
 from covey.wording.nodes import JOIN_AGAIN, expired_causes
 
 from .facts import ProblemFacts, down_key
+
+_START_AGAIN = "check that coveyd runs there and can reach the managers: starting it again loses nothing. "
+_JOIN_AGAIN = "its volumes are still on its disk, so joining it again loses nothing. "
 
 
 def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
@@ -34,12 +39,33 @@ def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             ProblemSeverity.ADVICE if is_meant else ProblemSeverity.CRITICAL,
             f"Node {name} is down",
             node.status.message,
-            ("" if has_left else "check that coveyd runs there and can reach the managers; ")
-            + f"`covey node rm {word}` removes it if it is gone for good",
+            (_JOIN_AGAIN if has_left else _START_AGAIN) + _if_lost(facts, node, word),
             began_at_ns=_down_since(node),
             caused_by=ProblemKind.LOG_LOST if node.id in ahead else silence,
             node_id=node.id,
         )
+
+
+def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
+    """Say what to do if a node never returns: name the backups of its data and their ages, before its removal."""
+    backups = dict[str, str]()
+    for service, slot, copies in data_on(facts.view, node.id):
+        if not (copies := [each for each in copies if not is_restored(facts.view, service, slot, each)]):
+            continue
+        loss = loss_of(facts.view, node, slot, copies)
+        if is_member(stable_revision(facts.view, service).spec):
+            backups[service.name] = "a member, to be replaced"
+        elif loss.backup_at_ns:
+            part = "partial " * (len(loss.volumes) < len(copies))
+            backups[service.name] = f"{part}backup from {age((facts.now_ns - loss.backup_at_ns) / 1e9)} ago"
+        else:
+            backups[service.name] = "no known backup"
+    if not backups:
+        return f"If it is lost for good, `covey node rm {word}` removes it"
+    return (
+        f"It has the data of {listed([f'{name} ({text})' for name, text in backups.items()])}. If it is lost for good, "
+        f"run `{recover_command(facts.view, node.id)}`, and only then `covey node rm {word}`"
+    )
 
 
 def mass_silence(facts: ProblemFacts) -> Iterator[ClusterProblem]:

@@ -2,10 +2,12 @@
 
 from collections.abc import Iterator
 
+from covey.derived.lost_data import open_losses, replace_command
 from covey.derived.split_volumes import MountingService, find_splits, may_split, split_words
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.objects import MountedStorage, Service, VolumeLocation
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.quantity import age
 from covey.model.storage import storage_at, storage_text
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import SEPARATE
@@ -52,6 +54,28 @@ def left_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 f"--force --node {node} {copy.name}`",
                 caused_by=facts.outage_of([copy.node_id]),
                 service=service.name,
+            )
+
+
+def left_backups(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the services that went on without their data on a lost node, although it has a backup."""
+    for service in facts.view.all(Service):
+        if service.lost_data and not service.pending_delete and (losses := open_losses(service)):
+            name, loss = service.name, losses[0]
+            back = f"if you can start {loss.node_name} again, its copy is newer; else " * (
+                loss.node_id in facts.down
+            )
+            yield ClusterProblem(
+                f"data-left:{name}",
+                ProblemKind.DATA_LEFT,
+                ProblemSeverity.WARNING,
+                f"{name}: started without its data",
+                f"{name}.{loss.slot} lacks the data that it had on node {loss.node_name}; its backup is from "
+                f"{age((facts.now_ns - loss.backup_at_ns) / 1e9)} ago",
+                f"{back}`{replace_command(facts.view, service, loss)}` restores it in place of the present data; to go "
+                f"on without it: `covey service update --accept-risk {name}`",
+                caused_by=facts.outage_of([loss.node_id]),
+                service=name,
             )
 
 

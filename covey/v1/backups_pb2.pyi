@@ -141,6 +141,56 @@ class RestoreBackupsRequest(_message.Message):
     no_keep: bool
     def __init__(self, names: _Optional[_Iterable[str]] = ..., node: _Optional[str] = ..., force: _Optional[bool] = ..., command: _Optional[str] = ..., into: _Optional[str] = ..., no_keep: _Optional[bool] = ...) -> None: ...
 
+class PlanRecoveryRequest(_message.Message):
+    __slots__ = ("node", "replace")
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    REPLACE_FIELD_NUMBER: _ClassVar[int]
+    node: str
+    replace: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, node: _Optional[str] = ..., replace: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class PlanRecoveryResponse(_message.Message):
+    __slots__ = ("plan",)
+    PLAN_FIELD_NUMBER: _ClassVar[int]
+    plan: RecoveryPlan
+    def __init__(self, plan: _Optional[_Union[RecoveryPlan, _Mapping]] = ...) -> None: ...
+
+class RecoveryPlan(_message.Message):
+    __slots__ = ("node", "is_removed", "is_manager", "steps")
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    IS_REMOVED_FIELD_NUMBER: _ClassVar[int]
+    IS_MANAGER_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
+    node: str
+    is_removed: bool
+    is_manager: bool
+    steps: _containers.RepeatedCompositeFieldContainer[RecoveryStep]
+    def __init__(self, node: _Optional[str] = ..., is_removed: _Optional[bool] = ..., is_manager: _Optional[bool] = ..., steps: _Optional[_Iterable[_Union[RecoveryStep, _Mapping]]] = ...) -> None: ...
+
+class RecoveryStep(_message.Message):
+    __slots__ = ("service", "place", "backups", "backup_at_ns", "node_id", "node_name", "force", "stop", "skipped", "is_note")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    PLACE_FIELD_NUMBER: _ClassVar[int]
+    BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_NAME_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    STOP_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    IS_NOTE_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    place: str
+    backups: _containers.RepeatedScalarFieldContainer[str]
+    backup_at_ns: int
+    node_id: str
+    node_name: str
+    force: bool
+    stop: _containers.RepeatedScalarFieldContainer[str]
+    skipped: str
+    is_note: bool
+    def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., backups: _Optional[_Iterable[str]] = ..., backup_at_ns: _Optional[int] = ..., node_id: _Optional[str] = ..., node_name: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ..., skipped: _Optional[str] = ..., is_note: _Optional[bool] = ...) -> None: ...
+
 class RemoveBackupsRequest(_message.Message):
     __slots__ = ("names",)
     NAMES_FIELD_NUMBER: _ClassVar[int]

@@ -215,6 +215,7 @@ class BackupsService:
     list_backups = ServerStream(backups_pb2.ListBackupsRequest, backups_pb2.ListBackupsResponse, OPERATORS)
     run_backups = Unary(backups_pb2.RunBackupsRequest, backups_pb2.RunBackupsResponse, OPERATORS)
     restore_backups = ServerStream(backups_pb2.RestoreBackupsRequest, backups_pb2.BackupProgress, OPERATORS)
+    plan_recovery = ServerStream(backups_pb2.PlanRecoveryRequest, backups_pb2.PlanRecoveryResponse, OPERATORS)
     remove_backups = ServerStream(backups_pb2.RemoveBackupsRequest, backups_pb2.BackupProgress, OPERATORS)
 
 

@@ -31,11 +31,12 @@ from covey.model.states import NodeState, TaskState
 from covey.version_gate import require_nodes
 from manager.store.draft import Draft
 from manager.store.lookup import find_node
-from manager.store.view import BY_VOLUME, View
+from manager.store.view import BY_SLOT, BY_VOLUME, View
 from manager.volumes.awaited_backups import end_waits
 from manager.volumes.claims import claim_restored
 from manager.volumes.copies import confirmed, filled_from_backup, get_or_new, without_awaited_dump
 from manager.volumes.inventory import mounted_volumes
+from manager.volumes.lost_data import note_recovered
 
 from .restore_target import RestoreTarget, choose_node, other_target, own_target, target_at
 from .restore_warnings import older_manager_warnings, older_node_warnings, open_way, overwrite_warnings
@@ -475,6 +476,13 @@ def note_written(draft: Draft, plan: RestorePlan, volume: RestoredVolume, *, is_
                 draft.put(confirmed(location))
             else:
                 claim_restored(draft, each, location)
+        service = draft.get(Service, plan.service_id)
+        if service and is_whole and volume == plan.volumes[-1] and plan.place not in service.unloaded:
+            claimed = draft.find(VolumeLocation, BY_SLOT, (service.name, slot_number(plan.place)))
+            if all(
+                plan.node.id in (each.node_id, each.restored_on) for each in claimed
+            ):  # else it is a spare copy
+                note_recovered(draft, service, plan.place, [each.name for each in plan.volumes])
 
 
 def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:

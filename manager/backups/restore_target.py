@@ -11,8 +11,8 @@ from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import BACKUPS
 from covey.model.backups import slot_name
 from covey.model.missing_data import awaited_data, awaits_lost_data
-from covey.model.names import node_name
-from covey.model.objects import AwaitedBackup, BackupSource, Node, Service, Task, VolumeLocation
+from covey.model.names import listed, node_name
+from covey.model.objects import AwaitedBackup, BackupSource, Node, Revision, Service, Task, VolumeLocation
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from manager.scheduler.feasibility import fits_once_stopped
@@ -23,6 +23,14 @@ from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 
 from .sources import SlotCopies, slots_of
+
+
+class NoEmptyNode(FailedPrecondition):
+    """Each node that could get a restore has files in its volumes. No slot uses those on `node`."""
+
+    def __init__(self, node: Node, message: str) -> None:
+        super().__init__(message)
+        self.node = node
 
 
 class RestoreTarget(NamedTuple):
@@ -61,6 +69,11 @@ class RestoreTarget(NamedTuple):
         revision_id = (
             self.service.revision_id if self.service.stopped or not self.slot.task else task.revision_id
         )
+        stable, own = stable_revision(view, self.service), view.get(Revision, revision_id)
+        # A change of placement replaces no task, but holds for the next one. A task that waits gets a successor.
+        is_like_next = own is not None and own.restart_generation == stable.restart_generation
+        if self.slot.task and not self.service.stopped and (is_like_next or self.waits):
+            revision_id = stable.id
         group = read_group(view, (self.service.id, revision_id))
         groups = [(group, task)]
         if (owner := owner_service(view, self.spec)) is not None:
@@ -163,15 +176,38 @@ def choose_node(view: View, target: RestoreTarget, volumes: Collection[str]) -> 
         for each in copies:
             if each.unfinished_restore is not None and not each.claims and each.node_id in ready:
                 return ready[each.node_id]  # an interrupted restore has chosen it
-        filled = {each.node_id for each in copies if each.used}
-        near = target.nodes_of_partners(view)
-        for node in sorted(ready.values(), key=lambda e: (e.id not in near, _node_rank(view, target, e))):
-            is_able = node.description.feature_level >= BACKUPS.level and node.id not in filled
-            if is_able and target.fits(view, node):
-                return node
-    elif len(ready) == 1:
+        return _empty_node(view, target, ready.values(), [each for each in copies if each.used])
+    if len(ready) == 1:
         return next(iter(ready.values()))
-    raise FailedPrecondition(f"cannot choose a node for {target.shown}; specify one with --node")
+    why = "the service does not exist" if target.service is None else "its own node is not ready"
+    raise FailedPrecondition(f"cannot choose a node for {target.shown}, as {why}; specify one with --node")
+
+
+def _empty_node(
+    view: View, target: RestoreTarget, ready: Collection[Node], filled: Sequence[VolumeLocation]
+) -> Node:
+    """Choose the best node that can run a slot and has none of the `filled` copies, or say why there is none."""
+    near, begin = target.nodes_of_partners(view), f"cannot choose a node for {target.shown}"
+    ranked = sorted(ready, key=lambda each: (each.id not in near, _node_rank(view, target, each)))
+    able = [e for e in ranked if e.description.feature_level >= BACKUPS.level and target.fits(view, e)]
+    if not able:
+        raise FailedPrecondition(
+            f"{begin}, as no node that is up can run it; `covey service why {target.name}` shows why. Add a node, or "
+            "change the service's constraints or reservations"
+        )
+    if empty := [node for node in able if all(each.node_id != node.id for each in filled)]:
+        return empty[0]
+    for node in able:
+        if not any(each.claims for each in filled if each.node_id == node.id):
+            names = listed([each.name for each in filled if each.node_id == node.id])
+            raise NoEmptyNode(
+                node,
+                f"{begin}, as each one that can run it has files in its volumes; node {node_name(node)} has an unused "
+                f"copy of {names}, which `--node {node_name(node)} --force` replaces",
+            )
+    raise FailedPrecondition(
+        f"{begin}, as other tasks have their data in its volumes on each one that can run it; add a node"
+    )
 
 
 def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[int, int, int, str]:

@@ -19,6 +19,7 @@ While a volume is moved, the tasks that mount it are stopped. Their replacements
 
 from msgspec.structs import replace
 
+from covey.derived.lost_data import restore_advice
 from covey.model.missing_data import (
     awaited_data,
     awaits_lost_data,
@@ -41,6 +42,7 @@ from manager.scheduler.task_group import read_group
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_NAME
 from manager.volumes.awaited_backups import awaited_by, describe_wait
+from manager.volumes.copies import get_or_new
 from manager.volumes.inventory import lost_volumes
 from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.sharing import VolumeSharing
@@ -145,7 +147,11 @@ def _keep_on_silent_node(ctx: ServiceContext, slot: Slot, task: Task) -> None:
             rejoined_text(ctx.plan.draft, ctx.service.name, missing) or f"start {missing.node_name} again"
         )
         wait_ns = _wait_ns(ctx, task, missing)
-        text = waiting_text(ctx.service.name, missing, "down", remedy, wait_ns, node_is_up=False)
+        copy = get_or_new(ctx.plan.draft, missing.node_id, missing.volume)
+        advice = restore_advice(ctx.plan.draft, ctx.revision.spec, copy)
+        text = waiting_text(
+            ctx.service.name, missing, "down", remedy, wait_ns, node_is_up=False, if_lost=advice
+        )
         volumes = ctx.volumes[task.revision_id]
         if doubt := volumes.doubt_text(volumes.find(task)):
             text = doubt_text(doubt, wait_ns)

@@ -91,7 +91,8 @@ def _wait_text(plan: PlanContext, service: Service, tracker: ServiceTracker, tas
         plan.wake_at(plan.now_ms + max(left_ms, PAUSED_CHECK_MS if clock.paused else 0))
         limit = f" for {duration_text(wait_ns)}"
     name, is_service = node_name(node), plan.revision(service.revision_id).spec.one_off is None
-    remedy = f"covey service update --data-wait 0 {service.name}" if is_service else f"covey node rm {name}"
+    removal = f"covey node recover {name} for its data, then covey node rm {name}"
+    remedy = f"covey service update --data-wait 0 {service.name}" if is_service else removal
     return (
         f"waits{limit} for node {name} (down), where it may still use {on_lan.addresses[0]}; hint: start {name} again, "
         f"or if it is off, free the address ({remedy})"

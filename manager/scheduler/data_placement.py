@@ -26,6 +26,7 @@ from copy import copy as shallow_copy
 
 from msgspec.structs import replace
 
+from covey.derived.lost_data import restore_advice
 from covey.model.missing_data import doubt_text, waiting_reason, waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
@@ -142,8 +143,9 @@ class DataPlacer:
                 )
             remedy = rejoined_text(self._draft, self._group.service.name, missing) or remedy
             is_up = self._volumes.node_of(copy).status.state is NodeState.READY
+            advice = "" if is_up else restore_advice(self._draft, self._volumes.spec, copy)
             text = waiting_text(
-                self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up
+                self._group.service.name, missing, obstacle, remedy, wait_ns, node_is_up=is_up, if_lost=advice
             )
             self._writer.explain(task, text, waiting_reason(wait_ns), missing)
         elif not self._waits_for_move(task, other_move):

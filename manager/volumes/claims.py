@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from covey.derived.lost_data import data_on
 from covey.derived.slot_key import slot_number
 from covey.model.constraint import parse_all
 from covey.model.objects import (
@@ -18,7 +19,7 @@ from covey.model.objects import (
     location_id,
 )
 from covey.model.reasons import with_error
-from covey.model.states import DataState, SilenceState, TaskState
+from covey.model.states import DataState, NodeState, SilenceState, TaskState
 from covey.model.volume_doubts import is_gone
 from covey.model.volumes import is_folder
 from manager.store.draft import Draft
@@ -26,6 +27,7 @@ from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_SLOT, BY_VOLUME,
 
 from . import copies
 from .cluster_restore import note_heard, settle
+from .lost_data import note_loss
 from .service_volumes import ServiceVolumes, SlotData
 
 
@@ -57,6 +59,7 @@ def assign(
         elif (is_own or not present.claims) and not is_folder(copy.name):
             # `left_by` causes a note to users (`data_notes`). Folders get none, as no command could clear it.
             draft.put(copies.with_left_by(present, volumes.service.name))
+    _note_losses(draft, volumes, task, node)
     claim(draft, volumes, task, node)
     note_mounts(draft, volumes.service, task, volumes)
     for location in volumes.locations(task, node):
@@ -79,6 +82,20 @@ def note_mounts(draft: Draft, service: Service, task: Task, volumes: ServiceVolu
         if own.mounts != (mounts := () if volumes is None else volumes.mounts_of(location, task)):
             claims = tuple(replace(each, mounts=mounts) if each == own else each for each in location.claims)
             draft.put(copies.with_claims_amended(location, claims))
+
+
+def _note_losses(draft: Draft, volumes: ServiceVolumes, task: Task, node: Node) -> None:
+    """Record the copies on nodes that are down, whose claims a slot is about to give up for those on `node`."""
+    left = [each for each in volumes.claimed(task) if each.node_id != node.id]
+    for old in filter(None, (draft.get(Node, id) for id in sorted({each.node_id for each in left}))):
+        if old.status.state is NodeState.DOWN:
+            # A backup that was restored on a third node does not help the slot.
+            there = (
+                each if each.restored_on == node.id else copies.with_restored_on(each, "")
+                for each in left
+                if each.node_id == old.id
+            )
+            note_loss(draft, volumes.service.id, task.slot, old, list(there))
 
 
 def _given_up(volumes: ServiceVolumes, task: Task, node: Node, data: SlotData) -> MissingData | None:
@@ -280,6 +297,9 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     next task says that it lacks the data.
     """
     note_heard(draft, node_id)
+    node = draft.get(Node, node_id) or Node(id=node_id)
+    for service, slot, claimed in list(data_on(draft, node_id)):
+        note_loss(draft, service.id, slot, node, claimed)
     locations = list(draft.find(VolumeLocation, BY_NODE, node_id))
     for location in locations:
         copies.delete(draft, location)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from covey.derived.lost_data import left_backup_text, open_losses
 from covey.model.backups import unloaded_text
 from covey.model.missing_data import awaited_data, earlier_data_text, left_data, left_text
 from covey.model.names import listed
@@ -49,7 +50,8 @@ def left_notes(view: View, service: Service, tasks: Sequence[Task]) -> list[str]
     unloaded = [unloaded_text(service.name)] if service.unloaded else []
     if unfinished := unfinished_for_service(view, service):
         unloaded = [unfinished_text(view, service.name, unfinished)]
-    return _first_few([*unloaded, *doubts, *_sentences(service, texts), *earlier])
+    losses = [left_backup_text(view, service, each) for each in open_losses(service)]
+    return _first_few([*unloaded, *doubts, *_sentences(service, texts), *earlier, *losses])
 
 
 def _left_copy_text(view: View, service: Service, copy: VolumeLocation) -> str:

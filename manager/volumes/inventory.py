@@ -24,6 +24,7 @@ from manager.store.view import BY_NODE, BY_VOLUME, View
 from . import copies
 from .awaited_backups import note_returned
 from .cluster_restore import compare_report, mark_gone, note_heard
+from .lost_data import note_node_returned
 
 
 def write_inventory(
@@ -77,6 +78,7 @@ def _write_changes(
         if not truncated:
             yield from mark_gone(draft, node, filled)
     known = {each.name: each for each in draft.find(VolumeLocation, BY_NODE, node.id)}
+    note_node_returned(draft, node.id, known.values())
     gone = [each for each in known.values() if each.name not in reported and each.name not in unreadable]
     expected = {name for name, _ in mounted_volumes(draft, node)} if gone else set[str]()
     # Delete before adding, so that a node never has many more locations than a report has volumes.

@@ -14,7 +14,7 @@ from covey.backups.destination import Repository, with_password
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup, choose_backups, choose_removals
 from covey.errors import FailedPrecondition, InvalidArgument
-from covey.feature_level import BACKUPS, RESTORE_INTO
+from covey.feature_level import BACKUPS, NODE_RECOVERY, RESTORE_INTO
 from covey.model.backups import IMAGES, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, StoredFile
 from covey.model.quantity import counted
@@ -39,6 +39,7 @@ from manager.backups.known_series import with_losses, without_earlier_series
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.control.files.changes import check_unused, update_file
+from manager.control.node_recovery import find_lost_node, lost_slots, plan_recovery
 from manager.control.paging import split_pages
 from manager.store.draft import Draft
 from manager.store.lookup import find_file, find_service, get_cluster
@@ -78,6 +79,7 @@ class SeriesServer:
             bind(BackupsService.list_backups, self._list),
             bind(BackupsService.run_backups, self._run),
             bind(BackupsService.restore_backups, self._restore),
+            bind(BackupsService.plan_recovery, self._plan_recovery),
             bind(BackupsService.remove_backups, self._remove),
         ]
 
@@ -237,6 +239,21 @@ class SeriesServer:
             async with aclosing(steps):
                 async for step in steps:
                     yield step
+
+    async def _plan_recovery(
+        self, request: pb.PlanRecoveryRequest, caller: Caller
+    ) -> AsyncIterator[pb.PlanRecoveryResponse]:
+        require(self._store, NODE_RECOVERY)
+        slots = lost_slots(self._store, find_lost_node(self._store, request.node))
+        names, found = sorted({name for each in slots for name in each.loss.series}), list[SeriesEntry]()
+        if names and get_cluster(self._store).backups.secret_id:
+            catalog = self._access.catalog()
+            if present := [each.name for each in await catalog.series() if each.name in names]:
+                found = await catalog.listed(present, beside=True)
+            found = with_losses(self._store, found, names)
+        lost = find_lost_node(self._store, request.node)  # it may have returned meanwhile
+        plan = plan_recovery(self._store, lost, found, request.replace)
+        yield pb.PlanRecoveryResponse(plan=to_message(plan, pb.RecoveryPlan))
 
     async def _restore_own(
         self, chosen: ChosenBackup, request: pb.RestoreBackupsRequest

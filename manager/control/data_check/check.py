@@ -90,4 +90,7 @@ def _record_left_files(draft: Draft, name: str, risks: Sequence[Risk], *, forget
             MountedStorage(each.path, each.left) for each in risks if each.left and each.path not in returned
         )
         left = tuple(dict.fromkeys((*(() if forgets_earlier else kept), *new)))[-LEFT_FILES_MAX:]
-        draft.put(replace(service, left_files=left))
+        lost = tuple(
+            replace(each, is_accepted=each.is_accepted or forgets_earlier) for each in service.lost_data
+        )
+        draft.put(replace(service, left_files=left, lost_data=lost))

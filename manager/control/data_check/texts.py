@@ -3,14 +3,18 @@
 from collections.abc import Collection, Sequence
 
 from covey.derived.database_servers import OWN_VOLUMES
+from covey.derived.lost_data import loss_of, restore_advice
+from covey.derived.stable_revision import stable_revision
+from covey.model.backups import moment_text
 from covey.model.names import listed
-from covey.model.objects import Node, Service, Storage
+from covey.model.objects import Node, Service, Storage, VolumeLocation
 from covey.model.risks import RiskKind
+from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
 from covey.model.storage import storage_text
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import USE_SEPARATE
-from manager.store.view import View
+from manager.store.view import BY_NAME, View
 from manager.volumes.held_files import HeldFiles
 from manager.volumes.rejoined_hosts import rejoined_as
 
@@ -67,14 +71,26 @@ def other_node(
         command = f"covey service update --constraint-add node.id=={new} {service}"
         remedy = f"first run it on node {new}, as which that host has joined again ({command})"
     elif old is not None and old.status.state is not NodeState.READY:
-        restore = f", or restore a backup first (covey backup ls {service})" if volume else ""
-        remedy = f"start {node} again{restore}"
+        instead = " instead of removing it" * (after.get(Node, old.id) is None)
+        remedy = f"start {node} again{instead}, which loses nothing"
     elif after.get(Node, held.node_id) is not None:
         remedy = f"let the service run on {node}, or {remedy}"
+    if old is not None and volume and held.copy is not None:
+        remedy += _if_lost(before, service, old, held.copy)
     return (
         f"{_who(service, slots)} will start on {to} with {gets} at {held.path}, and leave its data in "
         f"{storage_text(held.storage)} on node {node}; to keep the data, {remedy}"
     )
+
+
+def _if_lost(view: View, name: str, node: Node, copy: VolumeLocation) -> str:
+    """Name the backup of a copy that a slot leaves. For a node that is not up, also say if there is none."""
+    specs = (stable_revision(view, each).spec for each in view.find(Service, BY_NAME, name))
+    advice = restore_advice(view, next(specs, ServiceSpec(name=name)), copy)
+    if node.status.state is NodeState.READY:
+        at_ns = loss_of(view, node, 0, [copy]).backup_at_ns
+        return f"; its newest backup is of {moment_text(at_ns)} (covey backup ls {name})" if at_ns else ""
+    return f"; if it is lost for good, {advice}" if advice else "; there is no scheduled backup"
 
 
 def old_copy(view: View, service: str, path: str, volume: str, node_id: str) -> str:

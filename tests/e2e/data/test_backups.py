@@ -61,6 +61,21 @@ def test_a_volume_is_saved_on_its_schedule_and_restored_on_another_node(dev: Dev
     assert (files(dev, "w2") / "rows").read_text() == "1 2 3"
 
 
+def test_one_command_brings_back_what_waits_for_a_lost_node(dev: DevCluster, root: Path) -> None:
+    dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, dev.tools)
+    dev.covey("service", "update", "--constraint-rm", ON_W1[1], "app")
+    (files(dev, "w1") / "rows").write_text("1 2 3")
+    backup = dev.covey("backup", "run", "app").strip()
+    assert "node w1 is not down" in dev.refused("node", "recover", "w1")
+    nodes.power_loss(dev.paths, "w1")
+    dev.until("the advice", lambda: "covey node recover w1" in dev.covey("cluster", "status"))
+    said = dev.covey("node", "recover", "w1", timeout_s=120)
+    assert f"Restored {backup}" in said
+    assert "Remove the node: covey node rm w1" in said
+    dev.until("the task", lambda: [each for each in dev.running("app") if each.node != "w1"])
+    assert dev.covey("exec", "app", "cat", "/data/rows") == "1 2 3"
+
+
 def test_a_dump_and_the_files_beside_it_are_restored_into_another_service(
     dev: DevCluster, root: Path
 ) -> None:

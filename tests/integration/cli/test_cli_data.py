@@ -80,7 +80,8 @@ def test_removing_a_node_names_its_data_and_who_loses_it(cluster: FakeCluster) -
     assert out == "w1\n"
     assert warnings.splitlines() == [
         "Warning: task db.1 will start on node m1 with an empty volume at /data, and leave its data in volume pgdata on "
-        "node w1; to keep the data, start w1 again, or restore a backup first (covey backup ls db)",
+        "node w1; to keep the data, start w1 again instead of removing it, which loses nothing; there is no "
+        "scheduled backup",
         "Warning: the cluster no longer tracks the volumes of w1, whose files stay on that host: pgdata",
     ]
 

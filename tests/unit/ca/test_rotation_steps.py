@@ -107,7 +107,10 @@ def test_a_node_that_is_down_is_named_and_blocks_each_step_until_it_is_removed(p
     assert phase_of(world.cluster) is phase
     (note,) = notes_on_root(world.draft, time.time_ns())
     assert f"step {phase.value} of 3: 2 of 3 nodes" in note
-    assert "waiting for w2 (down): start it, or run `covey node rm w2`" in note
+    assert (
+        "waiting for w2 (down): start it, or run `covey node recover w2` for the data, and then `covey node rm w2`"
+        in note
+    )
     world.draft.delete(Node, "w2")
     world.step(())
     assert phase_of(world.cluster) is not phase

@@ -2,5 +2,5 @@
 
 `group` has the commands. Two of them wait for their effect: `change_roles` promotes and demotes, and `wait_for_drain`
 follows the tasks that leave a node. `members` warns of drains that may take a quorum. `add` installs a new host
-through ssh.
+through ssh, and `recover` restores the data of a lost one.
 """

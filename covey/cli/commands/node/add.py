@@ -160,7 +160,8 @@ async def _join(
         print_warnings(
             [
                 f"node {namesakes[0]} is called {info.node_name}, too, so commands need their ids. If that one is gone: "
-                f"`covey node rm {namesakes[0]}`; else set another node-name in /etc/covey/coveyd.toml on one of them"
+                f"`covey node recover {namesakes[0]}` leads to its data, and only then `covey node rm {namesakes[0]}`; "
+                "else set another node-name in /etc/covey/coveyd.toml on one of them"
             ]
         )
     async with connect_daemon(remote.host) as daemon:

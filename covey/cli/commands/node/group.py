@@ -68,7 +68,10 @@ role_detach = click.option(
 )
 
 
-_LAZY = {"add": LazyCommand("node.add", "Install Covey on a host through ssh, and join it to the cluster.")}
+_LAZY = {
+    "add": LazyCommand("node.add", "Install Covey on a host through ssh, and join it to the cluster."),
+    "recover": LazyCommand("node.recover", "Restore the backups of the data on a lost node."),
+}
 
 
 @click.group(cls=LazyGroup, lazy=_LAZY)
@@ -468,6 +471,8 @@ def set_address(host: Host, /, **options: Any) -> None:
 @click.pass_obj
 def rm(host: Host, nodes: tuple[str, ...], force: bool) -> None:
     """Remove one or more nodes from the cluster. Their certificates become invalid.
+
+    If a node with data is down, start it again, which loses nothing, or first run `covey node recover`.
 
     The cluster forgets their volumes, and names those that have data. Tasks that waited for them start without it;
     a cluster that refuses risky changes needs --accept-risk for that.

@@ -1,0 +1,105 @@
+"""Which backups there are of the data on a node that is down or removed, and how people get them back."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from covey.feature_level import NODE_RECOVERY, cluster_level
+from covey.model.backups import moment_text
+from covey.model.missing_data import REPLACE_MEMBER
+from covey.model.names import node_name
+from covey.model.objects import BackupSeries, Cluster, LostData, Node, Service, VolumeLocation, location_id
+from covey.model.specs import ServiceSpec
+from covey.model.stored_objects import StoredObjects
+from covey.model.volume_doubts import NodeNames
+from covey.model.volumes import has_members, is_folder
+
+from .stable_revision import stable_revision
+
+
+def is_member(spec: ServiceSpec) -> bool:
+    """Tell whether a replica gets its data back from the others. Its old backup could harm them."""
+    return has_members(spec) and spec.mode.replicas > 1
+
+
+def data_on(view: StoredObjects, node_id: str) -> Iterator[tuple[Service, int, list[VolumeLocation]]]:
+    """Yield each slot that claims data on a node, with those copies. Slots that were scaled away are left out."""
+    slots = defaultdict[tuple[str, int], list[VolumeLocation]](list)
+    for copy in view.all(VolumeLocation):
+        if copy.node_id == node_id and (copy.used or is_folder(copy.name)):
+            for claim in copy.claims:
+                slots[claim.service, claim.slot].append(copy)
+    services = {each.name: each for each in view.all(Service) if not each.pending_delete} if slots else {}
+    for (name, slot), copies in sorted(slots.items(), key=lambda each: each[0]):
+        if (service := services.get(name)) is not None:
+            mode = stable_revision(view, service).spec.mode
+            if mode.kind.job or slot <= max(mode.replicas, 1):
+                yield service, slot, sorted(copies, key=lambda each: each.name)
+
+
+def is_restored(view: StoredObjects, service: Service, slot: int, copy: VolumeLocation) -> bool:
+    """Tell whether a backup of a slot's copy is on another node, by a restore that is complete."""
+    there = view.get(VolumeLocation, location_id(copy.restored_on, copy.name))
+    return there is not None and there.unfinished_restore is None and str(slot) not in service.unloaded
+
+
+def loss_of(view: StoredObjects, node: Node, slot: int, copies: Sequence[VolumeLocation]) -> LostData:
+    """Describe those of a slot's copies on a node that have backups. Any service that mounts one may make them."""
+    lineages = {each.lineage for each in copies} - {""}
+    candidates = view.all(BackupSeries) if lineages else ()
+    series = [each for each in candidates if not lineages.isdisjoint(each.source.lineage.split("+"))]
+    saved = {lineage for each in series for lineage in each.source.lineage.split("+")}
+    return LostData(
+        slot,
+        node.id,
+        node_name(node),
+        tuple(each.name for each in copies if each.lineage and each.lineage in saved),
+        tuple(sorted(each.id for each in series)),
+        min((each.good_at_ns for each in series if each.good_at_ns), default=0),
+    )
+
+
+def recover_command(view: StoredObjects, node_id: str, service: str = "SERVICE") -> str:
+    """Return the command that restores the backups of a node's data."""
+    if cluster_level(view.all(Cluster)) < NODE_RECOVERY.level:
+        return f"covey backup restore {service}"
+    return f"covey node recover {NodeNames(view.all(Node)).typed(node_id)}"
+
+
+def restore_advice(view: StoredObjects, spec: ServiceSpec, copy: VolumeLocation) -> str:
+    """Say how a service gets its data back if the node of a copy is lost; empty if the copy has no backups.
+
+    The text may be stored in a task's status, so it has the time of the backup, not its age.
+    """
+    if is_member(spec):
+        return REPLACE_MEMBER
+    loss = loss_of(view, Node(id=copy.node_id), 0, [copy])
+    if not loss.series:
+        return ""
+    backup = (
+        f"the backup of {moment_text(loss.backup_at_ns)}"
+        if loss.backup_at_ns
+        else "a backup, if one was made"
+    )
+    return f"restore {backup} ({recover_command(view, copy.node_id, spec.name)})"
+
+
+def open_losses(service: Service) -> list[LostData]:
+    """List the losses of a service that have a good backup, that nobody has accepted, and that no restore is at."""
+    losses = (each for each in service.lost_data if str(each.slot) not in service.unloaded)
+    return [each for each in losses if each.volumes and each.backup_at_ns and not each.is_accepted]
+
+
+def replace_command(view: StoredObjects, service: Service, loss: LostData) -> str:
+    """Return the command that restores the backup of a loss, in place of what the service has written since."""
+    is_there = view.get(Node, loss.node_id) is not None
+    node = NodeNames(view.all(Node)).typed(loss.node_id) if is_there else loss.node_name
+    return f"covey node recover --replace {service.name} {node}"
+
+
+def left_backup_text(view: StoredObjects, service: Service, loss: LostData) -> str:
+    """Name the backup of the data that a slot has gone on without."""
+    return (
+        f"the data that {service.name}.{loss.slot} had on node {loss.node_name} has a backup of "
+        f"{moment_text(loss.backup_at_ns)}; to restore it in place of the present data: "
+        f"{replace_command(view, service, loss)}"
+    )

@@ -1,0 +1,38 @@
+"""The plan of `covey node recover`."""
+
+from msgspec import Struct
+
+
+class RecoveryStep(Struct, frozen=True):
+    """What is done for one slot. `place` is as in `BackupSource`.
+
+    It gets the `backups` (`SERIES:BACKUP`) on a node. The oldest of them is from `backup_at_ns`. With `force`, they
+    replace files there, and the services in `stop` are stopped meanwhile.
+
+    If it is `skipped`, that text says why, and what people can do. With `is_note`, nobody has to do anything.
+    """
+
+    service: str = ""
+    place: str = ""
+    backups: tuple[str, ...] = ()
+    backup_at_ns: int = 0
+    node_id: str = ""
+    node_name: str = ""
+    force: bool = False
+    stop: tuple[str, ...] = ()
+    skipped: str = ""
+    is_note: bool = False
+
+    @property
+    def slot(self) -> str:
+        """The name of the slot."""
+        return f"{self.service}.{self.place[:12]}"
+
+
+class RecoveryPlan(Struct, frozen=True):
+    """The steps for a lost node, in their order. `node` is its name, as people type it."""
+
+    node: str = ""
+    is_removed: bool = False
+    is_manager: bool = False
+    steps: tuple[RecoveryStep, ...] = ()

@@ -1,0 +1,324 @@
+"""Plans `covey node recover`: for each slot that had data on a lost node, a restore, or what people have to do instead.
+
+Nothing about a run is stored. The plan follows from the claims on the node and from `Service.lost_data`, so a second
+run finds what the first has left.
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from covey.backups.selection import ChosenBackup, choose_backups
+from covey.derived.lost_data import data_on, is_member, is_restored, loss_of
+from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
+from covey.derived.stable_revision import stable_revision
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
+from covey.model.backups import SeriesEntry, moment_text
+from covey.model.missing_data import REPLACE_MEMBER, awaited_data, left_data
+from covey.model.names import listed
+from covey.model.objects import BackupSeries, LostData, MissingData, Node, Service, Task, VolumeLocation
+from covey.model.specs import ServiceSpec
+from covey.model.states import DataState, NodeRole, NodeState
+from covey.model.volume_doubts import NodeNames
+from covey.model.volumes import is_folder
+from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
+from manager.backups.restore_target import NoEmptyNode
+from manager.backups.sources import has_data
+from manager.orchestrator.dependency_graph import dependencies_first
+from manager.store.draft import Draft
+from manager.store.lookup import find_node, name_of_service
+from manager.store.view import BY_NAME, BY_SERVICE, BY_SLOT, BY_VOLUME, View
+from manager.volumes import copies
+from manager.volumes.inventory import mounted_volumes
+from manager.volumes.rejoined_hosts import rejoined_text
+
+
+class LostSlot(NamedTuple):
+    """A slot that lacks data. `waiting` are the copies that it claims on the lost node; none if it has gone on."""
+
+    service: Service
+    spec: ServiceSpec
+    loss: LostData
+    waiting: Sequence[VolumeLocation] = ()
+
+    @property
+    def name(self) -> str:
+        """The name of the slot."""
+        return f"{self.service.name}.{self.loss.slot}"
+
+    @property
+    def start_empty(self) -> str:
+        """The command that lets it go on without its data."""
+        return f"covey service start --empty {self.name}"
+
+
+class LostNode(NamedTuple):
+    """A node that is down. For a removed one, `node` is None, and `ids` are of all removed nodes with that name."""
+
+    name: str
+    ids: Collection[str]
+    node: Node | None = None
+
+
+def find_lost_node(view: View, text: str) -> LostNode:
+    """Find the node that people mean, or refuse one that is up. Its replacement may have the same name."""
+    down = [each for each in view.find(Node, BY_NAME, text) if each.status.state is NodeState.DOWN]
+    losses = (each for service in view.all(Service) for each in service.lost_data)
+    meant = (each for each in losses if text.casefold() in (each.node_id, each.node_name.casefold()))
+    if not down and (removed := {each.node_id for each in meant if view.get(Node, each.node_id) is None}):
+        return LostNode(text, removed)
+    try:
+        node = down[0] if len(down) == 1 else find_node(view, text)
+    except NotFound:
+        raise NotFound(
+            f"there is no node {text!r}, and no backups are known of data on a removed node of that name; "
+            "`covey node ls` lists the nodes, and `covey backup ls` all backups"
+        ) from None
+    name = NodeNames(view.all(Node)).typed(node.id)
+    if node.status.state is not NodeState.DOWN:
+        raise FailedPrecondition(
+            f"node {name} is not down, and its data is newer than any backup; if it has just failed, wait until "
+            f"`covey node ls` says Down. To retire it: covey node update --availability drain --move-volumes {name}"
+        )
+    if node.status.keeps_tasks:
+        raise FailedPrecondition(
+            f"most workers stopped responding at once, so {name} keeps its tasks for now; check the network, and try "
+            "again when `covey cluster status` no longer says so, in a few minutes"
+        )
+    return LostNode(name, {node.id}, node)
+
+
+def lost_slots(view: View, lost: LostNode) -> list[LostSlot]:
+    """List the slots that wait for a node, and those that have left data with backups there."""
+    found = dict[tuple[str, int], LostSlot]()
+    for service in (each for each in view.all(Service) if each.lost_data and not each.pending_delete):
+        for loss in (each for each in service.lost_data if each.node_id in lost.ids and each.volumes):
+            found[service.name, loss.slot] = LostSlot(service, stable_revision(view, service).spec, loss)
+    if (node := lost.node) is not None:
+        for service, slot, claimed in data_on(view, node.id):
+            if not all(is_restored(view, service, slot, each) for each in claimed):
+                loss, earlier = loss_of(view, node, slot, claimed), found.get((service.name, slot))
+                loss = loss if loss.series or earlier is None else earlier.loss
+                found[service.name, slot] = LostSlot(
+                    service, stable_revision(view, service).spec, loss, claimed
+                )
+    return [found[key] for key in sorted(found)]
+
+
+def plan_recovery(
+    view: View, lost: LostNode, all_series: Sequence[SeriesEntry], replaced: Collection[str]
+) -> RecoveryPlan:
+    """Plan the restores, in the order of dependencies. Only the services `replaced` may lose present files by them."""
+    slots = lost_slots(view, lost)
+    if unknown := sorted(each for each in replaced if not view.find(Service, BY_NAME, each)):
+        raise InvalidArgument(
+            f"--replace: there is no service {listed(unknown)}; `covey service ls` lists them"
+        )
+    planner = _Planner(Draft(view), lost, {each.name: each for each in all_series}, replaced)
+    # A sidecar goes to the node of its main service. A dump comes with all its volumes, so it claims them first.
+    by_need = sorted(slots, key=lambda e: (bool(e.spec.task.network_of), not planner.has_dump(e)))
+    steps = {
+        each.name: planner.step(each) for each in sorted(by_need, key=lambda e: not planner.own_series(e))
+    }
+    mains_first = sorted((each.spec for each in slots), key=lambda each: bool(each.task.network_of))
+    order = [each.name for each in dependencies_first(mains_first)]
+    in_order = [steps[each.name] for each in sorted(slots, key=lambda each: order.index(each.spec.name))]
+    notes = [each for each in (*_unplaced(view, lost), *_notes(view, lost)) if each.slot not in steps]
+    is_manager = lost.node is not None and NodeRole.MANAGER in (lost.node.role, lost.node.spec.role)
+    return RecoveryPlan(lost.name, lost.node is None, is_manager, (*in_order, *notes))
+
+
+def _unplaced(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
+    """Name the slots whose tasks still wait for the node. After a restore, the new node may lack room for them."""
+    for task in view.all(Task):
+        if task.missing_data and (missing := awaited_data(task)) and missing.node_id in lost.ids:
+            name = name_of_service(view, task.service_id)
+            text = f"there is nothing to restore, but it still waits; `covey service why {name}` shows why"
+            yield RecoveryStep(name, str(task.slot), skipped=text)
+
+
+def _notes(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
+    """Name what had data on the node, but does not wait for it, and that no restore brings back by itself."""
+    for series in sorted(view.all(BackupSeries), key=lambda each: each.id):
+        if series.source.place in lost.ids and series.good_id:
+            text = (
+                "a global service has other data on each node; to give a new node this backup: "
+                f"covey backup restore --node NODE {series.id}"
+            )
+            step = RecoveryStep(series.source.service, series.source.place, backup_at_ns=series.good_at_ns)
+            yield replace(step, skipped=text, is_note=True)
+    for task in view.all(Task):
+        left = task.missing_data and left_data(task)
+        if (
+            left
+            and left.node_id in lost.ids
+            and left.state is DataState.EMPTY
+            and task.desired_state.wants_up
+        ):
+            service = view.get(Service, task.service_id)
+            if service and not any(each.slot == task.slot for each in service.lost_data):
+                text = f"it has started without its data in {left.volume}, and has no backup to restore"
+                yield RecoveryStep(service.name, str(task.slot), skipped=text, is_note=True)
+
+
+class _Planner:
+    """Plans one slot after the other. The draft has what the earlier steps will write, and is never committed."""
+
+    def __init__(
+        self, draft: Draft, lost: LostNode, series: dict[str, SeriesEntry], replaced: Collection[str]
+    ) -> None:
+        self._draft, self._lost, self._series, self._replaced = draft, lost, series, replaced
+        self._names = NodeNames(draft.all(Node))
+        self._providers = dict[str, RecoveryStep]()  # by volume: the step that has its backup
+
+    def own_series(self, slot: LostSlot) -> list[SeriesEntry]:
+        """List the series that a slot has made of its lost data, and that have or had backups."""
+        found = filter(None, map(self._series.get, slot.loss.series))
+        own = (
+            e for e in found if (e.source.service, e.source.place) == (slot.service.name, str(slot.loss.slot))
+        )
+        return [each for each in own if each.backups or each.unreadable]
+
+    def has_dump(self, slot: LostSlot) -> bool:
+        """Tell whether a dump is among them."""
+        return any(not each.source.volume for each in self.own_series(slot))
+
+    def step(self, slot: LostSlot) -> RecoveryStep:
+        """Plan the step of a slot."""
+        step = RecoveryStep(slot.service.name, str(slot.loss.slot))
+        if why := self._obstacle(slot):
+            return replace(step, skipped=why, backup_at_ns=slot.loss.backup_at_ns)
+        back = self._restored_before(slot)
+        series = self.own_series(slot)
+        if not self.has_dump(slot):
+            series = [each for each in series if each.source.volume not in {*back, *self._providers}]
+        if not series:
+            return self._without_backup(slot, step, back)
+        try:
+            chosen = choose_backups(list(self._series.values()), [each.name for each in series])
+            step = replace(
+                step,
+                backups=tuple(f"{each.series.name}:{each.backup.id}" for each in chosen),
+                backup_at_ns=min(each.backup.at_ns for each in chosen),
+            )
+            step = self._restore(slot, step, chosen)
+        except Refused as error:
+            step = replace(step, skipped=f"`covey backup restore {slot.name}` is refused: {error}")
+        saved = slot.loss.volumes if self.has_dump(slot) else [each.source.volume for each in series]
+        self._providers = dict.fromkeys(saved, step) | self._providers
+        return replace(step, is_note=bool(step.skipped) and slot.loss.is_accepted)
+
+    def _obstacle(self, slot: LostSlot) -> str:
+        """Say why a backup is not the way for a slot that waits, and what is; empty if it is."""
+        for copy in slot.waiting:
+            missing = MissingData(copy.name, copy.node_id, slot.loss.node_name)
+            if text := rejoined_text(self._draft, slot.service.name, missing):
+                return text
+        if is_member(slot.spec):
+            return f"it is a member of clustered software; {REPLACE_MEMBER}, then run: {slot.start_empty}"
+        if folders := [each.name for each in slot.waiting if is_folder(each.name)]:
+            then = f"; `covey backup ls {slot.service.name}` lists what can be restored then" * bool(
+                slot.spec.backup
+            )
+            return (
+                f"folder {listed(folders)} has no backup; put its files on another node, then run: "
+                f"{slot.start_empty}{then}"
+            )
+        return ""
+
+    def _restored_before(self, slot: LostSlot) -> set[str]:
+        """Name the volumes of a slot that are on another node already."""
+        return {
+            e.name for e in slot.waiting if is_restored(self._draft.base, slot.service, slot.loss.slot, e)
+        }
+
+    def _without_backup(self, slot: LostSlot, step: RecoveryStep, back: Collection[str]) -> RecoveryStep:
+        """Return the step of a slot that has no backup of its own to restore."""
+        names = [each.name for each in slot.waiting] or slot.loss.volumes
+        if not (lacking := [each for each in names if each not in back and each not in self._providers]):
+            others = sorted({self._providers[each].slot for each in names if each in self._providers})
+            return replace(step, skipped=f"its data comes back with that of {listed(others)}", is_note=True)
+        text = f"volume {listed(lacking)} has no backup"
+        if slot.loss.backup_at_ns and not slot.waiting:
+            text = (
+                f"the destination lacks its backup of {moment_text(slot.loss.backup_at_ns)}; check `covey backup "
+                f"destination`, or go on without it: covey service update --accept-risk {slot.service.name}"
+            )
+            return replace(step, skipped=text, is_note=slot.loss.is_accepted)
+        if not slot.waiting:
+            return replace(step, skipped=f"it has gone on without its data, and {text}", is_note=True)
+        archive = f"covey volume restore --node NODE {lacking[0]} FILE"
+        is_idle = slot.spec.mode.kind.job or not slot.spec.mode.replicas
+        if is_idle and not any(map(awaited_data, self._draft.find(Task, BY_SERVICE, slot.service.id))):
+            text += f", and no task needs it now; if you have an archive of it: {archive}"
+            return replace(step, skipped=text, is_note=True)
+        return replace(
+            step, skipped=f"{text}; if you have an archive of it: {archive}; else: {slot.start_empty}"
+        )
+
+    def _restore(self, slot: LostSlot, step: RecoveryStep, chosen: Sequence[ChosenBackup]) -> RecoveryStep:
+        """Give a step its node, and decide whether it may replace the files there."""
+        draft, first = self._draft, chosen[0]
+        command = "COMMAND" if not (first.series.source.volume or first.backup.database) else ""
+        plan: RestorePlan | None = None
+        try:
+            plan = plan_restore(draft, chosen, self._node_with_its_volumes(slot), command, force=False)
+            node = plan.node
+        except (NodeHasData, NoEmptyNode) as refusal:
+            node = refusal.node
+        volumes = slot.loss.volumes if self.has_dump(slot) else [e.series.source.volume for e in chosen]
+        step = replace(step, node_id=node.id, node_name=self._names.typed(node.id), force=plan is None)
+        if step.force:
+            users = (task for name, task in mounted_volumes(draft, node) if name in volumes)
+            running = {
+                name_of_service(draft, task.service_id) for task in users if task.desired_state.wants_up
+            }
+            step = replace(step, stop=tuple(sorted(running)))
+        if command:
+            return replace(step, skipped=_by_command(step))
+        if slot.service.name not in self._replaced and (risk := self._risk(slot, step, volumes)):
+            keep = f"; to keep it: covey service update --accept-risk {slot.service.name}"
+            return replace(
+                step,
+                skipped=f"{risk}; to replace that with the backup: covey node recover --replace {slot.service.name} "
+                f"{self._lost.name}{keep * (not slot.waiting and not slot.loss.is_accepted)}",
+            )
+        for name in volumes:
+            draft.put(copies.written(copies.get_or_new(draft, node.id, name)))
+        for copy in slot.waiting:
+            draft.put(copies.with_restored_on(copy, node.id) if copy.name in volumes else copy)
+        return step
+
+    def _node_with_its_volumes(self, slot: LostSlot) -> str:
+        """Return the ready node that has, or will get, a backup of one of a slot's volumes; empty if there is none."""
+        planned = (self._providers.get(each.name) for each in slot.waiting)
+        ids = (*(e.node_id for e in planned if e and not e.skipped), *(e.restored_on for e in slot.waiting))
+        nodes = filter(None, (self._draft.get(Node, id) for id in ids))
+        return next((each.id for each in nodes if each.status.state is NodeState.READY), "")
+
+    def _risk(self, slot: LostSlot, step: RecoveryStep, volumes: Collection[str]) -> str:
+        """Say which data a step would take from services; empty if none, or only what a failed restore has left."""
+        view, name = self._draft.base, slot.service.name
+        found = (each for volume in volumes for each in view.find(VolumeLocation, BY_VOLUME, volume))
+        there = [each for each in found if each.node_id == step.node_id and has_data(each)]
+        others = {*step.stop, *(claim.service for each in there for claim in each.claims)} - {name}
+        if any(each.unfinished_restore for each in there) or (
+            step.place in slot.service.unloaded and not others
+        ):
+            return ""
+        claimed = view.find(VolumeLocation, BY_SLOT, (name, slot.loss.slot))
+        if used := [each for each in claimed if has_data(each) and each.node_id not in self._lost.ids]:
+            return f"it has started on node {self._names.shown(used[0].node_id)} since, and may have written data there"
+        if not step.force:
+            return ""
+        return f"node {step.node_name} has other data in volume {listed([each.name for each in there] or [*volumes])}"
+
+
+def _by_command(step: RecoveryStep) -> str:
+    stop = f"covey service stop {' '.join(step.stop)} && " * bool(step.stop)
+    replaces = f", replacing the data on node {step.node_name}" * step.force
+    return (
+        f"its dump needs the command that loads it from standard input{replaces}: {stop}covey backup restore "
+        f"{'--force ' * step.force}--node {step.node_name} --command COMMAND {' '.join(step.backups)}"
+    )

@@ -1,0 +1,53 @@
+"""Keeps `Service.lost_data`: which backups have the data that a slot has left on a lost node.
+
+The claims and series that say so are deleted as soon as the slot goes on elsewhere, or the node is removed.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+
+from msgspec.structs import replace
+
+from covey.derived.lost_data import is_member, is_restored, loss_of
+from covey.derived.stable_revision import stable_revision
+from covey.model.objects import Node, Service, VolumeLocation
+from manager.store.draft import Draft
+from manager.store.view import BY_NAME
+
+
+def note_loss(draft: Draft, service_id: str, slot: int, node: Node, copies: Sequence[VolumeLocation]) -> None:
+    """Record that a slot goes on without its copies on a lost node, if they have backups that are not restored yet."""
+    service = draft.get(Service, service_id)
+    if service is None or is_member(stable_revision(draft, service).spec):
+        return
+    loss = loss_of(
+        draft, node, slot, [each for each in copies if not is_restored(draft, service, slot, each)]
+    )
+    if loss.volumes:
+        # Entries that are dealt with stay only until their slot's next loss, which bounds their number.
+        kept = (
+            each
+            for each in service.lost_data
+            if each.slot != slot or (each.volumes and not each.is_accepted and each.node_id != node.id)
+        )
+        draft.put(replace(service, lost_data=(*kept, loss)))
+
+
+def note_recovered(draft: Draft, service: Service, place: str, volumes: Collection[str]) -> None:
+    """Record that a slot has a restored backup. So have the other slots that shared these volumes with it."""
+    nodes = {each.node_id for each in service.lost_data if str(each.slot) == place and each.volumes}
+    for other in [each for each in draft.all(Service) if each.lost_data] if nodes else ():
+        entries = list(other.lost_data)
+        for number, each in enumerate(entries):
+            if other.id == service.id and str(each.slot) == place:
+                entries[number] = replace(each, volumes=())
+            elif each.node_id in nodes:
+                entries[number] = replace(each, volumes=tuple(e for e in each.volumes if e not in volumes))
+        draft.put(replace(other, lost_data=tuple(entries)))
+
+
+def note_node_returned(draft: Draft, node_id: str, copies: Iterable[VolumeLocation]) -> None:
+    """Forget the losses of a node that reports its `copies` again. They are newer than any backup of them."""
+    names = {claim.service for copy in copies for claim in (*copy.claims, *copy.former_claims)}
+    for service in (each for name in sorted(names) for each in draft.find(Service, BY_NAME, name)):
+        if (kept := tuple(e for e in service.lost_data if e.node_id != node_id)) != service.lost_data:
+            draft.put(replace(service, lost_data=kept))

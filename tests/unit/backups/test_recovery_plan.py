@@ -1,0 +1,378 @@
+"""What people are told about the data on a lost node, and what `covey node recover` plans."""
+
+from collections.abc import Sequence
+
+import pytest
+from msgspec.structs import replace
+
+from covey.backups.selection import choose_backups
+from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep
+from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.model.backups import Backup, SeriesEntry
+from covey.model.objects import UnfinishedRestore
+from covey.model.specs import Mount
+from covey.model.states import NodeState
+from covey.parse.backup import backup_policy
+from covey.wording.node_recovery import plan_text, to_do_text
+from manager.backups.restore_plan import note_loaded, note_written, plan_restore, set_awaits_dump
+from manager.control.data_check.check import check_change
+from manager.control.node_recovery import find_lost_node, plan_recovery
+from manager.control.nodes import remove_node
+from manager.control.services.changes import start_service
+from manager.control.volumes.empty_start import start_empty
+from manager.store.lookup import find_service
+from manager.volumes.data_notes import left_notes
+from manager.volumes.unfinished_restores import mark_unfinished
+from tests.support.planners.data_cluster import mount, with_constraints
+from tests.support.planners.problems import problems_of
+from tests.unit.backups.test_backup_planning import BackupCluster
+
+HOUR_MS = 3_600_000
+POSTGRES = Mount(mount("rows").kind, "rows", "/var/lib/postgresql/data")
+
+
+class LosingCluster(BackupCluster):
+    """Its services begin on node c. `listed` is what the destination has."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.listed = list[SeriesEntry]()
+        self.only("c")
+
+    def add(self, name: str, *mounts: Mount, words: str = "", saved: bool = True, **dump: str) -> str:
+        id = self.deploy(name, words, *(mounts or [mount(name)]))
+        if saved:
+            self.update(id, lambda spec: replace(spec, backup=backup_policy("* * * * * keep-last=1"), **dump))
+            self.run(1)
+        return id
+
+    def lose_c(self) -> None:
+        """Make all backups, and let the node fail three hours later."""
+        self.only("a", "b", "c")
+        for _ in range(8):
+            self.saved()
+        for each in self.series():
+            spec = self.revision(find_service(self.tables, each.source.service).id).spec
+            beside = [e.id for e in self.series() if e.source.service == spec.name and e.source.volume]
+            backup = Backup(each.good_id, each.good_at_ns)
+            if not each.source.volume:
+                backup = replace(backup, database=spec.backup_database, beside=tuple(beside))
+            self.listed.append(SeriesEntry(each.id, each.source, backups=(backup,)))
+        self.now_ms += 3 * HOUR_MS
+        self.set_node("c", NodeState.DOWN)
+        self.run(2)
+
+    def remove_c(self) -> list[str]:
+        risks = self.risks_of(lambda: self.write(lambda draft: remove_node(draft, "c", force=False)))
+        self.run(8)
+        self.begun()
+        return [each.text for each in risks]
+
+    def recovery(self, *replaced: str, node: str = "c") -> RecoveryPlan:
+        return plan_recovery(self.tables, find_lost_node(self.tables, node), self.listed, replaced)
+
+    def take(self, step: RecoveryStep, *, load_fails: bool = False) -> None:
+        """Do as the command and the leader do."""
+        assert not step.skipped
+        ids = [find_service(self.tables, each).id for each in step.stop]
+        for id in ids:
+            self.stop(id)
+        self.run(1)
+        chosen = choose_backups(self.listed, step.backups)
+        plan = plan_restore(self.tables, chosen, step.node_id, "", force=step.force)
+        if plan.dump:
+            self.write(lambda draft: set_awaits_dump(draft, plan, True))
+        for volume in plan.volumes:
+            self.volume(plan.node.id, volume.name, used=True, restored_ns=self.now_ns())
+            self.write(lambda draft, each=volume: note_written(draft, plan, each, is_whole=each.is_whole))
+        for id in ids:
+            self.write(lambda draft, id=id: start_service(draft, id))
+        self.run(8)
+        if plan.dump and not load_fails:
+            self.write(lambda draft: note_loaded(draft, plan))
+        self.begun()
+
+    def problem(self, key: str) -> str:
+        return next((each.text for each in problems_of(self) if each.key == key), "")
+
+
+@pytest.fixture
+def cluster() -> LosingCluster:
+    return LosingCluster()
+
+
+def in_order(text: str, parts: Sequence[str]) -> bool:
+    places = [text.index(each) for each in parts]
+    return places == sorted(places)
+
+
+def test_advice_names_the_start_and_then_the_backup_before_what_loses_data(cluster: LosingCluster) -> None:
+    id, bare = cluster.add("files"), cluster.add("cache", saved=False)
+    cluster.lose_c()
+    node = cluster.problem("node-down:c")
+    assert in_order(node, ["loses nothing", "files (backup from 3 hours ago)", "node recover c", "node rm c"])
+    assert "cache (no known backup)" in node
+    wait = cluster.waiting(id)[0].status.err
+    assert in_order(
+        wait, ["start c again, which loses nothing", "the backup of ", "node recover c", "--empty"]
+    )
+    assert "there is no scheduled backup" in cluster.waiting(bare)[0].status.err
+    of_cache, of_files = cluster.remove_c()
+    assert in_order(of_files, ["loses nothing", "the backup of ", "covey node recover c"])
+    assert "there is no scheduled backup" in of_cache
+
+
+def test_a_task_that_has_left_the_silent_node_gets_the_same_advice(cluster: LosingCluster) -> None:
+    id = cluster.add("files")
+    cluster.lose_c()
+    for stopped in (True, False):
+        cluster.stop(id, stopped)
+        cluster.run(2)
+    (task,) = cluster.waiting(id)
+    assert not task.node_id
+    assert in_order(task.status.err, ["loses nothing", "the backup of ", "node recover c", "--empty"])
+
+
+def test_until_the_managers_are_upgraded_the_advice_is_the_older_command(cluster: LosingCluster) -> None:
+    id = cluster.add("files")
+    cluster.set_cluster(feature_level=6)
+    cluster.lose_c()
+    assert "(covey backup restore files)" in cluster.waiting(id)[0].status.err
+
+
+def test_dependencies_come_first_and_the_restores_are_spread(cluster: LosingCluster) -> None:
+    db = cluster.add("db", POSTGRES, mount("uploads"), backup_database="postgres")
+    app = cluster.add("app", words="depends=db")
+    cluster.lose_c()
+    plan = cluster.recovery()
+    assert [(e.slot, len(e.backups), e.node_name, e.force) for e in plan.steps] == [
+        ("db.1", 2, "a", False),
+        ("app.1", 1, "b", False),
+    ]
+    assert in_order(
+        plan_text(plan, cluster.now_ns()), ["loses nothing", "db.1.dump.", "3 hours ago", "app.1"]
+    )
+    for step in plan.steps:
+        cluster.take(step)
+    assert (cluster.where(db), cluster.where(app), cluster.recovery().steps) == (["a"], ["b"], ())
+    assert "the data of" not in cluster.problem("node-down:c")
+    assert (cluster.remove_c(), cluster.problem("data-left:db"), cluster.problem("data-left:app")) == (
+        [],
+        "",
+        "",
+    )
+
+
+def test_each_slot_that_is_skipped_gets_its_next_step(cluster: LosingCluster) -> None:
+    cluster.add("bare", saved=False)
+    cluster.add("etcd", mount("etcd-{{.Task.Slot}}"), words="replicas=2")
+    cluster.add("mongo", backup_command="mongodump")
+    cluster.add("pinned", words="constraint=node.hostname==c")
+    cluster.add("logs", words="mode=global")
+    cluster.lose_c()
+    plan = cluster.recovery()
+    why = {each.slot: each.skipped for each in plan.steps}
+    assert why["bare.1"].endswith("else: covey service start --empty bare.1")
+    assert why["etcd.2"].endswith("program's tools, then run: covey service start --empty etcd.2")
+    assert "covey backup restore --node a --command COMMAND mongo.1.dump." in why["mongo.1"]
+    assert "no node that is up can run it" in why["pinned.1"]
+    assert "covey backup restore --node NODE logs.c." in why["logs.c"]
+    assert in_order(
+        to_do_text(plan, ()), [why["bare.1"], "Only then remove the node: covey node rm c", "node add"]
+    )
+
+
+@pytest.mark.parametrize("how", ["removed", "started empty"])
+def test_what_a_service_has_written_since_is_replaced_only_if_asked(cluster: LosingCluster, how: str) -> None:
+    id, other = cluster.add("db", POSTGRES, backup_database="postgres"), cluster.add("files")
+    cluster.lose_c()
+    if how == "removed":
+        cluster.remove_c()
+    else:
+        for each in (id, other):
+            cluster.write(lambda draft, each=each: start_empty(draft, each, None))
+        cluster.run(8)
+    cluster.saved()  # of the empty data, in new series
+    assert "from 3 hours ago" in cluster.problem("data-left:db")
+    assert "covey node recover --replace db c" in cluster.problem("data-left:db")
+    assert "--replace db c" in left_notes(cluster.tables, cluster.service(id), cluster.tasks(id))[-1]
+    assert all("may have written data there" in each.skipped for each in cluster.recovery().steps)
+    step, skipped = cluster.recovery("db").steps
+    assert (step.force, step.stop, [step.node_id], bool(skipped.skipped)) == (
+        True,
+        ("db",),
+        cluster.where(id),
+        True,
+    )
+    assert step.backups[0].partition(":")[0] in [each.name for each in cluster.listed]
+    cluster.take(step)
+    assert [each.slot for each in cluster.recovery("db").steps] == ["files.1"], "db is not restored twice"
+    assert "backup" not in cluster.problem("data-left:db")
+    cluster.write(lambda draft: check_change(draft, accepted=True, named=["files"]))
+    assert [each.is_note for each in cluster.recovery().steps] == [True]
+    assert "backup" not in cluster.problem("data-left:files")
+    cluster.take(*cluster.recovery("files").steps)
+    assert cluster.recovery().steps == ()
+
+
+def test_a_stopped_service_of_a_removed_node_has_written_nothing(cluster: LosingCluster) -> None:
+    id = cluster.add("files")
+    cluster.lose_c()
+    cluster.stop(id)
+    cluster.run(1)
+    cluster.remove_c()
+    (step,) = cluster.recovery().steps
+    assert not step.force
+    cluster.take(step)
+    cluster.stop(id, False)
+    cluster.run(2)
+    assert cluster.where(id) == [step.node_id]
+    assert all(each.is_note for each in cluster.recovery().steps)
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_load_that_has_failed_is_repeated_without_asking(cluster: LosingCluster, is_removed: bool) -> None:
+    cluster.add("db", POSTGRES, mount("uploads"), backup_database="postgres")
+    cluster.lose_c()
+    (first,) = cluster.recovery().steps
+    cluster.take(first, load_fails=True)
+    if is_removed:
+        cluster.remove_c()
+    (second,) = cluster.recovery().steps
+    assert second == replace(first, force=True, stop=("db",))
+    cluster.take(second)
+    assert cluster.recovery().steps == ()
+
+
+def test_a_restore_of_several_volumes_is_finished_on_its_node(cluster: LosingCluster) -> None:
+    cluster.add("files", mount("one"), mount("two"))
+    cluster.lose_c()
+    cluster.write(
+        lambda draft: mark_unfinished(draft, node_id="b", name="one", mark=UnfinishedRestore("again"))
+    )
+    cluster.volume("b", "one", used=True, restored_ns=1)
+    (step,) = cluster.recovery().steps
+    assert (step.skipped, step.node_id, step.force, len(step.backups)) == ("", "b", True, 2)
+
+
+def test_a_volume_that_services_share_is_restored_once(cluster: LosingCluster) -> None:
+    web = cluster.add("web", mount("uploads"))
+    both = cluster.add("worker", mount("uploads"), mount("own"))
+    bare = cluster.add("cron", mount("uploads"), saved=False)
+    cluster.lose_c()
+    assert "the backup of" in cluster.waiting(bare)[0].status.err
+    note, *steps = cluster.recovery().steps
+    assert (note.skipped, note.is_note) == ("its data comes back with that of web.1", True)
+    assert [(each.slot, len(each.backups), each.node_id) for each in steps] == [
+        ("web.1", 1, "a"),
+        ("worker.1", 1, "a"),
+    ]
+    for step in steps:
+        cluster.take(step)
+    assert [cluster.where(id) for id in (web, both, bare)] == [["a"]] * 3
+    assert cluster.recovery().steps == ()
+
+
+def test_an_old_copy_on_the_last_node_is_named_and_replaced_only_if_asked(cluster: LosingCluster) -> None:
+    cluster.add("files")
+    cluster.volume("a", "files", used=True)
+    cluster.lose_c()
+    cluster.set_node("b", NodeState.DOWN)
+    with pytest.raises(
+        FailedPrecondition, match="node a has an unused copy of files, which `--node a --force`"
+    ):
+        plan_restore(cluster.tables, choose_backups(cluster.listed, ["files"]), "", "", force=False)
+    assert "node a has other data in volume files" in cluster.recovery().steps[0].skipped
+    (step,) = cluster.recovery("files").steps
+    assert (step.skipped, step.node_id, step.force) == ("", "a", True)
+
+
+def test_a_backup_that_the_destination_has_lost_is_not_replaced_by_an_older_one(
+    cluster: LosingCluster,
+) -> None:
+    cluster.add("files")
+    cluster.lose_c()
+    cluster.listed = [replace(each, unreadable="its backup is missing") for each in cluster.listed]
+    assert "may be lost" in cluster.recovery().steps[0].skipped
+
+
+def test_backups_that_are_gone_since_the_removal_are_not_taken_for_none(cluster: LosingCluster) -> None:
+    cluster.add("files")
+    cluster.lose_c()
+    cluster.remove_c()
+    cluster.listed = []
+    (step,) = cluster.recovery().steps
+    assert (step.skipped.startswith("the destination lacks its backup of"), step.is_note) == (True, False)
+
+
+def test_a_restored_task_that_finds_no_room_is_still_to_do(cluster: LosingCluster) -> None:
+    cluster.add("files")
+    cluster.lose_c()
+    (step,) = cluster.recovery().steps
+    cluster.only("c")
+    cluster.take(step)
+    (left,) = cluster.recovery().steps
+    assert ("covey service why files" in left.skipped, left.is_note) == (True, False)
+
+
+def test_a_finished_job_without_a_backup_does_not_keep_the_node(cluster: LosingCluster) -> None:
+    cluster.add("migrate", words="mode=replicated-job", saved=False)
+    cluster.lose_c()
+    assert [each.is_note for each in cluster.recovery().steps] == [True]
+
+
+@pytest.mark.parametrize("image", ["", "image=web:2"])
+def test_a_constraint_that_is_removed_no_longer_keeps_the_restore_off_a_node(
+    cluster: LosingCluster, image: str
+) -> None:
+    id = cluster.add("files", words="constraint=node.hostname==c")
+    cluster.lose_c()
+    cluster.update(id, with_constraints)
+    cluster.change(id, image)
+    cluster.run(2)
+    cluster.take(*cluster.recovery().steps)
+    assert cluster.where(id) == ["a"]
+
+
+def test_a_node_that_returns_has_newer_data_than_the_backup(cluster: LosingCluster) -> None:
+    id = cluster.add("files")
+    cluster.lose_c()
+    cluster.write(lambda draft: start_empty(draft, id, None))
+    cluster.run(8)
+    assert cluster.service(id).lost_data
+    cluster.set_node("c", NodeState.READY)
+    cluster.report_volumes("c")
+    assert "volume use files --node c" in cluster.problem("data-left:files")
+    assert cluster.service(id).lost_data == ()
+
+
+def test_a_reinstalled_host_with_the_same_name_is_not_taken_for_the_lost_one(cluster: LosingCluster) -> None:
+    cluster.add("files")
+    cluster.lose_c()
+    cluster.node("new")
+    cluster.describe("new", hostname="C")
+    assert [each.slot for each in cluster.recovery(node="C").steps] == ["files.1"]
+    cluster.remove_c()
+    assert cluster.recovery(node="C").is_removed
+
+
+def test_what_is_refused(cluster: LosingCluster) -> None:
+    cluster.add("files")
+    cluster.add("more")
+    cluster.lose_c()
+    with pytest.raises(FailedPrecondition, match="node a is not down"):
+        cluster.recovery(node="a")
+    with pytest.raises(NotFound, match="there is no node 'x'"):
+        cluster.recovery(node="x")
+    with pytest.raises(InvalidArgument, match="there is no service fils"):
+        cluster.recovery("fils")
+    with pytest.raises(InvalidArgument, match="one service at a time, not files, more"):
+        choose_backups(cluster.listed, ["files", "more"])
+    cluster.set_node("c", NodeState.DOWN, keeps_tasks=True)
+    with pytest.raises(FailedPrecondition, match="most workers stopped responding"):
+        cluster.recovery()
+
+
+def test_a_manager_is_demoted_first_and_replaced_by_a_manager() -> None:
+    text = to_do_text(RecoveryPlan("m2", is_manager=True), ())
+    assert in_order(text, ["covey node demote m2", "covey node rm m2", "covey node add --role manager"])
