@@ -119,22 +119,7 @@ class Preparation:
         *,
         with_ids: bool,
     ) -> ContainerRecord:
-        try:
-            bundle.directory.mkdir(mode=0o700)
-        except FileExistsError:
-            raise AlreadyExists(f"container {container.id} already exists; remove it first") from None
-        record = ContainerRecord(
-            container.id,
-            RecordedPhase.CREATING,
-            self._host.boot_id,
-            self.cgroup(container.id),
-            stop_signal=container.stop_signal,
-            log_bytes_max=container.log.max_bytes,
-            log_files=container.log.files,
-            volumes=volume_names(container.mounts),
-            shares_pids=bool(container.spec.pid_mode),
-        )
-        bundle.write_record(record)
+        record = self._begin(container, bundle)
         for folder in (bundle.rootfs, bundle.exit_dir):
             folder.mkdir(mode=0o700)
         if files != bundle:
@@ -163,6 +148,26 @@ class Preparation:
         if "hooks" in spec:
             record = replace(record, has_hooks=True)
             bundle.write_record(record)
+        return record
+
+    def _begin(self, container: Container, bundle: Bundle) -> ContainerRecord:
+        """Make the container's directory, with its first record."""
+        try:
+            bundle.directory.mkdir(mode=0o700)
+        except FileExistsError:
+            raise AlreadyExists(f"container {container.id} already exists; remove it first") from None
+        record = ContainerRecord(
+            container.id,
+            RecordedPhase.CREATING,
+            self._host.boot_id,
+            self.cgroup(container.id),
+            stop_signal=container.stop_signal,
+            log_bytes_max=container.log.max_bytes,
+            log_files=container.log.files,
+            volumes=volume_names(container.mounts),
+            shares_pids=bool(container.spec.pid_mode),
+        )
+        bundle.write_record(record)
         return record
 
     def _specify(
