@@ -21,7 +21,7 @@ from covey.model.objects import (
 from covey.model.reasons import with_error
 from covey.model.states import DataState, NodeState, SilenceState, TaskState
 from covey.model.volume_doubts import is_gone
-from covey.model.volumes import is_folder
+from covey.model.volumes import is_folder, volume_name
 from manager.store.draft import Draft
 from manager.store.view import BY_NAME, BY_NODE, BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
@@ -304,9 +304,18 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     for location in locations:
         copies.delete(draft, location)
         missing = MissingData(location.name, node_id, name, DataState.RELEASED)
-        for task in _last_tasks(draft, location):
+        for task in (each for each in _last_tasks(draft, location) if _mounts(draft, each, location)):
             draft.put(replace(task, missing_data=missing))
     return locations
+
+
+def _mounts(view: View, task: Task, location: VolumeLocation) -> bool:
+    """Tell whether a task has a volume or folder. Its slot may still claim one that it has given up."""
+    revision, node = view.get(Revision, task.revision_id), view.get(Node, location.node_id) or Node()
+    return revision is None or any(
+        volume_name(each, revision.spec, task, node) == location.name
+        for each in revision.spec.task.container.mounts
+    )
 
 
 def _last_tasks(view: View, location: VolumeLocation) -> list[Task]:

@@ -538,3 +538,14 @@ def test_a_database_that_cannot_go_to_its_folder_is_a_second_copy() -> None:
     assert kinds(cluster, lambda: cluster.create(other)) == [RiskKind.SECOND_COPY]
     assert updated(cluster, lambda spec: spec_with(spec, ["image=postgres:2"])) == []
     assert updated(cluster, lambda spec: spec_with(spec, ["image=postgres:2"]), "svc-new") == []
+
+
+def test_removing_the_node_of_an_earlier_volume_does_not_end_the_wait_for_the_present_one() -> None:
+    cluster = started(service())
+    updated(cluster, lambda spec: on("b")(with_mounts(spec, volume("new"))))
+    updated(cluster, with_constraints)
+    cluster.set_node("b", availability=Availability.DRAIN)
+    cluster.wait(20)
+    assert removed(cluster, "a") == []
+    assert cluster.where("svc-db") == []
+    assert len(cluster.waiting("svc-db")) == 1
