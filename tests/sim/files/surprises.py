@@ -74,7 +74,7 @@ class Surprises:
             set()
         )  # the services with a task that started after it was told to stop
         self._on_file_server: set[str] = set()  # the servers that ran there before the last command
-        self._heard: set[str] = set()  # the tasks of whose start the managers know
+        self._heard: dict[str, float] = {}  # by task: when the managers learned of its start
         self._recognized: set[str] = set()  # the tasks whose nodes have found their database
         self._unrecognizable: set[str] = set()  # the revisions of services that had no such task
 
@@ -99,7 +99,9 @@ class Surprises:
                 raise InvariantViolation(f"a false alarm, as separate copies were declared: {risk.text}")
             # A report need not name the slots that were scaled away.
             unwanted = {
-                e.number for e in self._had if e.service == risk.service and e.number > spec.mode.replicas
+                e.number
+                for e in self._had
+                if e.service == risk.service and (e.number > spec.mode.replicas or not self._is_wanted(e))
             }
             slots = {*risk.slots, *unwanted} if topic == FILES and risk.slots else set(_ALL_SLOTS)
             self._notices.append(_Notice(topic, risk.service, slots, risk.path if topic == FILES else ""))
@@ -128,7 +130,7 @@ class Surprises:
                     elif not is_out and outages:
                         outages[-1][1] = min(outages[-1][1], now_ms)
                 case Task() as task if task.status.state in (TaskState.STARTING, TaskState.RUNNING):
-                    self._heard.add(task.id)
+                    self._heard.setdefault(task.id, now_ms)
                 case Revision() as revision if change.before is None:
                     tasks = (
                         each.id for each in self.world.tables.find(Task, BY_SERVICE, revision.service_id)
@@ -253,6 +255,11 @@ class Surprises:
         ):
             return "removed node"
         if now is None or not is_same_source:
+            if (
+                self._heard.get(had.container.task.id, float("inf"))
+                > self.world.made_ms[container.revision.id]
+            ):
+                return "start not yet reported"
             return self._declared(container) if now and (now.place.source, spec.name) in self._chosen else ""
         if not now.writes and now.place.source.startswith("/"):
             return "read-only folder"  # the docs give `:ro` as the way to let it run on any node
