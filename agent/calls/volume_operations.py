@@ -23,6 +23,7 @@ from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, VolumeList, VolumeUser
 
 from .backup_operations import BackupOperations
+from .folder_copy import copy_folder
 from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
 from .trash_operations import take_entries, trash_message
@@ -30,7 +31,7 @@ from .volume_users import Users, kept_volumes, one_offs_among, volume_users
 
 _REMOVAL_WAIT_S = 2.0  # for this node to hear that a one-off task was removed just before its volume
 _REMOVAL_POLL_S = 0.1
-_RESTORES = ("restore_volume", "restore_trash", "load_backup")
+_RESTORES = ("restore_volume", "restore_trash", "load_backup", "copy_folder")
 
 
 class VolumeOperations:
@@ -51,6 +52,7 @@ class VolumeOperations:
             "remove_volumes": self.remove,
             "back_up_volume": self.back_up,
             "restore_volume": self.restore,
+            "copy_folder": self.copy_folder,
             "revert_volume": self.revert,
             "restore_trash": self.restore_trashed,
             "digest_volume": self.digest,
@@ -240,6 +242,13 @@ class VolumeOperations:
             warnings = await self._volumes.restore(
                 request.name, _archive(call), uses, cause=cause, keep=not request.no_keep, size=request.bytes
             )
+        yield await self._answer(await self._record(request.name), warnings)
+
+    async def copy_folder(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Give a volume the files of a folder."""
+        request = call.request.copy_folder
+        uses = await self._require_unused(request.name, "choose another volume")
+        warnings = await copy_folder(self._node, request, uses)
         yield await self._answer(await self._record(request.name), warnings)
 
     async def revert(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:

@@ -11,7 +11,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Protocol
 
 from msgspec import Struct
@@ -20,7 +20,7 @@ from covey.errors import AlreadyExists, NotFound, Unavailable
 from covey.model.assignments import VolumeReport
 from covey.model.specs import Mount
 from covey.model.states import MountKind
-from covey.model.volumes import ANONYMOUS_LABEL, REPLACED, VANISHED
+from covey.model.volumes import ANONYMOUS_LABEL, REPLACED, VANISHED, bound_directory
 
 from .node_trash import Disposal
 
@@ -187,6 +187,16 @@ class NodeVolumes(Protocol):
         """
         ...
 
+    async def copy_folder(
+        self, name: str, folder: str, uses: int, check: Callable[[], Awaitable[None]], *, stays_current: bool
+    ) -> Sequence[str]:
+        """Do as `restore` with the files of a folder, but do not note a restore. Raises `AlreadyExists` for other data.
+
+        `check` raises if a task can write to the folder. If a container gets it after that, `Conflict` is raised. With
+        `stays_current`, the report names the folder until a container gets it or the volume writable.
+        """
+        ...
+
     async def revert(self, name: str, id: int, uses: int | None, *, keep: bool = True) -> Sequence[str]:
         """Do as `restore` with files that were set aside. If it fails, they still are. Raises `NotFound`."""
         ...
@@ -240,3 +250,18 @@ def is_named(mount: Mount) -> bool:
 def volume_names(mounts: Iterable[Mount]) -> tuple[str, ...]:
     """The named volumes among the mounts."""
     return tuple(sorted({each.source for each in mounts if is_named(each)}))
+
+
+def written_folders(mounts: Iterable[Mount]) -> list[str]:
+    """The paths of the node to which the mounts let a container write."""
+    paths = (
+        each.source if each.kind is MountKind.BIND else bound_directory(each.volume_options)
+        for each in mounts
+        if not each.read_only
+    )
+    return list(filter(None, paths))
+
+
+def overlaps(one: str, other: str) -> bool:
+    """Whether two paths are the same, or one lies in the other."""
+    return PurePosixPath(one).is_relative_to(other) or PurePosixPath(other).is_relative_to(one)

@@ -3,6 +3,7 @@
 * `destination`: reads the secret that names the destination.
 * `databases`: the databases that Covey knows.
 * `dump_readers`: prepares a dump for loading, so that an error harms no other data.
+* `postgres_statements`: what it adds to dumps of PostgreSQL. `postgres_passwords`: whether one has changed a password.
 * `dumped_files`: which files of volumes a dump covers, so that they are not saved as files.
 * `tags`: how the facts about a backup are stored as tags of its snapshot.
 * `retention`: which backups of a series stay.

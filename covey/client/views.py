@@ -155,6 +155,7 @@ class StackDeployment(Part, frozen=True):
     steps: tuple[StackStep, ...] = ()
     warnings: tuple[str, ...] = ()
     release: int = 0
+    notes: tuple[str, ...] = ()
 
 
 class RuledOut(Part, frozen=True):

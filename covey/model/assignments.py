@@ -68,6 +68,7 @@ class ReportedVolume(Part, frozen=True):
     restored_ns: int = 0
     emptied_ns: int = 0
     lost: bool = False
+    copied_from: str = ""
 
 
 class VolumeReport(Part, frozen=True):

@@ -936,6 +936,8 @@ class VolumeLocation(Part, frozen=True):
     unfinished_restore: Annotated[UnfinishedRestore | None, Option(since=6)] = None
     former_lineage: Annotated[str, Option(since=6)] = ""
     """While `awaits_dump`: the lineage of the replaced files, which returns with them."""
+    copied_from: Annotated[str, Option(since=7)] = ""
+    """The folder of its node whose files it has. No task could write to either since the copy."""
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -54,20 +54,22 @@ class TaskReport(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., status: _Optional[_Union[_objects_pb2.TaskStatus, _Mapping]] = ..., timeline: _Optional[_Union[_objects_pb2.Timeline, _Mapping]] = ...) -> None: ...
 
 class ReportedVolume(_message.Message):
-    __slots__ = ("name", "used", "shared", "restored_ns", "emptied_ns", "lost")
+    __slots__ = ("name", "used", "shared", "restored_ns", "emptied_ns", "lost", "copied_from")
     NAME_FIELD_NUMBER: _ClassVar[int]
     USED_FIELD_NUMBER: _ClassVar[int]
     SHARED_FIELD_NUMBER: _ClassVar[int]
     RESTORED_NS_FIELD_NUMBER: _ClassVar[int]
     EMPTIED_NS_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
+    COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
     name: str
     used: bool
     shared: bool
     restored_ns: int
     emptied_ns: int
     lost: bool
-    def __init__(self, name: _Optional[str] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ...) -> None: ...
+    copied_from: str
+    def __init__(self, name: _Optional[str] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., copied_from: _Optional[str] = ...) -> None: ...
 
 class VolumeReport(_message.Message):
     __slots__ = ("volumes", "unreadable", "truncated")

@@ -1122,14 +1122,16 @@ class StackStep(_message.Message):
     def __init__(self, action: _Optional[_Union[StackAction, str]] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[FieldChange, _Mapping]]] = ..., replaces_tasks: _Optional[bool] = ..., revision_before: _Optional[int] = ..., tasks: _Optional[_Union[PlanServiceResponse, _Mapping]] = ..., restores: _Optional[int] = ...) -> None: ...
 
 class DeployStackResponse(_message.Message):
-    __slots__ = ("steps", "warnings", "release")
+    __slots__ = ("steps", "warnings", "release", "notes")
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     steps: _containers.RepeatedCompositeFieldContainer[StackStep]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     release: int
-    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., release: _Optional[int] = ...) -> None: ...
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, steps: _Optional[_Iterable[_Union[StackStep, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., release: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListReleasesRequest(_message.Message):
     __slots__ = ("name",)

@@ -193,6 +193,16 @@ class RestoreVolume(_message.Message):
     bytes: int
     def __init__(self, name: _Optional[str] = ..., force: _Optional[bool] = ..., move_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., no_keep: _Optional[bool] = ..., is_import: _Optional[bool] = ..., bytes: _Optional[int] = ...) -> None: ...
 
+class CopyFolder(_message.Message):
+    __slots__ = ("name", "path", "writers_elsewhere")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    WRITERS_ELSEWHERE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    path: str
+    writers_elsewhere: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., path: _Optional[str] = ..., writers_elsewhere: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class RevertVolume(_message.Message):
     __slots__ = ("name", "set_aside_id", "force", "no_keep")
     NAME_FIELD_NUMBER: _ClassVar[int]

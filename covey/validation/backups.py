@@ -1,6 +1,7 @@
 """Checks the settings of a service's backups."""
 
 import re
+import shlex
 
 from covey.backups.databases import database_setting
 from covey.backups.dumped_files import dumped_mounts, saved_mounts
@@ -10,6 +11,7 @@ from covey.model.backups import has_dump, policy_text
 from covey.model.names import listed
 from covey.model.specs import BackupPolicy, Mount, Retention, ServiceSpec
 from covey.model.states import MountKind
+from covey.model.storage import may_hold_data
 
 from .errors import invalid
 from .schedules import check_times, step_doubts
@@ -40,7 +42,7 @@ def check_backup(spec: ServiceSpec) -> None:
             "backup",
             text,
             f"has nothing to save, since the service writes to no named local volume{left}; mount one, or give a "
-            "backup-database or backup-command",
+            f"backup-database or backup-command{_copy_advice(spec)}",
         )
 
 
@@ -96,7 +98,9 @@ def backup_doubts(spec: ServiceSpec) -> list[str]:
         return [f"{label} has no effect without a schedule; add --backup"] if has_dump(spec) else []
     doubts = step_doubts(policy.schedule.cron)
     if not spec.backup_command and (left_out := _left_out(spec)):
-        doubts.append(f"not saved{' as files' if has_dump(spec) else ''}: {'; '.join(left_out)}")
+        doubts.append(
+            f"not saved{' as files' if has_dump(spec) else ''}: {'; '.join(left_out)}{_copy_advice(spec)}"
+        )
     for name, is_set in (("data=external", policy.external_data), ("dump-covers", policy.dump_covers)):
         if is_set and not has_dump(spec):
             doubts.append(f"{name} has no effect without --backup-database or --backup-command")
@@ -128,6 +132,15 @@ def _left_out(spec: ServiceSpec) -> list[str]:
         for mount in spec.task.container.mounts
         if (mount.kind is not MountKind.VOLUME or mount.source not in saved) and (why := _why_left_out(mount))
     ]
+
+
+def _copy_advice(spec: ServiceSpec) -> str:
+    """Name the command that makes a volume of a folder, to be appended to a message."""
+    folders = [e.source for e in spec.task.container.mounts if e.kind is MountKind.BIND and may_hold_data(e)]
+    if not folders:
+        return ""
+    folder = shlex.quote(folders[0]) if len(folders) == 1 and "{{" not in folders[0] else "FOLDER"
+    return f"; to back up a folder, copy it into a volume, and mount that: covey volume copy-folder {folder} VOLUME"
 
 
 def _why_left_out(mount: Mount) -> str:

@@ -6,6 +6,7 @@ from covey.backups.retention import protections
 from covey.model.backups import Backup, SeriesEntry, is_overdue, series_name, time_text
 from covey.model.objects import BackupSeries
 from covey.model.quantity import age, data_size
+from covey.model.specs import ServiceSpec
 
 from .text import ago, first_line, table
 
@@ -90,3 +91,13 @@ def last_backup_text(series: BackupSeries | None, now_ns: int) -> str:
     notes = ["dump"] * (not series.source.volume) + ["overdue"] * is_overdue(series, now_ns)
     text = ago(series.good_at_ns, now_ns) if series.good_at_ns else "never"
     return f"{text} ({', '.join(notes)})" if notes else text
+
+
+def first_backup_notes(spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Say that a schedule which a change has set protects nothing until its first time."""
+    if spec.backup is None or (before is not None and before.backup is not None):
+        return []
+    return [
+        f"service {spec.name} has no backup from its new schedule yet; once it has its data, make the first: "
+        f"covey backup run {spec.name}"
+    ]

@@ -63,6 +63,7 @@ def reported(copy: VolumeLocation, volume: ReportedVolume) -> VolumeLocation:
         used=volume.used or (copy.used and not is_emptied),
         shared=volume.shared,
         lost=volume.lost,
+        copied_from=volume.copied_from,
         restored_ns=volume.restored_ns,
         unconfirmed=copy.unconfirmed and not volume.shared,
         emptied_ns=volume.emptied_ns or copy.emptied_ns,
@@ -90,7 +91,9 @@ def reported(copy: VolumeLocation, volume: ReportedVolume) -> VolumeLocation:
 def unreported(copy: VolumeLocation, now_ns: int) -> VolumeLocation:
     """The node no longer has the volume, but a task or a move is about to create it again."""
     emptied_ns = now_ns if copy.used and not copy.move else copy.emptied_ns
-    after = replace(copy, reported=False, used=False, lost=False, lineage="", emptied_ns=emptied_ns)
+    after = replace(
+        copy, reported=False, used=False, lost=False, lineage="", emptied_ns=emptied_ns, copied_from=""
+    )
     return _checked("report", copy, after)
 
 

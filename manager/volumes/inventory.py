@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from covey.feature_level import EMPTIED_VOLUMES, LOST_VOLUMES, VOLUME_LOCATIONS, cluster_level
+from covey.feature_level import EMPTIED_VOLUMES, FOLDER_COPIES, LOST_VOLUMES, VOLUME_LOCATIONS, cluster_level
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import Cluster, Node, Revision, Task, VolumeLocation, location_id
 from covey.model.states import NodeState, TaskState
@@ -50,6 +50,8 @@ def write_inventory(
         volumes = (replace(each, emptied_ns=0) for each in volumes)
     if cluster_level(draft.all(Cluster)) < LOST_VOLUMES.level:
         volumes = (replace(each, lost=False) for each in volumes)
+    if cluster_level(draft.all(Cluster)) < FOLDER_COPIES.level:
+        volumes = (replace(each, copied_from="") for each in volumes)
     written = 0
     for count in _write_changes(
         draft, node, {v.name: v for v in volumes}, set(unreadable), truncated, now_ns
@@ -106,6 +108,7 @@ def _write_changes(
 def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
     """Tell whether the report of a volume changes nothing in its stored location."""
     same = (known.shared, known.restored_ns, known.lost) == (volume.shared, volume.restored_ns, volume.lost)
+    same = same and known.copied_from == volume.copied_from
     return known.reported and same and known.used >= volume.used and not copies.was_emptied(known, volume)
 
 

@@ -154,6 +154,15 @@ class FakeVolumes:
         self._replace(self.stored.setdefault(name, FakeVolume(VolumeRecord(name))), received, cause, keep)
         return self.warnings
 
+    async def copy_folder(
+        self, name: str, folder: str, uses: int, check: Callable[[], Awaitable[None]], *, stays_current: bool
+    ) -> Sequence[str]:
+        """Keep the folder's path as the archive."""
+        await check()
+        self._check(name, uses)
+        self.stored.setdefault(name, FakeVolume(VolumeRecord(name))).archive = folder.encode()
+        return self.warnings
+
     def _replace(self, volume: FakeVolume, archive: bytes, cause: str, keep: bool) -> None:
         now_ns = volume.record.restored_ns + 1
         if keep and volume.archive and not volume.record.options:

@@ -40,6 +40,7 @@ from covey.trash.folders import TRASH
 from . import cgroups
 from .bundle import Bundle, ContainerRecord, RecordedPhase
 from .container_handle import ContainerHandle
+from .copying_volumes import CopyingVolumes
 from .docker_socket import GatewaySockets
 from .garbage import ContainerPaths, LiveContainer, Rootfs, audit_garbage, find_garbage
 from .host_info import HostInfo, probe_host
@@ -65,7 +66,6 @@ from .mounts import unmount
 from .preparation import Preparation, check_id
 from .runtime_errors import has_ended_before_start
 from .secret_variables import withdraw_values
-from .stored_volumes import StoredVolumes
 from .volume_records import VolumeRecords, volumes_of
 from .volumes import Volumes
 
@@ -114,7 +114,7 @@ class OciRuntime:
         volumes = Volumes(self._volumes_dir)
         self.trash = Trash(state_dir, trash_policy)
         records = VolumeRecords(volumes, self._volumes_dir)
-        self.volumes = StoredVolumes(volumes, records, self._volume_mounts, self.trash)
+        self.volumes = CopyingVolumes(volumes, records, self._volume_mounts, self.trash)
         self._preparation = Preparation(
             self._host,
             volumes,
@@ -213,6 +213,7 @@ class OciRuntime:
             await self._bind_sources.wait_answering(container.mounts)
             if volume_names(container.mounts):
                 container = await self.volumes.use(container)
+            await self.volumes.note_use(container)
             await self._shutdown_order.update()
             await self._volume_mounts.mount(container)
         async with self._slots:

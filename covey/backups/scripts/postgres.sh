@@ -204,7 +204,8 @@ print_login() {
     [ -n "$PGPASSWORD" ] || return 0
     found=$(sql -c "SET search_path = ''" -c "SELECT encode(textsend(rolname), 'hex') || ':' || encode(textsend(
             coalesce(rolpassword, '')), 'hex') FROM pg_authid WHERE rolname = current_user
-        AND EXISTS (SELECT FROM pg_hba_file_rules WHERE auth_method IN ('scram-sha-256', 'md5', 'password'))")
+        AND EXISTS (SELECT FROM pg_hba_file_rules WHERE auth_method IN ('scram-sha-256', 'md5', 'password'))" 2>/dev/null) ||
+        warn 'cannot check that POSTGRES_PASSWORD still logs in; check the applications'
     [ -z "$found" ] ||
         printf 'covey-login: %s:%s:%s\n' "${found%:*}" "$(printf %s "$PGPASSWORD" | od -An -v -tx1 | tr -d ' \n')" "${found#*:}" >&2
 }

@@ -17,6 +17,7 @@ from manager.volumes.held_files import HeldFiles, SlotHistory
 from manager.volumes.rejoined_hosts import rejoined_as
 
 from . import texts
+from .copied_folders import gets_copied_folder
 from .forecast import Forecast, NextFiles
 
 
@@ -57,7 +58,7 @@ class _SlotCheck:
                 kind = (
                     self._on_other_node(held, outcome)
                     if outcome.leaves
-                    else self._in_other_mount(held, outcome)
+                    else self._in_other_mount(slot, held, outcome)
                 )
                 if kind is not None:
                     yield kind, slot, held, outcome
@@ -78,7 +79,7 @@ class _SlotCheck:
         old, new = kept_volumes(had).get(path), kept_volumes(self._after.spec).get(path)
         return old is not None and new not in (None, old)
 
-    def _in_other_mount(self, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
+    def _in_other_mount(self, slot: SlotKey, held: HeldFiles, outcome: NextFiles) -> RiskKind | None:
         view, storage = self._after.view, outcome.storage
         if storage is None:
             return RiskKind.NO_FILES
@@ -87,7 +88,7 @@ class _SlotCheck:
             return RiskKind.OTHER_FILES
         if not (current := [each for each in copies_to_follow(copies) if each.used]):
             return RiskKind.NO_FILES
-        if _is_restored(current):
+        if _is_restored(current) or gets_copied_folder(self._before, self._after, slot, held, storage):
             return None
         is_own = any(claim.service == self._after.service.name for each in current for claim in each.claims)
         return RiskKind.OLDER_FILES if is_own else RiskKind.OTHER_FILES

@@ -1,5 +1,6 @@
 """What each risk of a change is called, and how to avoid it."""
 
+import shlex
 from collections.abc import Collection, Sequence
 
 from covey.derived.database_servers import OWN_VOLUMES
@@ -41,6 +42,10 @@ def other_mount(
             f", or first stop the service and copy it (covey volume backup {old.volume} > FILE, then covey volume "
             f"restore --node NODE {new.volume} FILE)"
         )
+    elif new is not None and new.volume and new.path == "/" and not (old.volume or old.server):
+        node = NodeNames(before.all(Node)).typed(held.node_id) if held.node_id else "NODE"
+        copy = f"covey volume copy-folder --node {node} {shlex.quote(old.path)} {new.volume}"
+        remedy += f", or first stop the service and copy it ({copy})"
     elif new is not None:
         remedy += ", or first stop the service and copy the files"
     return (

@@ -2,7 +2,8 @@
 
 * `changes` does this in a draft. Its functions are called again if what they read has changed in the meantime, so they
   must do nothing else.
-* `volume_notes` warns of tasks that write to the same files, and of volumes that get several copies;
+* `volume_notes` warns of tasks that write to the same files, and of volumes that get several copies; `member_notes`
+  of members that get new addresses.
 * `details` collects what people see of a service and its history; `notes` has the notes and warnings about it,
   and `access_notes` and `backup_notes` those about its limits and its backups; `route_notes` has those about
   requests that go to another service, or in another protocol.

@@ -28,6 +28,7 @@ from covey.v1.control_pb2 import (
     StackAction,
 )
 from covey.validation.networks import with_encryption
+from covey.wording.backups import first_backup_notes
 from manager.control.files.changes import create_file, roll_services, update_file
 from manager.control.files.references import variable_warnings
 from manager.control.files.revoked_data import is_revoked, may_be_revoked
@@ -100,6 +101,7 @@ class Deployment(Struct, frozen=True):
     parts: tuple[DeployedPart, ...]
     warnings: tuple[str, ...]
     release: int = 0
+    notes: tuple[str, ...] = ()
 
 
 def deploy_stack(draft: Draft, stack: WantedStack, rng: Random, now_ns: int, author: str = "") -> Deployment:
@@ -169,7 +171,9 @@ class _StackWriter:
         ]
         self._warnings += route_warnings(self._draft, list(before.values()), after)
         self._warnings += clash_warnings(self._draft, self._stack.name, before.values(), after)
+        notes = list[str]()
         for spec in self._stack.services:
+            notes += first_backup_notes(spec, before.get(spec.name))
             if spec.name not in present:
                 self._warnings += port_warnings(self._draft, spec)
             self._warnings += dependency_warnings(self._draft, spec)
@@ -189,7 +193,7 @@ class _StackWriter:
             continues=self._stack.continues,
             now_ns=self._now_ns,
         )
-        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), release)
+        return Deployment(tuple(parts), tuple(dict.fromkeys(self._warnings)), release, tuple(notes))
 
     def _note_suspension(self, spec: ServiceSpec) -> None:
         """Remember whether the files suspend the autoscaling of a service, and say so if it stays suspended without."""

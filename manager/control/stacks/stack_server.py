@@ -94,6 +94,7 @@ class StackServer:
         done = await self._commit(stack, author, accepted=caller.accepts_risk)
         parts = [part for each in done for part in each.parts]
         response = _response(parts, [*warnings, *(text for each in done for text in each.warnings)])
+        response.notes.extend(text for each in done for text in each.notes)
         response.release = max(each.release for each in done) if stores_releases(self._store) else 0
         return response
 

@@ -3,6 +3,7 @@
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Sequence
+from pathlib import Path
 from typing import Any, cast
 from unittest.mock import AsyncMock, Mock
 
@@ -27,6 +28,7 @@ from covey.v1.backups_pb2 import LoadBackup, Repository
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import (
     BackUpVolume,
+    CopyFolder,
     CreateVolume,
     ListVolumes,
     RemoveVolumes,
@@ -323,3 +325,22 @@ def test_the_trash_learns_that_a_copy_was_old(monkeypatch: pytest.MonkeyPatch) -
         node.create(name)
         node.call(NodeCallRequest(remove_volumes=RemoveVolumes(names=[name])))
     assert [each.args[2] for each in remove.call_args_list] == ["remove-old-copy", "remove"]
+
+
+@pytest.mark.parametrize("way", ["same", "above", "link", "volume", "read-only", "beside"])
+def test_a_folder_is_not_copied_while_a_task_can_write_to_it(tmp_path: Path, way: str) -> None:
+    node, folder = VolumesOfNode(), tmp_path / "data"
+    (folder / "sub").mkdir(parents=True)
+    (tmp_path / "link").symlink_to(folder / "sub")
+    node.create("bound", options={"type": "none", "o": "bind", "device": str(folder)})
+    source = {"above": tmp_path, "link": tmp_path / "link", "beside": tmp_path / "data2"}.get(way, folder)
+    mount = Mount(MountKind.BIND, str(source), "/data", read_only=way == "read-only")
+    mounts = (Mount(MountKind.VOLUME, "bound", "/data") if way == "volume" else mount,)
+    node.host.step(AssignmentsReceived(full(task("t1"), revisions=(revision(mounts=mounts),))))
+    copy = NodeCallRequest(copy_folder=CopyFolder(name="copy", path=str(folder)))
+    if way in ("read-only", "beside"):
+        node.call(copy)
+    else:
+        with pytest.raises(FailedPrecondition, match="covey service stop web"):
+            node.call(copy)
+    assert ("copy" in node.names()) == (way in ("read-only", "beside"))

@@ -88,8 +88,14 @@ def test_what_is_left_out_is_named_and_nothing_to_save_is_refused() -> None:
     assert doubts_about(dumped) == []
     with pytest.raises(InvalidArgument, match="needs a task that keeps running"):
         check_service(replace(dumped, mode=replace(spec.mode, kind=ServiceModeKind.GLOBAL_JOB)))
+    advice = (
+        "to back up a folder, copy it into a volume, and mount that: covey volume copy-folder /srv VOLUME"
+    )
     assert doubts_about(with_mounts(spec, mount("data"), *others)) == [
-        ("backup", "not saved: /b is a bind mount; /a is an anonymous volume; /mnt/ro is read-only")
+        (
+            "backup",
+            f"not saved: /b is a bind mount; /a is an anonymous volume; /mnt/ro is read-only; {advice}",
+        )
     ]
 
 

@@ -48,6 +48,13 @@ def test_a_deploy_names_the_volumes_of_the_image_once_and_the_end_of_backups(pro
     assert deployed(project, PLAIN) == ENDED
 
 
+def test_a_deploy_that_sets_a_schedule_says_how_to_make_the_first_backup(project: Project) -> None:
+    assert project.up(PLAIN, ()).notes == ()
+    (note,) = project.up(SAVED, ()).notes
+    assert note.endswith(f"covey backup run {SAVED.name}")
+    assert project.up(replace(SAVED, backup=backup_policy("@hourly keep-last=1")), ()).notes == ()
+
+
 def test_a_project_saves_the_volumes_of_its_image(project: Project) -> None:
     assert deployed(project, SAVED, StackMaker.COMPOSE) == ""
 

@@ -33,6 +33,7 @@ from covey.model.names import default_name
 from covey.model.specs import EndpointSpec, FileReference, ServiceSpec
 from covey.model.states import ServiceModeKind, UpdateState
 from covey.parse import container
+from covey.wording.backups import first_backup_notes
 
 from .history import roll_back
 
@@ -111,6 +112,7 @@ def create(host: Host, /, **options: Any) -> None:
                     return None
                 service_id, warnings = await cluster.create_service(spec, resolve)
                 print_warnings(warnings)
+                print_notes(first_backup_notes(spec, None))
                 echo(service_id)
                 return WaitTarget(service_id, spec.name)
 
@@ -226,7 +228,7 @@ async def _update(
         else await cluster.update_service(before.service.id, version, new, _resolves(chosen), force=force)
     )
     after = await cluster.get_service(before.service.id)
-    print_notes(notes)
+    print_notes([*notes, *first_backup_notes(after.revision.spec, before.revision.spec)])
     echo(service)
     image = image_of(after) if "image" in chosen else ""
     if after.revision.number == before.revision.number:

@@ -342,6 +342,7 @@ def orphans(deployment: StackDeployment, read: ReadStack) -> list[StackStep]:
 def print_messages(deployment: StackDeployment, read: ReadStack, *, prunes: bool) -> None:
     """Print the warnings of a deployment, and name the services that it leaves behind."""
     print_warnings(deployment.warnings)
+    print_notes(deployment.notes)
     flag = "--remove-orphans" if read.specs.maker is StackMaker.COMPOSE else "--prune"
     if not prunes and (names := ", ".join(step.name for step in orphans(deployment, read))):
         print_notes([f"the files no longer define {names}; use {flag} to remove them"])

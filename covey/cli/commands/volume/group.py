@@ -54,6 +54,7 @@ PAIR = ParsedType("key=value", key_value)
 
 _LAZY = {
     "backup": LazyCommand("volume.archives", "Write the files of a volume to a tar archive."),
+    "copy-folder": LazyCommand("volume.folders", "Copy a folder of a node into a named volume."),
     "move": LazyCommand("volume.moves", "Move volumes to another node, with the tasks that use them."),
     "use": LazyCommand("volume.moves", "Switch tasks to the copy of their volume on another node."),
     "restore": LazyCommand(
@@ -222,7 +223,7 @@ def _wanted(item: NodeVolume, filters: Filters) -> bool:
 def inspect(
     host: Host, names: Sequence[str], readable: bool, form: str | Template, nodes: Sequence[str]
 ) -> None:
-    """Show the details of one or more volumes, on each node that has them."""
+    """Show the details of volumes, on each node that has them."""
 
     async def work() -> None:
         found = list[NodeVolume]()

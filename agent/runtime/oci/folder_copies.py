@@ -1,0 +1,104 @@
+"""Remembers which volumes are copies of folders that no container could write to since: `STATE/agent/folder-copies.json`.
+
+The node keeps this, and not the managers, since only it sees every container and resolves symbolic links. An entry
+lasts until the volume's files may change. It stops being current before a container gets the folder writable.
+"""
+
+import logging
+import os
+import threading
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from agent.runtime.node_volumes import is_named, overlaps, written_folders
+from agent.runtime.runtime import Container
+from covey.errors import Conflict
+from covey.io import files
+
+_log = logging.getLogger(__name__)
+
+
+class _CopiedFolder(msgspec.Struct, frozen=True):
+    folder: str  # as the user has named it
+    real_path: str
+    is_current: bool = False
+
+
+class FolderCopies:
+    """The entries of one node, by volume. Safe to use from several threads. All methods may wait for the disk."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._lock = threading.Lock()
+        self._undisturbed = set[str]()  # of the copies that are being made
+
+    @cached_property
+    def _entries(self) -> dict[str, _CopiedFolder]:
+        try:
+            return msgspec.json.decode(self._path.read_bytes(), type=dict[str, _CopiedFolder])
+        except (FileNotFoundError, msgspec.DecodeError):  # without an entry, a switch gets a warning
+            return {}
+
+    def is_copy(self, name: str) -> bool:
+        """Tell whether a volume has only what was copied from a folder, so that another copy may replace it."""
+        with self._lock:
+            return name in self._entries
+
+    def current(self) -> Mapping[str, str]:
+        """Return the folders whose copies are current, by volume."""
+        with self._lock:
+            return {name: each.folder for name, each in self._entries.items() if each.is_current}
+
+    def begin(self, name: str, folder: str) -> None:
+        """Note that a copy begins."""
+        entry = _CopiedFolder(folder, os.path.realpath(folder))
+        with self._lock:
+            self._undisturbed.add(name)
+            self._store({**self._entries, name: entry})
+
+    def require_undisturbed(self, name: str) -> None:
+        """Raise `Conflict` if a container has got the folder since `begin`."""
+        if name not in self._undisturbed:
+            raise Conflict("a task has begun to write to the folder during the copy; stop it, and copy again")
+
+    def complete(self, name: str) -> None:
+        """Note that the volume has the files. Raises as `require_undisturbed`."""
+        with self._lock:
+            self.require_undisturbed(name)
+            self._store({**self._entries, name: replace(self._entries[name], is_current=True)})
+
+    def forget(self, name: str) -> None:
+        """Note that the files of a volume are about to be replaced or removed."""
+        with self._lock:
+            self._store({other: each for other, each in self._entries.items() if other != name})
+
+    def note_use(self, container: Container) -> bool:
+        """Note that a container is about to get its mounts. Returns whether an entry has changed."""
+        with self._lock:
+            if not self._entries:
+                return False
+        folders = [os.path.realpath(each) for each in written_folders(container.mounts)]
+        volumes = {each.source for each in container.mounts if is_named(each) and not each.read_only}
+        with self._lock:
+            hit = {
+                name for name, e in self._entries.items() if any(overlaps(e.real_path, f) for f in folders)
+            }
+            self._undisturbed -= hit | volumes
+            kept = ((name, each) for name, each in self._entries.items() if name not in volumes)
+            return self._store({name: replace(e, is_current=False) if name in hit else e for name, e in kept})
+
+    def _store(self, entries: dict[str, _CopiedFolder]) -> bool:
+        if entries == self._entries:
+            return False
+        self._entries = entries
+        try:
+            files.make_private_directory(self._path.parent)
+            files.write_atomic(self._path, msgspec.json.encode(entries))
+        except OSError as error:  # a full disk must neither stop a task, nor leave a copy current
+            _log.warning("the copies of folders are forgotten when the agent restarts: %s", error)
+            files.remove(self._path)
+        return True

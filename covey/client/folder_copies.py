@@ -1,0 +1,126 @@
+"""Copies a folder of a node into a named volume there, so that backups, moves and the trash can protect its files."""
+
+import posixpath
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from covey.errors import FailedPrecondition, Interrupted, InvalidArgument
+from covey.feature_level import FOLDER_COPIES
+from covey.io.waiting import Poll
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, Task
+from covey.model.specs import Mount
+from covey.model.storage import storage_of
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.volumes_pb2 import CopyFolder
+from covey.version_gate import older_managers, refusal, require_nodes
+
+from .cluster import ClusterClient
+from .node_calls import call_node
+
+_REPORT_POLL_S, _REPORT_WAIT_S = 0.2, 15.0  # for the node to tell the managers of the copy
+
+
+class FolderCopy(NamedTuple):
+    """The outcome of a copy. `notes` say how to switch to the volume."""
+
+    notes: Sequence[str]
+    warnings: Sequence[str]
+
+
+class _Writer(NamedTuple):
+    """A service that has the folder writable, with the newest task of each slot."""
+
+    service: str
+    mount: Mount
+    tasks: Sequence[Task]
+
+
+async def copy_folder(cluster: ClusterClient, path: str, name: str, node: Node | None = None) -> FolderCopy:
+    """Copy a folder into the volume `name`. Without a `node`, it is the one on which services last had the folder."""
+    if not path.startswith("/"):
+        raise InvalidArgument(
+            f"{path!r} is not an absolute path; give the folder's path on its node, as `covey service inspect` shows it"
+        )
+    folder, nodes = posixpath.normpath("/" + path.lstrip("/")), await cluster.nodes()
+    if (await cluster.cluster()).feature_level < FOLDER_COPIES.level:
+        raise refusal(FOLDER_COPIES, older_managers(FOLDER_COPIES, nodes))
+    writers = await _find_writers(cluster, folder)
+    node = node or _only_node(nodes, writers, folder)
+    require_nodes(FOLDER_COPIES, node)
+    others = await _check_other_copies(cluster, nodes, node, folder, name)
+    elsewhere = (
+        each.service
+        for each in writers
+        if any(task.node_id != node.id and not task.status.state.terminal for task in each.tasks)
+    )
+    wanted = CopyFolder(name=name, path=folder, writers_elsewhere=sorted(set(elsewhere)))
+    async with call_node(cluster.channel, NodeCallRequest(node_id=node.id, copy_folder=wanted)) as call:
+        response = await anext(call.responses, None)
+    if response is None:
+        raise Interrupted("the node closed the connection without a response; run the command again")
+    warnings = [*response.volumes.warnings, *others]
+    if not (response.volumes.warnings or await _is_reported(cluster, node, name, folder)):
+        warnings.append("the managers do not know the copy as current yet, so the switch may count as a risk")
+    notes = [f"volume {name} on node {node_name(node)} has the files of {folder}, which is unchanged"]
+    notes += (
+        f"before {each.service} starts again, mount the volume at {each.mount.target} instead: in its stack file, or by "
+        f"covey service update --mount-add source={name},target={each.mount.target} {each.service}"
+        for each in writers
+    )
+    return FolderCopy(notes, warnings)
+
+
+async def _find_writers(cluster: ClusterClient, folder: str) -> list[_Writer]:
+    found = list[_Writer]()
+    for detail in await cluster.services():
+        for mount in detail.revision.spec.task.container.mounts:
+            storage = storage_of(mount, mount.source)
+            if (
+                storage
+                and not (mount.read_only or storage.volume or storage.server)
+                and storage.path == folder
+            ):
+                placed = (each for each in await cluster.tasks(service_id=detail.service.id) if each.node_id)
+                in_order = sorted(placed, key=lambda each: each.meta.created_at_ns)
+                newest = {each.slot or each.node_id: each for each in in_order}
+                found.append(_Writer(detail.service.name, mount, list(newest.values())))
+    return found
+
+
+def _only_node(nodes: Sequence[Node], writers: Sequence[_Writer], folder: str) -> Node:
+    ids = {task.node_id for each in writers for task in each.tasks}
+    used = [each for each in nodes if each.id in ids]
+    if len(used or nodes) == 1:
+        return (used or nodes)[0]
+    where = (
+        f"tasks had {folder} on {listed(sorted(map(node_name, used)))}"
+        if used
+        else f"no task has had {folder}"
+    )
+    raise FailedPrecondition(f"{where}; choose the node with --node")
+
+
+async def _check_other_copies(
+    cluster: ClusterClient, nodes: Sequence[Node], node: Node, folder: str, name: str
+) -> list[str]:
+    """Refuse a volume that is being moved, and warn if a task could get other files under its name."""
+    copies = await cluster.list_volume_locations(name)
+    if any(each.move for each in copies):
+        raise FailedPrecondition(f"volume {name} is being moved; choose another name")
+    ids = {each.node_id for each in copies if each.used and each.copied_from != folder} - {node.id}
+    if not (names := sorted(node_name(each) for each in nodes if each.id in ids)):
+        return []
+    return [
+        f"volume {name} has other files on {listed(names)}, which tasks may get instead; see `covey volume ls`"
+    ]
+
+
+async def _is_reported(cluster: ClusterClient, node: Node, name: str, folder: str) -> bool:
+    poll = Poll(_REPORT_POLL_S, _REPORT_WAIT_S)
+    while True:
+        copies = await cluster.list_volume_locations(name)
+        if any((each.node_id, each.copied_from) == (node.id, folder) for each in copies):
+            return True
+        if not await poll.again():
+            return False
