@@ -71,21 +71,28 @@ class SlotHistory:
     def slots_without_tasks(self) -> list[SlotKey]:
         """The slots that have data whether or not they have a task, the lowest first."""
         numbers = claimed_slots(self._view, self._service or Service(name=self._name))
-        return [SlotKey(each) for each in numbers or [1] * self._is_scaled_away]
+        return [SlotKey(each) for each in numbers or [1] * bool(self._spec_before_zero)]
 
     @cached_property
-    def _is_scaled_away(self) -> bool:
-        """Whether the service has had replicas, and has none now. Nothing says where its folders were then."""
-        revisions = self._view.find(Revision, BY_SERVICE, self._service.id) if self._service else ()
-        is_idle = self._spec is not None and self._spec.mode.kind is ServiceModeKind.REPLICATED
-        is_idle = is_idle and self._spec is not None and not self._spec.mode.replicas
-        return is_idle and any(each.spec.mode.replicas for each in revisions)
+    def _spec_before_zero(self) -> ServiceSpec | None:
+        """The last spec with replicas of a service that has none now. Nothing says where its folders were then."""
+        spec, service = self._spec, self._service
+        if (
+            spec is None
+            or service is None
+            or spec.mode.kind is not ServiceModeKind.REPLICATED
+            or spec.mode.replicas
+        ):
+            return None
+        with_replicas = (e for e in self._view.find(Revision, BY_SERVICE, service.id) if e.spec.mode.replicas)
+        last = max(with_replicas, key=lambda each: each.number, default=None)
+        return None if last is None else last.spec
 
     def spec_of(self, slot: SlotKey) -> ServiceSpec | None:
         """Return the spec with which a slot has last run, as far as that is known."""
         task = self.last_tasks.get(slot)
         revision = None if task is None else self._view.get(Revision, task.revision_id)
-        return self._spec if revision is None else revision.spec
+        return (self._spec_before_zero or self._spec) if revision is None else revision.spec
 
     def files(self, slot: SlotKey) -> Iterator[HeldFiles]:
         """Yield the data of a slot: by its last task, or else by its claims."""
@@ -124,7 +131,7 @@ class SlotHistory:
         # A claim follows moves and restores, which the last task does not know of.
         if copy := next((each for each in claimed if each.name == source_on(each.node_id)), None):
             return _of_copy(mounted, copy)
-        if task is None and not self._is_scaled_away:
+        if task is None and not self._spec_before_zero:
             return None
         source = source_on("" if task is None else task.node_id)
         held = HeldFiles(mounted.path, mounted.storage, storage_of(mount, source) or mounted.storage)

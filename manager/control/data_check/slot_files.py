@@ -14,6 +14,7 @@ from covey.model.volumes import writable_volumes
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.held_files import HeldFiles, SlotHistory
+from manager.volumes.inventory import mounted_volumes
 from manager.volumes.rejoined_hosts import rejoined_as
 
 from . import texts
@@ -35,9 +36,22 @@ def slot_risks(before: View, after: View, service: Service) -> Iterator[Risk]:
         slots = tuple(each.number for each, _, _ in alike)
         if leaves:
             text = texts.other_node(before, after, service.name, slots, held, outcome, kind)
+            text += texts.following(_readers(after, service, held))
         else:
             text = texts.other_mount(before, service.name, slots, held, outcome, kind)
         yield Risk(kind, service.name, slots, path, text, None if leaves else held.named)
+
+
+def _readers(view: View, service: Service, held: HeldFiles) -> list[str]:
+    """Name the other services that only read a copy. They have no claims, so they follow the slot that has one."""
+    if held.copy is None or all(claim.service != service.name for claim in held.copy.claims):
+        return []
+    found = set[str]()
+    for name, task in mounted_volumes(view, view.get(Node, held.node_id) or Node()):
+        other = view.get(Service, task.service_id)
+        if other and name == held.copy.name and all(each.service != other.name for each in held.copy.claims):
+            found.add(other.name)
+    return sorted(found)
 
 
 class _SlotCheck:

@@ -98,6 +98,11 @@ def _if_lost(view: View, name: str, node: Node, copy: VolumeLocation) -> str:
     return f"; if it is lost for good, {advice}" if advice else "; there is no scheduled backup"
 
 
+def following(readers: Sequence[str]) -> str:
+    """Add to `other_node` which services get the new copy, too."""
+    return f". This also concerns {listed(readers)}, whose next tasks read the new copy" if readers else ""
+
+
 def old_copy(view: View, service: str, path: str, volume: str, node_id: str) -> str:
     """Say that a slot comes to a node that has an old copy of its volume."""
     names = NodeNames(view.all(Node))

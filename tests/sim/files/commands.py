@@ -288,7 +288,7 @@ def restore_volume(world: "FilesWorld") -> bool:
     saved = world.choices.choice(copies)
     world.trace(f"$ volume restore {saved.source} on {agent.name}")
     world.write_files(agent, saved, frozenset([min(world.disks.rows[saved])]))
-    world.surprises.on_choice(Place(world.host_of(agent.name), saved.source))
+    world.surprises.on_restore(Place(world.host_of(agent.name), saved.source))
     return True
 
 

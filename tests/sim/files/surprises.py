@@ -65,6 +65,8 @@ class Surprises:
         self.world = world
         self.seen = Counter[str]()
         self._chosen: dict[tuple[str, str], str] = {}  # by volume and service: the host that was asked for
+        self._restored_ms: dict[Place, float] = {}  # when a restore has last replaced the files
+        self._given_up: set[Place] = set()  # the copies whose writers were reported to leave them
         self._had: dict[Slot, _Had] = {}
         self._notices: list[_Notice] = []
         self._happened: set[tuple[str, str, str]] = set()  # since the last command: topic, service and path
@@ -105,6 +107,10 @@ class Surprises:
             }
             slots = {*risk.slots, *unwanted} if topic == FILES and risk.slots else set(_ALL_SLOTS)
             self._notices.append(_Notice(topic, risk.service, slots, risk.path if topic == FILES else ""))
+            for slot, had in self._had.items() if topic == FILES and risk.left is None else ():
+                old = had.mounts.get(risk.path)
+                if old and old.writes and slot.service == risk.service and slot.number in risk.slots:
+                    self._given_up.add(old.place)
 
     def on_start_empty(self, service: str, slots: Collection[int]) -> None:
         """That also counts under the service's other names, which follow it to its new copy."""
@@ -114,6 +120,11 @@ class Surprises:
     def on_choice(self, place: Place) -> None:
         """`volume use` or a restore has named a copy. That counts for a service until it runs on another one."""
         self._chosen |= {(place.source, name): place.host for name in stack.NAMES}
+
+    def on_restore(self, place: Place) -> None:
+        """That counts for the slots that had these files, even if another copy is chosen afterwards."""
+        self._restored_ms[place] = self.world.clock.now_ms
+        self.on_choice(place)
 
     def on_commit(self, commit: Commit) -> None:
         now_ms = self.world.clock.now_ms
@@ -261,11 +272,17 @@ class Surprises:
             ):
                 return "start not yet reported"
             return self._declared(container) if now and (now.place.source, spec.name) in self._chosen else ""
+        if now.place == old.place and self._restored_ms.get(old.place, -1) >= had.at_ms:
+            return "restored"
+        if not old.writes and old.place in self._given_up:
+            return "reader of a reported copy"
+        if not old.writes and self._was_scaled_away(had):
+            return "reader that was scaled away"  # it has written nothing, and comes back like a new slot
         if not now.writes and now.place.source.startswith("/"):
             return "read-only folder"  # the docs give `:ro` as the way to let it run on any node
         if not (old.is_tied and now.is_tied) and self._may_leave_folder(container, had):
             return "plain bind mount"
-        if not now.writes and self._has_writer(container.node, now.place):
+        if not (now.writes and old.writes) and self._has_writer(container, now.place):
             return "reader"  # it follows the service that writes, whose change was judged
         return "data wait" if self._has_waited(container, had) else self._declared(container)
 
@@ -286,12 +303,14 @@ class Surprises:
             return "chosen"
         return ""
 
-    def _has_writer(self, node: str, place: Place) -> bool:
-        """Whether a slot has written to these files, or has been sent there."""
+    def _has_writer(self, container: RunningContainer, place: Place) -> bool:
+        """Whether a slot has written to these files, or another service has been sent there."""
         tasks = (
             each
             for each in self.world.tables.all(Task)
-            if each.node_id == node and each.desired_state.wants_up
+            if each.node_id == container.node
+            and each.desired_state.wants_up
+            and each.service_id != container.task.service_id
         )
         mounts = [self.world.mounted(self.world.container_of(task)) for task in tasks]
         mounts += (each.mounts for each in self._had.values())
@@ -299,11 +318,14 @@ class Surprises:
 
     def _may_leave_folder(self, container: RunningContainer, had: _Had) -> bool:
         """A slot without a claim does not wait for the node of its folder, and only its last task remembers that node."""
-        last, spec = self.world.current(had.container.task), container.revision.spec
-        if last is None or last.desired_state is TaskState.REMOVE or container.task.canary:
+        if self._was_scaled_away(had) or container.task.canary:
             return True
         was_out = any(end >= had.at_ms for _, end in self._outages[had.container.node])
-        return was_out and stack.allows(spec, self.world.host_of(had.container.node))
+        return was_out and stack.allows(container.revision.spec, self.world.host_of(had.container.node))
+
+    def _was_scaled_away(self, had: _Had) -> bool:
+        last = self.world.current(had.container.task)
+        return last is None or last.desired_state is TaskState.REMOVE
 
     def _has_waited(self, container: RunningContainer, had: _Had) -> bool:
         """Whether the slot's last node could take no task for as long as its data wait."""

@@ -549,3 +549,16 @@ def test_removing_the_node_of_an_earlier_volume_does_not_end_the_wait_for_the_pr
     assert removed(cluster, "a") == []
     assert cluster.where("svc-db") == []
     assert len(cluster.waiting("svc-db")) == 1
+
+
+def test_mounts_that_change_and_change_back_at_no_replicas_are_reported_once() -> None:
+    cluster = started(service("", folder()))
+    kinds(cluster, lambda: cluster.scale("svc-db", 0))
+    assert updated(cluster, mounting(nfs())) == [OTHER]
+    assert updated(cluster, lambda _: service("", folder())) == []
+
+
+def test_a_report_names_the_readers_that_follow_a_slot_to_its_new_copy() -> None:
+    cluster = started(service("", volume(read_only=True), name="nginx"), started(service()))
+    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", on("b")))
+    assert risk.text.endswith("This also concerns nginx, whose next tasks read the new copy")
