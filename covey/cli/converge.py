@@ -144,13 +144,10 @@ async def _until_steady(
         now = loop.time()
         if moment is not None:
             state = assess(moment)
-            if (
-                failure := state.failure
-                or unhealthy.failure(moment, state, now)
-                or servers.failure(moment, now)
-            ):
+            if failure := state.failure or unhealthy.failure(moment, state, now):
                 print_warnings(moment.detail.awaited_data)
                 raise _NotConvergedError(failure, moment)
+            servers.check(moment, now)
             print_warnings(data_waits.check(moment, now))
             steady_at = (steady_at or now + state.steady_s(time.time_ns())) if state.converged else None
             screen.show(state, 0 if state.final else (steady_at or now) - now)

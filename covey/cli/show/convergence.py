@@ -165,17 +165,17 @@ class ServerWatch:
     def __init__(self) -> None:
         self._since_s: float | None = None
 
-    def failure(self, progress: Progress, now_s: float) -> str:
-        """Return the error, once some task has waited for long enough."""
+    def check(self, progress: Progress, now_s: float) -> None:
+        """Raise `DataAwaitedError`, once some task has waited for long enough."""
         waiting = (task for task in progress.tasks if task.status.reason == TaskReason.AWAITS_SERVER)
         if (task := next((each for each in waiting if each.desired_state.wants_up), None)) is None:
             self._since_s = None
-            return ""
+            return
         if self._since_s is None:
             self._since_s = now_s
-        if now_s - self._since_s < limits.converge_server_wait_s:
-            return ""
-        return f"a task of {progress.detail.service.name} waits until its files are free: {task.status.err}"
+        if now_s - self._since_s >= limits.converge_server_wait_s:
+            name = progress.detail.service.name
+            raise DataAwaitedError(f"a task of {name} waits until its files are free: {task.status.err}")
 
 
 def error_of(task: Task) -> str:

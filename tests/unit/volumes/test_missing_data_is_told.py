@@ -7,12 +7,13 @@ import pytest
 from msgspec.structs import replace
 
 from covey import docker_json, limits
-from covey.cli.show.convergence import NOTE_AFTER_S, DataAwaitedError, DataWaitWatch
+from covey.cli.show.convergence import NOTE_AFTER_S, DataAwaitedError, DataWaitWatch, ServerWatch
 from covey.cli.show.service_convergence import ConvergeGoal, assess_service, unconfirmed_stops
 from covey.client.views import Explanation, ObjectChange, Progress, ServiceDetail, StateChange, StoredObject
-from covey.model.objects import KINDS, Service, Task
+from covey.model.objects import KINDS, Service, Task, TaskStatus
+from covey.model.reasons import TaskReason
 from covey.model.specs import Dependency, ServiceSpec
-from covey.model.states import Availability, NodeState
+from covey.model.states import Availability, NodeState, TaskState
 from covey.wire.codec import from_message
 from covey.wording import tasks as show
 from covey.wording.events import EventReader
@@ -189,6 +190,16 @@ def test_a_deploy_does_not_wait_for_what_depends_on_a_service_that_it_gave_up() 
     assert DataWaitWatch({"other"}).check(app, 0) == []
     with pytest.raises(DataAwaitedError, match="it waits for db"):
         DataWaitWatch({"db"}).check(app, 0)
+
+
+def test_a_server_whose_files_are_taken_is_given_up_like_one_without_its_data() -> None:
+    status = TaskStatus(state=TaskState.READY, reason=TaskReason.AWAITS_SERVER, err="db.1 has them")
+    task = Task(desired_state=TaskState.RUNNING, status=status)
+    waiting, watch = Progress(ServiceDetail(Service(name="renamed")), (task,)), ServerWatch()
+    watch.check(waiting, 0)
+    watch.check(waiting, limits.converge_server_wait_s - 1)
+    with pytest.raises(DataAwaitedError, match=r"renamed waits until its files are free: db\.1 has them"):
+        watch.check(waiting, limits.converge_server_wait_s)
 
 
 def test_a_stop_does_not_wait_for_the_silent_node_and_says_so() -> None:
