@@ -92,8 +92,8 @@ def left_mounts(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.WARNING,
                 f"{name}: no longer mounts its data",
                 f"{name} has left its earlier data in {places}",
-                f"to go back, deploy or update it with the earlier mounts (`covey service history {name}`); to "
-                f"accept it: `covey service update --accept-risk {name}`",
+                f"to go back, deploy or update it with the earlier mounts (`covey service history {name}`) and "
+                f"--accept-risk; to stay as it is: `covey service update --accept-risk {name}`",
                 service=name,
             )
 

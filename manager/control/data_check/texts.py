@@ -36,22 +36,32 @@ def other_mount(
     else:
         gets = f"the {'older ' * (kind is RiskKind.OLDER_FILES)}files of {storage_text(new)}"
     where = f" on node {NodeNames(before.all(Node)).shown(held.node_id)}" if held.node_id else ""
-    remedy = f"mount it at {held.path} as before"
-    if new is not None and new.volume not in ("", old.volume) and old.volume and old.path == new.path == "/":
-        remedy += (
-            f", or first stop the service and copy it (covey volume backup {old.volume} > FILE, then covey volume "
-            f"restore --node NODE {new.volume} FILE)"
-        )
-    elif new is not None and new.volume and new.path == "/" and not (old.volume or old.server):
-        node = NodeNames(before.all(Node)).typed(held.node_id) if held.node_id else "NODE"
-        copy = f"covey volume copy-folder --node {node} {shlex.quote(old.path)} {new.volume}"
-        remedy += f", or first stop the service and copy it ({copy})"
-    elif new is not None:
-        remedy += ", or first stop the service and copy the files"
     return (
         f"{_who(service, slots)} will have {gets} at {held.path}, instead of its data in "
-        f"{storage_text(old)}{where}; to keep the data, {remedy}"
+        f"{storage_text(old)}{where}; {_mount_remedy(before, service, held, new, kind)}"
     )
+
+
+def _mount_remedy(before: View, service: str, held: HeldFiles, new: Storage | None, kind: RiskKind) -> str:
+    """Say how to keep the data. It is never to be copied over files to which the service returns."""
+    old, keep = held.storage, "to keep the data, leave the mounts as they were"
+    left = {each.storage for found in before.find(Service, BY_NAME, service) for each in found.left_files}
+    if kind is RiskKind.OLDER_FILES or new in left:
+        return f"that is a return to earlier files: what it has written since stays in {storage_text(old)}"
+    if new is not None and new.volume and new.path == "/" and not (old.volume or old.server):
+        node = NodeNames(before.all(Node)).typed(held.node_id) if held.node_id else "NODE"
+        copy = f"covey volume copy-folder --node {node} {shlex.quote(old.path)} {new.volume}"
+        return f"{keep}, or first stop the service and copy it ({copy})"
+    if new is None or (new.volume and kind is not RiskKind.NO_FILES):
+        return keep
+    if new.volume and old.volume and old.path == new.path == "/":
+        return (
+            f"{keep}, or first stop the service and copy it (covey volume backup {old.volume} > FILE, then covey "
+            f"volume restore --node NODE {new.volume} FILE)"
+        )
+    if not (old.volume or old.server or new.volume or new.server):
+        keep += " (with relative paths, deploy from the same folder as before)"
+    return f"{keep}, or first stop the service and copy the files"
 
 
 def other_node(

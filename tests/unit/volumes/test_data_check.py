@@ -142,6 +142,36 @@ def test_a_return_gives_the_older_files_and_ends_the_problem() -> None:
     assert problems(cluster) == []
 
 
+@pytest.mark.parametrize(("first", "second"), [(volume(), volume("new")), (folder(), folder("/other"))])
+def test_the_way_back_is_named_and_nothing_is_to_be_copied_over_the_data(first, second) -> None:
+    cluster = started(service("", first))
+    updated(cluster, mounting(second))
+    assert "`) and --accept-risk" in "".join(each.remedy for each in problems_of(cluster))
+    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting(first)))
+    assert "a return to earlier files" in risk.text
+    assert "copy" not in risk.text
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "ending"),
+    [
+        (volume(), [volume("new")], "covey volume restore --node NODE new FILE)"),
+        (volume(), [volume("taken")], "leave the mounts as they were"),
+        (
+            volume(),
+            [volume(), volume("new", "/data/up")],
+            "as they were, or first stop the service and copy the files",
+        ),
+        (folder(), [folder("/b")], "same folder as before), or first stop the service and copy the files"),
+    ],
+)
+def test_the_remedy_fits_the_change_of_mounts(before, after, ending) -> None:
+    cluster = started(service("", before))
+    cluster.volume("a", "taken", used=True)
+    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", mounting(*after)))
+    assert risk.text.endswith(ending)
+
+
 def test_the_flag_accepts_what_was_left_before() -> None:
     cluster = started(service("", folder()))
     updated(cluster, mounting(folder("/other")), accepted=True, named=["db"])
