@@ -62,7 +62,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
             if servers > 1:
                 text = texts.replicas_share(name, storage)
                 yield (storage, name), danger(RiskKind.SHARED_FILES, files, text, servers)
-            is_idle = forecast.service.stopped or _is_tool(view, forecast.service)
+            is_idle = forecast.service.stopped or is_tool(view, forecast.service)
             for other in () if is_idle else _other_servers(view, forecast.service, storage):
                 text = texts.services_share(name, other, storage)
                 yield (storage, other.id), danger(RiskKind.SHARED_FILES, files, text)
@@ -70,7 +70,7 @@ def _dangers(forecast: Forecast) -> Iterator[tuple[tuple[Storage, str], _Danger]
             if (copies := min(servers, len(nodes))) > 1:
                 text = texts.replicas_split(name, storage)
                 yield (storage, name), danger(RiskKind.SECOND_COPY, files, text, copies)
-            elif not _is_tool(view, forecast.service) and (holders := _out_of_reach(forecast, storage)):
+            elif not is_tool(view, forecast.service) and (holders := _out_of_reach(forecast, storage)):
                 text = texts.starts_elsewhere(view, name, storage, holders)
                 yield (storage, ""), danger(RiskKind.SECOND_COPY, files, text)
 
@@ -93,7 +93,7 @@ def _has_mount(view: View, task: Task, mount: Mount) -> bool:
     return revision is not None and mount in revision.spec.task.container.mounts
 
 
-def _is_tool(view: View, service: Service) -> bool:
+def is_tool(view: View, service: Service) -> bool:
     """Tell whether a service only works with a database's files: its node, or else its command, shows no server."""
     spec, tasks = current_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id)
     if (server := database_server(spec, tasks)) is None or server.is_certain:
@@ -111,7 +111,7 @@ def _other_servers(view: View, service: Service, storage: Storage) -> Iterator[S
         spec = current_revision(view, other).spec
         is_other = other.name != service.name and spec.task.container.mounts and not spec.mode.kind.job
         is_other = is_other and any(each.storage == storage for each in _files_of(view, other))
-        if is_other and not _is_tool(view, other):
+        if is_other and not is_tool(view, other):
             tasks = view.find(Task, BY_SERVICE, other.id)
             is_wanted = not (other.pending_delete or other.stopped or other.ended)
             is_wanted = is_wanted and (spec.mode.kind.everywhere or most_replicas(spec) > 0)

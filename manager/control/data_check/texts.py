@@ -123,6 +123,14 @@ def old_copy(view: View, service: str, path: str, volume: str, node_id: str) -> 
     )
 
 
+def other_directory(service: str, old: str, new: str) -> str:
+    """Say that a database is given another data directory."""
+    return (
+        f"service {service}: its database will use the directory {new}, instead of its data in {old}, and starts "
+        "empty if there is none; keep the directory, or first stop the service and move the files"
+    )
+
+
 def replicas_split(service: str, storage: Storage) -> str:
     """Say that the replicas of a database will each write to their own copy."""
     remedy = OWN_VOLUMES if storage.volume else "run one replica"

@@ -123,6 +123,44 @@ def test_changes_of_mounts(before, after, expected) -> None:
     assert updated(cluster, lambda spec: spec_with(spec, ["image=next"])) == []
 
 
+PG = "/var/lib/postgresql/data"
+
+
+def with_settings(spec, env=(), args=()):
+    return replace(spec, task=replace(spec.task, container=replace(spec.task.container, env=env, args=args)))
+
+
+@pytest.mark.parametrize(
+    ("image", "mount", "before", "after", "expected"),
+    [
+        ("postgres", volume(target=PG), {}, {"env": (f"PGDATA={PG}/pgdata",)}, [OTHER]),
+        ("postgres", folder(target=PG), {"env": (f"PGDATA={PG}/pgdata",)}, {}, [OTHER]),
+        ("postgres", volume(target=PG), {}, {"env": ("PGDATA=/unmounted",)}, [OTHER]),
+        ("mariadb", volume(), {"args": ("--datadir=/data/a",)}, {"args": ("--datadir", "/data/b")}, [OTHER]),
+        ("postgres", volume(target=PG), {}, {"env": (f"PGDATA={PG}/",)}, []),
+        (
+            "postgres",
+            volume(target="/var/lib/postgresql"),
+            {},
+            {"env": ("PGDATA=/var/lib/postgresql/18/docker",)},
+            [],
+        ),
+        (
+            "postgres",
+            volume(target=PG),
+            {"args": ("sleep", "9")},
+            {"env": ("PGDATA=/b",), "args": ("sleep", "9")},
+            [],
+        ),
+        ("web", volume(), {"args": ("--dir", "/data/a")}, {"args": ("--dir", "/data/b")}, []),
+    ],
+)
+def test_another_data_directory(image, mount, before, after, expected) -> None:
+    cluster = started(with_settings(service(f"image={image}", mount), **before))
+    assert updated(cluster, lambda spec: with_settings(spec, **after)) == expected
+    assert updated(cluster, lambda spec: spec_with(spec, [f"image={image}:next"])) == []
+
+
 def test_a_bind_mount_of_a_file_is_no_data() -> None:
     cluster = started(service("", folder("/home/a/Caddyfile")))
     inspected(cluster, file_targets=("/data",))
