@@ -255,10 +255,12 @@ class ClusterClient:
         answer = await self._read(ControlService.plan_volume_moves, request)
         return [from_message(each, PlannedMove) for each in answer.moves]
 
-    async def begin_volume_move(self, move: PlannedMove) -> None:
+    async def begin_volume_move(
+        self, move: PlannedMove, *, warn: Callable[[Sequence[str]], object] = lambda _warnings: None
+    ) -> None:
         """Have the tasks stop that use the volumes of a move. Like the next two calls, it is safe to repeat."""
         request = pb.BeginVolumeMoveRequest(move=to_message(move, pb.PlannedMove))
-        await self._read(ControlService.begin_volume_move, request)
+        warn(list((await self._read(ControlService.begin_volume_move, request)).warnings))
 
     async def renew_volume_move(self, move: PlannedMove) -> str:
         """Keep a move from being called off. Returns what must happen before its files are copied."""

@@ -61,10 +61,12 @@ class VolumeMover:
         self.outcome = ""
         """After an error or a cancellation: which copy counts, in words. Empty if the move never began."""
 
-    async def run(self, stop_timeout_s: float) -> None:
+    async def run(
+        self, stop_timeout_s: float, *, warn: Callable[[Sequence[str]], object] = lambda _warnings: None
+    ) -> None:
         """Stop the tasks, copy and verify the files, and make the copies count. Whatever fails calls the move off."""
         try:
-            await self._cluster.begin_volume_move(self._move)
+            await self._cluster.begin_volume_move(self._move, warn=warn)
         except (Unavailable, asyncio.CancelledError):
             await self._call_off()
             raise

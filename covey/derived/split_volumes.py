@@ -49,7 +49,7 @@ def may_split(service: Service, spec: ServiceSpec) -> bool:
 
 
 def find_splits(users: Iterable[MountingService], on_file_servers: Collection[str]) -> Iterator[Split]:
-    """Find split databases, and split volumes that are declared as shared or that one service writes for another.
+    """Find split databases, and other split volumes that are written or declared as shared.
 
     `on_file_servers` are the names of the volumes that nodes have reported as such.
     """
@@ -80,11 +80,12 @@ def _uses_of(user: MountingService) -> Iterator[tuple[Storage, _Use]]:
 
 
 def _need_one_copy(uses: Collection[_Use]) -> bool:
-    """Global services are meant to have a copy on each node, and members have their own data."""
-    specs = [each.user.spec for each in uses if not each.user.spec.mode.kind.everywhere]
-    if any(each.task.placement.volume_sharing == SHARED for each in specs):
-        return True
-    return len({each.name for each in specs}) > 1 and not all(each.mount.read_only for each in uses)
+    """Tell whether commands warn of such copies. Global services are meant to have one on each node."""
+    replicated = [each for each in uses if not each.user.spec.mode.kind.everywhere]
+    if len({id for each in replicated for id in each.node_ids}) < 2:
+        return False
+    is_declared = any(each.user.spec.task.placement.volume_sharing == SHARED for each in replicated)
+    return is_declared or not all(each.mount.read_only for each in uses)
 
 
 def split_words(split: Split, names: NodeNames) -> tuple[str, str]:

@@ -469,8 +469,10 @@ class BeginVolumeMoveRequest(_message.Message):
     def __init__(self, move: _Optional[_Union[PlannedMove, _Mapping]] = ...) -> None: ...
 
 class BeginVolumeMoveResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("warnings",)
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RenewVolumeMoveRequest(_message.Message):
     __slots__ = ("move",)

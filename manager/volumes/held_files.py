@@ -150,7 +150,7 @@ class SlotHistory:
             return held._replace(node_id=task.node_id) if self._view.get(Node, task.node_id) else None
         copy = self._view.get(VolumeLocation, location_id(task.node_id, source))
         if copy is not None and copy.superseded and not (mount.read_only and placed([task])):
-            copy = next(iter(copies_to_follow(copies)), None) if mount.read_only else None
+            copy = next((e for e in copies_to_follow(copies) if e.used), copy) if mount.read_only else None
         return None if copy is None else _of_copy(mounted, copy)
 
 

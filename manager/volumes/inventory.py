@@ -25,6 +25,7 @@ from . import copies
 from .awaited_backups import note_returned
 from .cluster_restore import compare_report, mark_gone, note_heard
 from .lost_data import note_node_returned
+from .rejoined_hosts import was_old_copy
 
 
 def write_inventory(
@@ -114,7 +115,14 @@ def _agrees(known: VolumeLocation, volume: ReportedVolume) -> bool:
 
 def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -> int:
     """Store the report of one volume, and return how many locations were written."""
-    draft.put(location := copies.reported(known, volume))
+    location = copies.reported(known, volume)
+    if (
+        volume.used
+        and not (known.reported or known.claims or volume.shared)
+        and was_old_copy(draft, location)
+    ):
+        location = copies.superseded(location)
+    draft.put(location)
     if copies.was_restored(known, volume) and not location.claims:
         return 1 + _note_restore(draft, volume.name, was_on="", now_on=known.node_id)
     return 1

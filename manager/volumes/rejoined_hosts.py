@@ -4,7 +4,7 @@ from covey.model.names import node_name
 from covey.model.objects import MissingData, Node, Storage, VolumeLocation, location_id
 from covey.model.states import NodeState
 from covey.model.volumes import is_folder
-from manager.store.view import BY_SERVICE, View
+from manager.store.view import BY_SERVICE, BY_VOLUME, View
 
 
 def rejoined_as(view: View, old: Node, storage: Storage) -> str:
@@ -13,11 +13,22 @@ def rejoined_as(view: View, old: Node, storage: Storage) -> str:
     Nodes do not report folders, so for one of those the name has to do.
     """
     for node in view.all(Node) if old.status.state is not NodeState.READY else ():
-        if node_name(node) == node_name(old) and node.meta.created_at_ns > old.meta.created_at_ns:
+        if _follows(node, old):
             copy = view.get(VolumeLocation, location_id(node.id, storage.volume))
             if not storage.volume or (copy is not None and copy.used and not copy.superseded):
                 return node.id
     return ""
+
+
+def was_old_copy(view: View, copy: VolumeLocation) -> bool:
+    """Tell whether a copy that a node reports first was superseded while its host was another node."""
+    node = view.get(Node, copy.node_id)
+    old = (view.get(Node, e.node_id) for e in view.find(VolumeLocation, BY_VOLUME, copy.name) if e.superseded)
+    return node is not None and not copy.superseded and any(each and _follows(node, each) for each in old)
+
+
+def _follows(node: Node, old: Node) -> bool:
+    return node_name(node) == node_name(old) and node.meta.created_at_ns > old.meta.created_at_ns
 
 
 def rejoined_text(view: View, service: str, missing: MissingData) -> str:

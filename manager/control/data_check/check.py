@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 from msgspec.structs import replace
 
 from covey.derived.stable_revision import current_revision
-from covey.model.objects import MountedStorage, Node, Revision, Service, Task, VolumeLocation
+from covey.model.objects import MountedStorage, Node, Revision, Service, Task, VolumeLocation, VolumeMove
 from covey.model.risks import Risk
 from covey.model.storage import storage_at
 from manager.control.risks import warn_or_refuse
@@ -55,13 +55,19 @@ def find_risks(draft: Draft) -> list[Risk]:
 
 
 def _concerned(draft: Draft) -> list[Service]:
-    """List the services with mounts that the draft changes or starts, or that use a node that it changes."""
+    """List the services with mounts that the draft changes or starts, or that use a node that it changes.
+
+    The move of a volume counts as a change of its node: the tasks that go with it leave their folders.
+    """
     ids = set[str]()
     for change in draft.changes():
         match change.before, change.after:
             case (_, Revision(service_id=id)) | (Service(stopped=True), Service(stopped=False, id=id)):
                 ids.add(id)
-            case (Node(id=id), _):
+            case (Node(id=id), _) | (
+                VolumeLocation(move=None),
+                VolumeLocation(move=VolumeMove(), node_id=id),
+            ):
                 ids.update(_on_node(draft.base, id))
             case _:
                 pass

@@ -113,6 +113,8 @@ class Forecast:
         self, slot: SlotKey, data: SlotData, held: HeldFiles, history: SlotHistory
     ) -> frozenset[str]:
         """Find the nodes for a slot that no claim binds to the node with its files."""
+        if (moving := data.moving) is not None and moving.move is not None:
+            return frozenset((moving.move.to_node_id,))
         if data.copies:
             return data.nodes or frozenset((held.node_id,))  # with volumes on several nodes, it only waits
         if held.copy is None and self._keeps_folder(slot, held.node_id, history):

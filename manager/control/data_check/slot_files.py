@@ -123,7 +123,11 @@ class _SlotCheck:
         there = (view.get(VolumeLocation, location_id(id, held.storage.volume)) for id in outcome.nodes)
         if not (filled := [each for each in there if each is not None and each.used]):
             return RiskKind.NO_FILES
-        return RiskKind.OLDER_FILES if any(each.superseded for each in filled) else RiskKind.OTHER_FILES
+        if any(each.superseded for each in filled):
+            return RiskKind.OLDER_FILES
+        return (
+            None if copy and copy.superseded else RiskKind.OTHER_FILES
+        )  # a reader returns to the current copy
 
 
 def _is_restored(copies: Sequence[VolumeLocation]) -> bool:

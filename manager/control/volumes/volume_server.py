@@ -19,7 +19,9 @@ from covey.version_gate import require
 from covey.wire.codec import from_message, to_message
 from covey.wire.method import Binding, Caller, bind
 from covey.wire.services import ControlService
+from manager.control.data_check.check import check_change
 from manager.control.paging import split_pages
+from manager.store.draft import Draft
 from manager.store.store import Store
 from manager.store.view import BY_NODE, BY_VOLUME
 
@@ -79,8 +81,12 @@ class VolumeServer:
     ) -> pb.BeginVolumeMoveResponse:
         require(self._store, VOLUME_MOVES)
         move = from_message(request.move, PlannedMove)
-        await self._store.update(lambda draft: begin_move(draft, move))
-        return pb.BeginVolumeMoveResponse()
+
+        def begin(draft: Draft) -> list[str]:
+            begin_move(draft, move)
+            return check_change(draft, accepted=caller.accepts_risk)
+
+        return pb.BeginVolumeMoveResponse(warnings=await self._store.update(begin))
 
     async def _renew_move(
         self, request: pb.RenewVolumeMoveRequest, caller: Caller

@@ -259,6 +259,13 @@ class Surprises:
         was_removed = had.container.task.service_id != container.task.service_id
         if was_removed and not (is_same_source and old.writes and self.world.has_host(old.place.host)):
             return "created again"  # all that is kept of a service is which copies it has written to
+        others = (
+            each for slot, each in self._had.items() if slot.service != spec.name and each.at_ms >= had.at_ms
+        )
+        if was_removed and any(
+            e.writes and e.place == old.place for each in others for e in each.mounts.values()
+        ):
+            return "created again"  # and meanwhile another service has taken its copy over
         if (
             not self.world.has_host(old.place.host)
             and old.place.host != FILE_SERVER

@@ -4,12 +4,15 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition
+from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import MountInspection, Node
 from covey.model.risks import RiskKind
 from covey.model.specs import ClusterSpec, DataWait, Mount, ServiceMode, UpdateConfig
 from covey.model.states import Availability, MountKind, NodeState, ServiceModeKind, TaskState, UpdateOrder
+from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import ANONYMOUS_LABEL, FOLDERS_LABEL
 from manager.control.nodes import remove_node
+from manager.control.volumes.moves import begin_move
 from manager.control.volumes.other_copy import use_volume
 from tests.support.planners.data_cluster import DataCluster, with_constraints, with_mounts
 from tests.support.planners.moving_cluster import MovingCluster
@@ -356,8 +359,9 @@ def test_a_drain_is_a_risk_only_for_a_task_that_would_not_wait(spec, shared, exp
 def test_a_second_replica_of_a_database(spec, expected) -> None:
     cluster = started(spec)
     assert kinds(cluster, lambda: cluster.scale("svc-db", 2)) == expected
-    assert ["data-split: the database in" in each for each in problems(cluster)] == [True] * expected.count(
-        RiskKind.SECOND_COPY
+    is_split = RiskKind.SECOND_COPY in expected
+    assert ["the database in" in each for each in problems(cluster)] == [is_split] * (
+        is_split or spec == service()
     )
     assert (
         updated(
@@ -392,7 +396,8 @@ def test_two_services_on_a_file_server_unless_one_is_stopped() -> None:
 def test_split_uploads_are_a_problem_until_they_are_declared() -> None:
     cluster = started(service("replicas=3", volume(), volume("logs", "/logs")))
     started(service("", volume(read_only=True), name="nginx"), cluster)
-    (problem,) = problems(cluster)
+    problem, of_logs = problems(cluster)
+    assert "volume logs of db has separate copies" in of_logs
     assert "volume data of db, nginx has separate copies" in problem
     assert "covey service update --volume-sharing separate db" in problem
     updated(cluster, lambda _: service("replicas=3", volume(), volume("logs", "/logs"), sharing="separate"))
@@ -630,3 +635,20 @@ def test_a_report_names_the_readers_that_follow_a_slot_to_its_new_copy() -> None
     cluster = started(service("", volume(read_only=True), name="nginx"), started(service()))
     (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", on("b")))
     assert risk.text.endswith("This also concerns nginx, whose next tasks read the new copy")
+
+
+@pytest.mark.parametrize(
+    ("mounts", "expected"), [([volume(), folder(target="/db")], [OTHER]), ([volume()], [])]
+)
+def test_a_move_that_takes_a_slot_away_from_its_folder(mounts, expected) -> None:
+    cluster, move = started(service("", *mounts)), PlannedMove("move", "a", "b", ("data",))
+    assert kinds(cluster, lambda: cluster.write(lambda draft: begin_move(draft, move))) == expected
+
+
+def test_an_old_copy_stays_old_when_its_host_joins_again() -> None:
+    cluster = started(service())
+    updated(cluster, on("b"))
+    cluster.node("a2")
+    cluster.describe("a2", hostname="a", feature_level=FEATURE_LEVEL)
+    cluster.volume("a2", "data", used=True)
+    assert cluster.location("a2").superseded

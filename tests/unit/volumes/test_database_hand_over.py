@@ -69,7 +69,9 @@ def test_a_server_that_was_found_on_a_file_server_gets_no_second_one(runs_server
 
 def test_two_servers_on_the_same_files_are_one_problem() -> None:
     cluster = DataCluster()
-    ids = [cluster.create(replace(db("", FOLDER), name=name)) for name in ("db", "postgres")]
+    ids = [
+        cluster.create(replace(db("constraint=node.id==a", FOLDER), name=name)) for name in ("db", "postgres")
+    ]
     cluster.run(1)
     first, second = (cluster.live(id)[0] for id in ids)
     report(cluster, first, MountInspection(other_server=f"postgres.1.{second.id}"))

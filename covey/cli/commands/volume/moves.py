@@ -9,13 +9,14 @@ from click import echo
 from msgspec.structs import replace
 
 from covey import limits
-from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, run
+from covey.cli.app import INTERRUPTED, SomeFailedError, print_error, print_notes, print_warnings, run
 from covey.cli.chosen_nodes import choose_nodes
 from covey.cli.nodes import find_node
 from covey.cli.options import example
+from covey.cli.risk_option import accept_risk_option
 from covey.cli.show.transfer_progress import MoveDisplay
 from covey.cli.wait_for import WaitTarget, stop_target, wait_for
-from covey.client.cluster import ClusterClient, connect
+from covey.client.cluster import ClusterClient, connect, metadata_of
 from covey.client.host import Host
 from covey.client.manager_connection import open_manager
 from covey.client.volume_moves import VolumeMover
@@ -129,6 +130,7 @@ class _Plan(NamedTuple):
 )
 @_quiet
 @_detach
+@accept_risk_option
 @click.pass_obj
 def move(host: Host, names: Sequence[str], target: str, source: str, quiet: bool, detach: bool) -> None:
     """Move volumes to another node, with the tasks that use them.
@@ -223,8 +225,17 @@ def _carry_out(host: Host, move: PlannedMove, disks: Mapping[str, Disk], quiet: 
             leftovers = [name for name in move.volumes if name in target.volumes]
             with MoveDisplay(quiet) as display:
                 nodes = source.node, target.node
-                movers.append(VolumeMover(channel, move, nodes, source.volumes, leftovers, display.show))
-                await movers[0].run(stop_s)
+                movers.append(
+                    VolumeMover(
+                        channel.with_metadata(metadata_of(host)),
+                        move,
+                        nodes,
+                        source.volumes,
+                        leftovers,
+                        display.show,
+                    )
+                )
+                await movers[0].run(stop_s, warn=print_warnings)
             return waited
 
     try:
