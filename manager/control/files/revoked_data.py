@@ -17,9 +17,13 @@ _KEY_BYTES = 32
 
 
 def is_revoked(view: View, file: StoredFile, data: bytes) -> bool:
-    """Tell whether this is the data of a revoked version."""
-    revoked = newest_content(view, file).revoked
-    return revoked is not None and _digest(revoked, data) in revoked.digests
+    """Tell whether this is the data of a revoked version, with or without a line break at its end."""
+    newest, line = newest_content(view, file), data.rstrip(b"\r\n")
+    if (revoked := newest.revoked) is None:
+        return False
+    is_in_use = line == newest.data.rstrip(b"\r\n")
+    forms = (data,) if is_in_use else (data, line, line + b"\n", line + b"\r\n")
+    return any(_digest(revoked, each) in revoked.digests for each in forms)
 
 
 def may_be_revoked(view: View, file: StoredFile) -> bool:

@@ -49,6 +49,18 @@ def shop() -> Shop:
     return made
 
 
+@pytest.mark.parametrize(("old", "again"), [(b"old\n", b"old"), (b"old", b"old\n"), (b"old\r\n", b"old\n")])
+def test_another_end_of_the_line_does_not_bring_revoked_data_back(
+    shop: Shop, old: bytes, again: bytes
+) -> None:
+    shop.deploy_key(old)
+    shop.set_key(b"new", revoke=True)
+    assert KEPT in shop.deploy_key(again)
+    assert shop.key == b"new"
+    shop.set_key(again)
+    assert not shop.deploy_key(again)
+
+
 def test_a_deploy_keeps_the_current_version_and_does_the_rest(shop: Shop) -> None:
     shop.set_key(b"new", revoke=True)
     warning = shop.deploy_key(b"leaked", "a:2")
