@@ -495,7 +495,8 @@ class ErrorWatch(Part, frozen=True):
 
     `revision_ids` are the revisions that this change has made. The leader stores the answers from `before` it, and at the
     end the `outcome` (`covey.model.error_limits`), its `reason` and what was `counted`. After a failure, `rolled_back`
-    has the ids of services, and `notes` say which were skipped.
+    has the ids of services, and `notes` say which were skipped. `earlier_releases` were followed by this one before
+    they had shown that they work, so they are judged with it.
     """
 
     release: int = 0
@@ -507,6 +508,7 @@ class ErrorWatch(Part, frozen=True):
     counted: AnswerCounts | None = None
     rolled_back: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    earlier_releases: tuple[int, ...] = ()
 
 
 class LostData(Part, frozen=True):

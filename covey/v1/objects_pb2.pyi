@@ -481,7 +481,7 @@ class AnswerCounts(_message.Message):
     def __init__(self, requests: _Optional[int] = ..., errors: _Optional[int] = ...) -> None: ...
 
 class ErrorWatch(_message.Message):
-    __slots__ = ("release", "revision_ids", "revision_before", "before", "outcome", "reason", "counted", "rolled_back", "notes")
+    __slots__ = ("release", "revision_ids", "revision_before", "before", "outcome", "reason", "counted", "rolled_back", "notes", "earlier_releases")
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     REVISION_IDS_FIELD_NUMBER: _ClassVar[int]
     REVISION_BEFORE_FIELD_NUMBER: _ClassVar[int]
@@ -491,6 +491,7 @@ class ErrorWatch(_message.Message):
     COUNTED_FIELD_NUMBER: _ClassVar[int]
     ROLLED_BACK_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
+    EARLIER_RELEASES_FIELD_NUMBER: _ClassVar[int]
     release: int
     revision_ids: _containers.RepeatedScalarFieldContainer[str]
     revision_before: int
@@ -500,7 +501,8 @@ class ErrorWatch(_message.Message):
     counted: AnswerCounts
     rolled_back: _containers.RepeatedScalarFieldContainer[str]
     notes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, release: _Optional[int] = ..., revision_ids: _Optional[_Iterable[str]] = ..., revision_before: _Optional[int] = ..., before: _Optional[_Union[AnswerCounts, _Mapping]] = ..., outcome: _Optional[str] = ..., reason: _Optional[str] = ..., counted: _Optional[_Union[AnswerCounts, _Mapping]] = ..., rolled_back: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
+    earlier_releases: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, release: _Optional[int] = ..., revision_ids: _Optional[_Iterable[str]] = ..., revision_before: _Optional[int] = ..., before: _Optional[_Union[AnswerCounts, _Mapping]] = ..., outcome: _Optional[str] = ..., reason: _Optional[str] = ..., counted: _Optional[_Union[AnswerCounts, _Mapping]] = ..., rolled_back: _Optional[_Iterable[str]] = ..., notes: _Optional[_Iterable[str]] = ..., earlier_releases: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class LastDeploy(_message.Message):
     __slots__ = ("number", "changed", "revision_before", "rolled_back", "pruned", "failed_before")

@@ -25,17 +25,24 @@ from .rollback_plan import ServiceRollback, plan_undo
 from .stacks import services_of, stored_history
 
 
-def roll_back_release(draft: Draft, release: Release, reason: str, rng: Random, now_ns: int) -> Release:
+def roll_back_release(
+    draft: Draft, release: Release, reason: str, rng: Random, now_ns: int, earlier: Sequence[Release] = ()
+) -> Release:
     """Store that a release has failed, and roll it back as `covey stack rollback` would. Returns it as it is stored.
 
     Its `notes` say what was skipped. If one service cannot be rolled back, or there is a later release, none is.
+    The `earlier` releases, which directly precede it and were judged with it, are undone too.
     """
     release = replace(
         release, outcome=ReleaseOutcome.FAILED, reason=reason, ended_at_ns=now_ns, is_watched=False
     )
     draft.put(release)
     releases = numbered(stored_history(draft, release.stack))
-    plan = plan_undo(draft, services_of(draft, release.stack), [release])
+    undone = [*earlier, release]
+    plan = plan_undo(draft, services_of(draft, release.stack), undone)
+    plan.notes += (
+        f"This also undoes release {each.number}, whose errors had not been judged yet" for each in earlier
+    )
     message = f"rolling back release {release.number}: {reason}"
     try:
         if release.kind is not ReleaseKind.DEPLOY or release.id != releases[-1].id:
@@ -51,7 +58,7 @@ def roll_back_release(draft: Draft, release: Release, reason: str, rng: Random, 
             draft,
             [*releases[:-1], release],
             [each.service for each in plan.services],
-            restores=release.number - 1,
+            restores=undone[0].number - 1,
             notes=plan.notes,
             author=AUTOMATIC,
             now_ns=now_ns,

@@ -40,6 +40,12 @@ class ErrorJudge:
         self._watched_ms = 0
         self._period, self._period_since_ms = _NONE, now_ms
         self._streak, self._streak_periods = _NONE, 0
+        self._good_periods = 0
+
+    @property
+    def looks_good(self) -> bool:
+        """Tell whether the last two periods were within the limit. The first may have late counts of the old tasks."""
+        return self._good_periods >= 2
 
     def step(self, limit: ErrorLimit, total: AnswerCounts, down: str, now_ms: int) -> WatchOutcome | None:
         """Take the next reading, and the name of a dependency that is `down`. Returns the outcome once it is known."""
@@ -67,7 +73,9 @@ class ErrorJudge:
         # An answer may be counted a period later than its request.
         if min(period.errors, period.requests) > allowed_errors(limit, self._before, period.requests):
             self._streak, self._streak_periods = added(self._streak, period), self._streak_periods + 1
+            self._good_periods = 0
         else:
+            self._good_periods += 1
             self._streak, self._streak_periods = _NONE, 0
 
     def _outcome(self, limit: ErrorLimit, now_ms: int) -> WatchOutcome | None:

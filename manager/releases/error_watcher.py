@@ -9,6 +9,7 @@ from random import Random
 from msgspec.structs import replace
 
 from covey import limits
+from covey.derived.releases import is_rolled_out
 from covey.derived.stable_revision import current_revision
 from covey.model.error_limits import WatchOutcome, counts_text, open_watch
 from covey.model.objects import AnswerCounts, ErrorWatch, Release, Service
@@ -21,9 +22,10 @@ from manager.store.view import View
 
 from .automatic_rollback import roll_back_release, roll_back_update
 from .error_judge import REQUESTS_MIN, ErrorJudge
-from .error_watches import changed_by, find_down, has_only_new_tasks
+from .error_watches import changed_by, find_down, has_only_new_tasks, releases_of, taking_over
 from .last_deploy import release_id
 from .route_counts import RouteCounts
+from .stacks import services_of
 
 _LOOK_MS = 1_000
 
@@ -35,6 +37,7 @@ class ErrorWatcher:
         self._is_active, self._counts, self._rng = counts is not None, counts or RouteCounts(), rng
         self._services, self._releases = set[str](), set[str]()  # ids of those that are watched
         self._judges = dict[str, tuple[ErrorWatch, ErrorJudge]]()
+        self._unproven = dict[str, ErrorWatch]()  # open watches whose change has yet to look good
         self._due_ms = 0
 
     def observe(self, changes: Iterable[Change]) -> None:
@@ -51,6 +54,7 @@ class ErrorWatcher:
             elif change.kind is Service:
                 self._services.discard(change.id)
                 self._judges.pop(change.id, None)
+                self._unproven.pop(change.id, None)
             elif change.kind is Release:
                 self._releases.discard(change.id)
 
@@ -70,8 +74,8 @@ class ErrorWatcher:
         services = filter(None, (draft.get(Service, id) for id in self._services))
         awaited = {_release_id(draft, each, watch) for each in services if (watch := open_watch(each))}
         for id in sorted(self._releases - awaited):
-            if (release := draft.get(Release, id)) is not None:
-                draft.put(replace(release, is_watched=False))
+            if (release := draft.get(Release, id)) is not None and release.is_watched:
+                draft.put(_without_watch(draft, release, now_ns))
 
     def _look(self, draft: Draft, service: Service, watch: ErrorWatch, now_ms: int, now_ns: int) -> None:
         limit = current_revision(draft, service).spec.error_limit
@@ -83,15 +87,22 @@ class ErrorWatcher:
             )
             return
         if watch.before is None:
-            before = self._counts.baseline(service.name, now_ms)
-            draft.put(replace(service, error_watch=replace(watch, before=before)))
+            watch = replace(watch, before=self._counts.baseline(service.name, now_ms))
+            if (earlier := self._unproven.get(service.id)) is not None:
+                watch = taking_over(draft, service, watch, earlier)
+            self._unproven[service.id] = watch
+            draft.put(replace(service, error_watch=watch))
             return
+        self._unproven[service.id] = watch
         total, (judged, judge) = self._counts.total(service.name), self._judges.get(service.id, (None, None))
         if judge is None or judged != watch:
-            if all(has_only_new_tasks(draft, each) for each in changed_by(draft, watch)):
+            if all(has_only_new_tasks(draft, each) for each in changed_by(draft, service, watch)):
                 self._judges[service.id] = watch, ErrorJudge(watch.before, total, now_ms)
             return
-        if (outcome := judge.step(limit, total, find_down(draft, [service]), now_ms)) is None:
+        outcome = judge.step(limit, total, find_down(draft, [service]), now_ms)
+        if judge.looks_good:
+            del self._unproven[service.id]
+        if outcome is None:
             return
         reason = _reason(service.name, limit, outcome, judge, watch.before)
         watch = replace(watch, outcome=outcome, reason=reason, counted=judge.counted)
@@ -103,16 +114,28 @@ class ErrorWatcher:
     def _roll_back(
         self, draft: Draft, service: Service, watch: ErrorWatch, release: Release | None, now_ns: int
     ) -> None:
-        before = {each.id: each.revision_id for each in changed_by(draft, watch)}
+        before = {each.id: each.revision_id for each in changed_by(draft, service, watch)}
         if release is not None:
-            notes = roll_back_release(draft, release, watch.reason, self._rng, now_ns).notes
+            earlier = releases_of(draft, service, watch.earlier_releases)
+            notes = roll_back_release(draft, release, watch.reason, self._rng, now_ns, earlier).notes
         else:
             notes = roll_back_update(draft, service, watch, self._rng, now_ns)
         rolled_back = tuple(
-            each.id for each in changed_by(draft, watch) if each.revision_id != before[each.id]
+            each.id for each in changed_by(draft, service, watch) if each.revision_id != before[each.id]
         )
         watch = replace(watch, rolled_back=rolled_back, notes=notes)
         draft.put(replace(draft.get(Service, service.id) or service, error_watch=watch))
+
+
+def _without_watch(view: View, release: Release, now_ns: int) -> Release:
+    """Return a release for which no watch is open any more. If none came to an end, it must not count as a success."""
+    ended = (WatchOutcome.PASSED, WatchOutcome.NOT_JUDGED)
+    watches = filter(None, (each.error_watch for each in services_of(view, release.stack).values()))
+    if any(each.release == release.number and each.outcome in ended for each in watches):
+        return replace(release, is_watched=False)
+    if not is_rolled_out(release):
+        return release  # its rollout may still fail
+    return replace(release, is_watched=False, outcome=ReleaseOutcome.REPLACED, ended_at_ns=now_ns)
 
 
 def _is_undecided(view: View, release: Release | None) -> bool:

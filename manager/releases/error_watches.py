@@ -4,16 +4,18 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from covey.derived.releases import changed_services
+from covey.derived.releases import UNSUCCESSFUL, changed_services
 from covey.derived.serving import serves
 from covey.derived.stable_revision import current_revision
 from covey.model.objects import ErrorWatch, Release, Revision, Service, Task
+from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
 from manager.orchestrator.dependency_graph import find_named
 from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
 
+from .last_deploy import release_id
 from .stacks import services_of
 
 
@@ -34,10 +36,35 @@ def watch_release(draft: Draft, id: str) -> None:
             draft.put(replace(release, is_watched=True))
 
 
-def changed_by(view: View, watch: ErrorWatch) -> list[Service]:
-    """List the services whose change a watch judges."""
-    revisions = filter(None, (view.get(Revision, id) for id in watch.revision_ids))
-    return list(filter(None, (view.get(Service, each.service_id) for each in revisions)))
+def releases_of(view: View, service: Service, numbers: Iterable[int]) -> list[Release]:
+    """Return the releases with these numbers that the stack of a service still has."""
+    stack = stack_of(current_revision(view, service).spec.labels)
+    return list(filter(None, (view.get(Release, release_id(stack, each)) for each in numbers)))
+
+
+def taking_over(view: View, service: Service, watch: ErrorWatch, earlier: ErrorWatch) -> ErrorWatch:
+    """Return a watch that also judges the change of an `earlier` one, which it has replaced while that was open.
+
+    Else the errors of that change would excuse themselves, or be blamed on the next change alone.
+    """
+    if any(each.outcome in UNSUCCESSFUL for each in releases_of(view, service, [earlier.release])):
+        return watch
+    watch = replace(watch, before=earlier.before)
+    if not (watch.release or earlier.release):
+        return replace(watch, revision_before=earlier.revision_before)
+    if watch.release == earlier.release:  # another part of the same deploy
+        return replace(watch, earlier_releases=earlier.earlier_releases)
+    if earlier.release and watch.release == earlier.release + 1:
+        return replace(watch, earlier_releases=(*earlier.earlier_releases, earlier.release))
+    return watch
+
+
+def changed_by(view: View, service: Service, watch: ErrorWatch) -> list[Service]:
+    """List the services whose change the watch of a service judges."""
+    ids = [each.service_id for id in watch.revision_ids if (each := view.get(Revision, id))]
+    for release in releases_of(view, service, watch.earlier_releases):
+        ids += (each.service_id for each in changed_services(release))
+    return list(filter(None, (view.get(Service, id) for id in dict.fromkeys(ids))))
 
 
 def has_only_new_tasks(view: View, service: Service) -> bool:

@@ -157,8 +157,42 @@ def test_a_later_release_is_judged_in_place_of_an_open_one(shop: Shop) -> None:
     shop.serve(15)
     shop.deploy(web="image=bad")
     shop.serve(40)
-    assert shop.outcomes == ["deploy succeeded", "deploy failed", "rollback succeeded"]
+    assert shop.outcomes == ["deploy replaced", "deploy failed", "rollback succeeded"]
     assert shop.image("web") == "web:2"
+
+
+@pytest.mark.parametrize("seconds", [1, 8, 18])
+@pytest.mark.parametrize("has_new_leader", [False, True])
+def test_a_faulty_release_does_not_escape_by_the_next_one(
+    shop: Shop, seconds: int, has_new_leader: bool
+) -> None:
+    shop.deploy(web="image=bad")
+    shop.serve(seconds)
+    for number in (2, 3):
+        shop.deploy(migrate=f"image=web:{number}")
+        shop.serve(2)
+    if has_new_leader:
+        shop.new_leader()
+    shop.serve(50)
+    assert shop.outcomes == ["deploy replaced", "deploy replaced", "deploy failed", "rollback succeeded"]
+    assert (shop.image("web"), shop.watch.rolled_back) == ("web:1", ("svc-web",))
+    assert "This also undoes release 2, whose errors had not been judged yet" in shop.watch.notes
+
+
+def test_a_fix_during_the_watch_of_a_faulty_release_stays(shop: Shop) -> None:
+    shop.deploy(web="image=bad")
+    shop.serve(15)
+    shop.deploy(web="image=web:2")
+    shop.serve(70)
+    assert (shop.outcomes, shop.image("web")) == (["deploy replaced", "deploy succeeded"], "web:2")
+
+
+def test_a_faulty_update_does_not_escape_by_the_next_one(shop: Shop) -> None:
+    shop.change("nginx", "image=bad")
+    shop.serve(15)
+    shop.change("nginx", "image=web:2")
+    shop.serve(40, lambda: True)
+    assert (shop.watch.outcome, shop.image("nginx")) == (WatchOutcome.FAILED, "web:1")
 
 
 def test_a_rollback_by_hand_is_not_undone(shop: Shop) -> None:
@@ -167,7 +201,7 @@ def test_a_rollback_by_hand_is_not_undone(shop: Shop) -> None:
     shop.write(lambda draft: roll_back_stack(draft, STACK, shop.rng, shop.now_ns()))
     shop.serve(40, lambda: True)
     assert shop.watch.outcome == WatchOutcome.CANCELLED
-    assert shop.outcomes == ["deploy succeeded", "rollback succeeded"]
+    assert shop.outcomes == ["deploy replaced", "rollback succeeded"]
 
 
 def test_a_release_whose_tasks_fail_ends_its_watch(shop: Shop) -> None:
