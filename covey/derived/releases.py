@@ -43,14 +43,16 @@ def undone_by_default(releases: Sequence[Release]) -> list[Release]:
 def revision_before(undone: Iterable[Release], history: Mapping[int, Revision]) -> int | None:
     """Return what the service with this history had before these releases; 0 if one created it, None if none changed it.
 
-    If it was rolled back between two of them, that is the revision that the later one found.
+    If it was rolled back between two of them, that is the revision that the later one found. So it is if one created
+    it, it worked, and a later one changed it: a rollback removes nothing, and that is the nearest to the time before.
     """
-    service_id, number = next(iter(history.values())).service_id, None
+    service_id, number, has_worked = next(iter(history.values())).service_id, None, False
     for each in (each for release in undone for each in changed_services(release)):
         if each.service_id == service_id:
             found = history.get(each.revision_before)
-            if number is None or (number and found and based_on(found, history) <= number):
+            if number is None or (found and (based_on(found, history) <= number if number else has_worked)):
                 number = each.revision_before
+            has_worked = each.outcome is ReleaseOutcome.SUCCEEDED
     return number
 
 

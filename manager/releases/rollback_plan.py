@@ -81,6 +81,27 @@ def plan_return(
     return plan
 
 
+def plan_repetition(view: View, services: Mapping[str, Service], last: Release) -> RollbackPlan:
+    """Plan nothing, since the `last` release is a rollback. Of what that did and skipped, it repeats what still holds."""
+    plan, since = RollbackPlan(), list[str]()
+    for entry in last.services:
+        service = services.get(entry.name)
+        if service is None or (left := history_of(view, service.id).get(entry.revision)) is None:
+            continue
+        if not same_settings(left.spec, current_revision(view, service).spec):
+            since.append(entry.name)
+        elif entry.changed:
+            plan.already_back.append(service)
+    plan.notes = [
+        each for each in last.notes if not any(each.startswith(f"Skipped {name}:") for name in since)
+    ]
+    plan.notes += (
+        f"Skipped {name}: it was changed after that rollback; see `covey service history {name}`"
+        for name in since
+    )
+    return plan
+
+
 def _members(view: View, services: Mapping[str, Service], releases: Sequence[Release]) -> list["_Member"]:
     """A rollback does not adopt a change for which it has skipped a service: repeating it must not undo that."""
     jobs = run_once([current_revision(view, each).spec for each in services.values()])

@@ -50,7 +50,9 @@ def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
         record = each.service.last_deploy
         if record and record.revision_before and not record.rolled_back and each.service.name not in jobs:
             groups.setdefault(_progress(each, record.revision_before), []).append(each.service.name)
-    if "updated" in groups and (failed := sorted(each.service.name for each in members if _is_missing(each))):
+    last = max((each.revision.deploy for each in members), default=0)
+    failed = sorted(each.service.name for each in members if _is_missing(each, last))
+    if "updated" in groups and failed:
         groups["not ready"] = failed
     if len(groups) < 2 and len(groups.get(_PARTLY, ())) < 2:
         return ""
@@ -64,14 +66,15 @@ def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
 _PARTLY = "update unfinished"
 
 
-def _is_missing(detail: ServiceDetail) -> bool:
-    """Tell whether a job or a new service of the last deploy lacks tasks. Neither has an update that could fail."""
+def _is_missing(detail: ServiceDetail, last: int) -> bool:
+    """Tell whether a job or a new service of the `last` deploy lacks tasks. Neither has an update that could fail."""
     record, spec = detail.service.last_deploy, detail.revision.spec
     if record is None or not record.changed or spec.schedule:
         return False
     if spec.mode.kind.job:
         return detail.running < detail.desired
-    return not record.revision_before and detail.running + detail.completed < detail.desired
+    is_new = not record.revision_before and detail.revision.deploy == last
+    return is_new and detail.running + detail.completed < detail.desired
 
 
 def _progress(detail: ServiceDetail, revision_before: int) -> str:

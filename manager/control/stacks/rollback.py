@@ -6,7 +6,7 @@ from random import Random
 
 from msgspec import Struct
 
-from covey.derived.releases import changed_services, find_release, is_unfit, numbered, undone_by_default
+from covey.derived.releases import find_release, is_unfit, numbered, undone_by_default
 from covey.derived.stable_revision import current_revision
 from covey.errors import Conflict, FailedPrecondition, NotFound, Refused
 from covey.model.access import access_of
@@ -20,7 +20,13 @@ from manager.control.services.change_warnings import rollback_warnings
 from manager.control.services.changes import claim_endpoint, get_service, roll_back_service
 from manager.releases.last_deploy import deploys_in, released
 from manager.releases.records import record_rollback, stores_releases
-from manager.releases.rollback_plan import RollbackPlan, ServiceRollback, plan_return, plan_undo, versions_of
+from manager.releases.rollback_plan import (
+    ServiceRollback,
+    plan_repetition,
+    plan_return,
+    plan_undo,
+    versions_of,
+)
 from manager.releases.stacks import services_of, stack_history
 from manager.store.draft import Draft
 from manager.store.view import View
@@ -62,9 +68,7 @@ def roll_back_stack(
     elif undone:
         plan, to = plan_undo(draft, services, undone), undone[0].number - 1
     else:
-        back = {each.service_id for each in changed_services(last)}
-        plan = RollbackPlan(already_back=[each for each in services.values() if each.id in back])
-        plan.notes, to = list(last.notes), last.restores
+        plan, to = plan_repetition(draft, services, last), last.restores
     target = next((each for each in releases if each.number == to), Release())
     parts = [_kept_part(draft, each) for each in plan.already_back]
     other_images = [_other_image_text(each) for each in plan.other_images]

@@ -365,3 +365,29 @@ def test_a_planner_rolls_back_nothing_if_one_service_cannot_go_back() -> None:
     world.run(6)
     assert fail(world).notes == ("Nothing was rolled back: service new has taken a port of app",)
     assert images(world) == ["app:1", "w:2"]
+
+
+# --- after a first deploy that failed in part, and after changes by hand ---
+
+
+def test_a_service_of_a_failed_first_release_returns_to_its_first_version_that_worked() -> None:
+    world = World()
+    world.play("nodes a\nbreak app:bad")
+    world.play("deploy app image=app:bad restart-delay=0s monitor=1s; worker image=w:1 monitor=1s\nrun 20s")
+    world.play("deploy app image=app:2; worker image=w:2\nrun 20s")
+    assert outcomes(world) == ["failed", "succeeded"]
+    roll_back(world)
+    assert images(world) == ["app:2", "w:1"]
+
+
+def test_a_repeated_rollback_does_not_call_a_service_rolled_back_that_was_changed_since() -> None:
+    world = started()
+    world.play("deploy app image=app:2; worker image=w:2\nrun 3s")
+    roll_back(world)
+    update(world, "app", "image=app:3")
+    done = roll_back(world)
+    assert [each.name for each in done.parts] == ["worker"]
+    assert [each.partition(";")[0] for each in done.notes] == [
+        "Skipped app: it was changed after that rollback"
+    ]
+    assert images(world) == ["app:3", "w:1"]

@@ -389,3 +389,12 @@ def test_its_target_outlives_the_history_limit() -> None:
         update(world, force=True)
     take_back(world)
     assert running(world) == ["app:1"]
+
+
+def test_a_service_that_has_crashed_since_an_earlier_release_is_no_reason_to_roll_back() -> None:
+    world = scenario.World()
+    world.play("nodes a\nbreak x:1\ndeploy app image=app:1 monitor=1s\nrun 3s")
+    world.play("deploy app image=app:2; exporter image=x:1 restart-delay=0s\nrun 20s")
+    assert "not ready: exporter" in mixed(world)
+    world.play("deploy app image=app:3\nrun 3s")
+    assert not mixed(world)
