@@ -3,8 +3,10 @@
 # shell: passes on what commands and their callers send
 
 import asyncio
+import re
 from collections.abc import AsyncGenerator, Collection, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
+from pathlib import Path
 
 from agent.logs.log_files import LogFiles
 from agent.logs.log_reader import CONTAINER_LOG_FOLLOW_MS
@@ -235,5 +237,19 @@ def select(table: str, pids: Collection[int]) -> ProcessList:
         columns = line.split(None, len(titles) - 1)
         number = columns[titles.index("PID")] if len(columns) > titles.index("PID") else ""
         if number.isdecimal() and int(number) in pids:
-            found.processes.append(Process(columns=[each.rstrip() for each in columns]))
+            cells = (
+                _uncut(title, cell.rstrip(), number) for title, cell in zip(titles, columns, strict=False)
+            )
+            found.processes.append(Process(columns=cells))
     return found
+
+
+def _uncut(title: str, cell: str, pid: str) -> str:
+    """`ps` cuts the long ids of a user namespace to `1879048+`, so that all its users would look the same."""
+    if title in ("UID", "USER") and re.fullmatch(r"\d+\+", cell):
+        with suppress(OSError):  # the process has ended
+            if user := re.search(
+                rb"^Uid:\s+\d+\s+(\d+)", Path(f"/proc/{pid}/status").read_bytes(), re.MULTILINE
+            ):
+                return user[1].decode()
+    return cell

@@ -241,6 +241,11 @@ class Unpacking:
 
     def _set_owner(self, entry: ArchiveEntry, chown: Callable[[int, int], None]) -> None:
         if owner := (entry.uid, entry.gid) if self._rules.keep_owners else self._rules.owner:
+            if self._rules.id_shift and max(owner) >= limits.user_namespace_ids:
+                raise InvalidArgument(
+                    f"a user namespace has no user or group {max(owner)}; give the files one below "
+                    f"{limits.user_namespace_ids}, or copy them without --archive"
+                )
             try:
                 chown(*(id + self._rules.id_shift for id in owner))
             except PermissionError:

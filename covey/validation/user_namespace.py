@@ -10,6 +10,7 @@ from covey.model.specs import ServiceSpec
 from covey.model.states import MountKind
 
 _PRIVATE: Final = "private"
+_NAME_SYSCTLS = ("kernel.domainname", "kernel.hostname")  # only the host's root can write them
 _DOCKER_SOCKET = re.compile(r"(/+var)?/+run/+docker\.sock/*")
 
 
@@ -41,6 +42,9 @@ def _conflict(spec: ServiceSpec) -> str:
         return "--network host"
     if spec.task.network_of:
         return f"the network of {spec.task.network_of}, as a sidecar"
+    for name in container.sysctls:
+        if name.replace("/", ".") in _NAME_SYSCTLS:
+            return f"--sysctl {name} (--hostname takes a whole name)"
     for mount in container.mounts:
         if mount.kind is MountKind.BIND and _DOCKER_SOCKET.fullmatch(mount.source):
             return f"{mount.source}, which controls the cluster (unlike /var/run/docker-read-only.sock)"

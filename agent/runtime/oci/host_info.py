@@ -17,6 +17,7 @@ _NO_MEMORY = (
     "add cgroup_enable=memory to the kernel's command line (on a Raspberry Pi in /boot/firmware/cmdline.txt), remove "
     "cgroup_disable=memory, and reboot"
 )
+_NEVER_KILLED = -1000
 _REMEDIES = {
     "memory": _NO_MEMORY,
     "cpu": "use a kernel with CONFIG_CFS_BANDWIDTH",
@@ -30,6 +31,7 @@ class HostInfo(Struct, frozen=True):
     `limits` are those of `cgroups.LIMITS` that the kernel can set. `rlimit_hard` has the highest value that each ulimit
     can have; one that is not there has none. `thermal_throttles` are the directories that count how often each CPU got
     too hot. `lacking_capabilities` are those that we cannot give to containers. `cpus` are online, as in `0-3`.
+    `oom_score_adj_min` is the lowest that a container can get.
     """
 
     trees: tuple[CgroupHierarchy, ...]
@@ -43,6 +45,7 @@ class HostInfo(Struct, frozen=True):
     thermal_throttles: tuple[str, ...] = ()
     lacking_capabilities: frozenset[str] = frozenset()
     cpus: str = ""
+    oom_score_adj_min: int = _NEVER_KILLED
 
     def missing_limits(self) -> tuple[str, ...]:
         """For each limit that this kernel cannot set for containers: what follows, and what to do."""
@@ -70,6 +73,7 @@ def probe_host() -> HostInfo:
         limits=settable_limits(trees),
         cpus=Path("/sys/devices/system/cpu/online").read_text().strip(),
         rlimit_hard=_rlimits_hard(),
+        oom_score_adj_min=_oom_score_adj_min(),
         lacking_capabilities=frozenset(f"CAP_{name}" for name in CAPABILITIES - _capabilities("CapBnd")),
         thermal_throttles=tuple(
             sorted(map(str, Path("/sys/devices/system/cpu").glob("cpu*/thermal_throttle")))
@@ -85,16 +89,24 @@ def _capabilities(which: str) -> set[str]:
 
 
 def _rlimits_hard() -> dict[str, int]:
-    """The hard limits that we cannot exceed: all of them, unless we have CAP_SYS_RESOURCE (capabilities(7)).
-
-    That counts only in the first user namespace, not in one such as LXC's (user_namespaces(7)). The kernel's limit on
-    open files always holds (getrlimit(2)).
-    """
-    if "SYS_RESOURCE" in _capabilities("CapEff") and not _in_user_namespace():
+    """The hard limits that we cannot exceed. The kernel's limit on open files always holds (getrlimit(2))."""
+    if _may_exceed_limits():
         return {"RLIMIT_NOFILE": int(Path("/proc/sys/fs/nr_open").read_text())}
     names = [name for name in dir(resource) if name.startswith("RLIMIT_")]
     hard = {name: resource.getrlimit(getattr(resource, name))[1] for name in names}
     return {name: value for name, value in hard.items() if value != resource.RLIM_INFINITY}
+
+
+def _oom_score_adj_min() -> int:
+    """The kernel does not show how far it lets us lower the score without the capability, but our own is allowed."""
+    if _may_exceed_limits():
+        return _NEVER_KILLED
+    return min(0, int(Path("/proc/self/oom_score_adj").read_text()))
+
+
+def _may_exceed_limits() -> bool:
+    """CAP_SYS_RESOURCE counts only in the first user namespace, not in one such as LXC's (user_namespaces(7))."""
+    return "SYS_RESOURCE" in _capabilities("CapEff") and not _in_user_namespace()
 
 
 def _in_user_namespace() -> bool:

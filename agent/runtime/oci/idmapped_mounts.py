@@ -127,10 +127,7 @@ class StagedMounts:
             except OSError as error:
                 if userns is None or error.errno not in (errno.EINVAL, errno.EPERM):
                     raise
-                raise InvalidArgument(
-                    f"--userns private needs idmapped mounts, which the file system of {what} ({source}) lacks on this "
-                    "node; use ext4, XFS or Btrfs there, or --userns host"
-                ) from None
+                raise _not_idmapped(tree, attributes, f"{what} ({source})") from None
             self._count += 1
             target = self._directory / str(self._count)
             (target.mkdir if stat.S_ISDIR(os.fstat(tree).st_mode) else target.touch)()
@@ -138,6 +135,20 @@ class StagedMounts:
         finally:
             os.close(tree)
         return str(target)
+
+
+def _not_idmapped(tree: int, attributes: bytes, what: str) -> InvalidArgument:
+    """Say which file system has refused the attributes: if the top of the tree takes them, it is one below."""
+    try:
+        _call(what, _MOUNT_SETATTR, tree, b"", _AT_EMPTY_PATH, attributes, len(attributes))
+    except OSError:
+        culprit, remedy = "the file system of", "use ext4, XFS or Btrfs there"
+    else:
+        culprit, remedy = "a file system below", "leave those out with bind-recursive=disabled"
+    return InvalidArgument(
+        f"--userns private needs idmapped mounts, which {culprit} {what} lacks on this node; {remedy}, "
+        "or use --userns host"
+    )
 
 
 def unmount_staged(bundle: Bundle) -> None:

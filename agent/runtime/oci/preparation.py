@@ -197,6 +197,8 @@ class Preparation:
             _log.warning(
                 "container %s: ulimit %s: this host does not allow a higher limit", container.id, what
             )
+        if container.spec.oom_score_adj < (lowest := self._host.oom_score_adj_min):
+            _log.warning("container %s: oom-score-adj is %d: this host allows no less", container.id, lowest)
         if container.spec.blkio_weight and "io weight" not in self._host.limits:
             _log.warning(
                 "container %s: blkio-weight has no effect: this kernel does not support I/O weights",

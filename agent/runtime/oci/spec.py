@@ -3,12 +3,14 @@
 Masked paths, default mounts and default limits are Docker's, so that images find what they expect.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from agent.runtime.runtime import HOST_NETNS, Container
+from covey import limits
 from covey.derived.container_limits import cpu_mask, memory_and_swap
 from covey.errors import InvalidArgument
 from covey.model.node_access import HOST
@@ -164,8 +166,18 @@ def _linux(
         "devices": files,
         "maskedPaths": () if privileged else (*_MASKED, *host.thermal_throttles),
         "readonlyPaths": () if privileged else _READ_ONLY,
-        "sysctl": container.spec.sysctls,
+        "sysctl": _sysctls(container),
     }
+
+
+def _sysctls(container: Container) -> dict[str, str]:
+    """The kernel refuses a range of groups that ends outside the user namespace, as the usual "0 2147483647" does."""
+    settings = dict(container.spec.sysctls)
+    for name, value in settings.items() if container.spec.userns_mode else ():
+        ends = re.fullmatch(r"\s*([0-9]{1,10})\s+([0-9]{1,10})\s*", value)
+        if ends and name.replace("/", ".") == "net.ipv4.ping_group_range":
+            settings[name] = f"{ends[1]} {min(int(ends[2]), limits.user_namespace_ids - 1)}"
+    return settings
 
 
 def _root_propagation(mounts: Sequence[BoundMount]) -> str:
@@ -195,7 +207,7 @@ def _process(container: Container, host: HostInfo, identity: ContainerUser, init
         "capabilities": _capabilities(container, host, identity),
         "noNewPrivileges": container.spec.no_new_privileges,
         "rlimits": rlimits(container.spec.ulimits, host.rlimit_hard),
-        "oomScoreAdj": container.spec.oom_score_adj,
+        "oomScoreAdj": max(container.spec.oom_score_adj, host.oom_score_adj_min),
     }
 
 
@@ -260,23 +272,23 @@ def _namespaces(container: Container, host: HostInfo) -> list[dict[str, str]]:
 
 
 def _resources(container: Container, host: HostInfo) -> dict[str, object]:
-    asked, limits = container.resources, host.limits
+    asked, settable = container.resources, host.limits
     out = dict[str, object]()
-    if asked.memory_bytes and "memory" in limits:
+    if asked.memory_bytes and "memory" in settable:
         memory = {"limit": asked.memory_bytes}
-        if "swap" in limits:
+        if "swap" in settable:
             memory["swap"] = memory_and_swap(asked)  # on cgroup v2, the runtime subtracts the memory
         out["memory"] = memory
     cpu = dict[str, object]()
-    if asked.nano_cpus and "cpu" in limits:
+    if asked.nano_cpus and "cpu" in settable:
         cpu |= {"quota": _quota_us(asked), "period": CPU_PERIOD_US}
-    if asked.cpu_shares and "cpu" in limits:
+    if asked.cpu_shares and "cpu" in settable:
         cpu["shares"] = asked.cpu_shares  # on cgroup v2, the runtime converts them to a weight
     if asked.cpuset_cpus:
         cpu["cpus"] = _available_cpus(asked.cpuset_cpus, host)
     if cpu:
         out["cpu"] = cpu
-    if asked.pids and "pids" in limits:
+    if asked.pids and "pids" in settable:
         out["pids"] = {"limit": asked.pids}
     return out
 

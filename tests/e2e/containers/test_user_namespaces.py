@@ -34,6 +34,11 @@ def test_a_service_is_switched_to_a_user_namespace_and_back(dev: DevCluster, tmp
         assert inside(f"stat -c %u:%g {folder}/plain") == ["0:0"]
     dev.covey("cp", "--archive", "web:/files/kept", str(tmp_path / "taken"))
     assert ((tmp_path / "taken").stat().st_uid, (tmp_path / "taken").stat().st_gid) == (7, 8)
+    os.chown(tmp_path / "given", 1234567890, 8)
+    refusal = dev.refused("cp", "--archive", str(tmp_path / "given"), "web:/files/high")
+    assert "has no user or group 1234567890" in refusal
+    assert inside("ls -A /files") == ["kept", "plain"]
+    assert str(FIRST_ID) in dev.covey("top", "web").split()
     dev.until_audit_is_clean()
 
     dev.covey("service", "update", "--userns=host", "web")

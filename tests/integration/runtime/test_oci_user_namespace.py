@@ -7,9 +7,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from agent.runtime.oci.bundle import Bundle
+from agent.runtime.oci.host_info import probe_host
 from agent.runtime.oci.idmapped_mounts import _directory_of
+from agent.runtime.oci.mounts import mount, unmount
 from agent.runtime.runtime import Command, ContainerFile, ExecResult, Owner, SecretVariable
 from covey.errors import FailedPrecondition
 from covey.io import netns
@@ -93,6 +96,29 @@ def test_what_it_cannot_have_is_named(bed: ContainerBed, private: dict[str, Any]
     message = refused(bed, mounts=(Mount(MountKind.BIND, "/proc/sys", "/m"),), **private)
     assert "the file system of the mount at /m (/proc/sys) lacks on this node" in message
     assert "has no user or group 1000640000" in refused(bed, user="1000640000", **private)
+
+
+def test_a_file_system_below_a_bind_is_named_and_can_be_left_out(
+    bed: ContainerBed, private: dict[str, Any], tmp_path: Path
+) -> None:
+    (below := tmp_path / "below").mkdir()
+    mount("none", below, "ramfs")
+    try:
+        bind = Mount(MountKind.BIND, str(below.parent), "/m")
+        message = refused(bed, mounts=(bind,), **private)
+        assert "a file system below the mount at /m" in message
+        assert "bind-recursive=disabled" in message
+        assert said(bed, "ls /m", mounts=(replace(bind, not_recursive=True),), **private) == ["below"]
+    finally:
+        unmount(below)
+
+
+def test_it_takes_the_usual_settings_of_the_kernel(bed: ContainerBed, private: dict[str, Any]) -> None:
+    sysctls = {"net.ipv4.ping_group_range": "0 2147483647"}
+    script = "cat /proc/sys/net/ipv4/ping_group_range /proc/self/oom_score_adj"
+    groups, score = said(bed, script, sysctls=sysctls, oom_score_adj=-500, **private)
+    assert groups.split() == ["0", "249999999"]
+    assert int(score) == max(-500, probe_host().oom_score_adj_min)
 
 
 def test_it_never_runs_in_the_hosts_user_namespace_instead(bed: ContainerBed) -> None:

@@ -32,6 +32,7 @@ REFUSED = {
     "/var/run/docker.sock, which controls": bind("/var/run/docker.sock", read_only=True),
     "/run//docker.sock, which controls": bind("/run//docker.sock"),
     "bind-propagation=rslave at /m": bind("/mnt", propagation="rslave"),
+    "--sysctl kernel.domainname": service(sysctls={"kernel.domainname": "example.com"}),
     "'auto' is not a mode": service(userns_mode="auto"),
 }
 

@@ -14,7 +14,7 @@ from agent.runtime.oci.spec import BoundMount, clamped, environment, rlimits, sp
 from agent.runtime.oci.users import ContainerUser
 from agent.runtime.runtime import HOST_NETNS, Container
 from covey.errors import InvalidArgument
-from covey.model.specs import Resources, Ulimit
+from covey.model.specs import ContainerSpec, Resources, Ulimit
 
 HOST = HostInfo(
     trees=(CgroupHierarchy("/sys/fs/cgroup", v2=True),),
@@ -239,3 +239,10 @@ def test_the_network_namespace_is_given_new_or_the_nodes() -> None:
     assert network("/run/netns/t1") == [{"type": "network", "path": "/run/netns/t1"}]
     assert network("") == [{"type": "network"}]
     assert network(HOST_NETNS) == []
+
+
+@pytest.mark.parametrize(("lowest", "expected"), [(-1000, -500), (-100, -100), (0, 0)])
+def test_the_oom_score_is_no_lower_than_the_host_allows(lowest: int, expected: int) -> None:
+    host = msgspec.structs.replace(HOST, oom_score_adj_min=lowest)
+    container = made(spec=ContainerSpec(oom_score_adj=-500))
+    assert spec(container, host)["process"]["oomScoreAdj"] == expected
