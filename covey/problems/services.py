@@ -23,6 +23,8 @@ from covey.model.released_texts import task_reason
 from covey.model.schedules import explained_run_text
 from covey.model.sidecars import left_network_text
 from covey.model.states import RestartCondition, RunState, TaskState
+from covey.model.volume_doubts import NodeNames
+from covey.model.volumes import is_folder
 
 from .facts import ProblemFacts
 from .failures import FAILED_STATES, current_failures, in_order, is_stable, is_still_wanted
@@ -117,12 +119,15 @@ class ServiceCheck:
             is_news = task.desired_state.wants_up and self._is_recent(task.status.at_ns)
             if missing and is_news and not (missing.is_restored or missing.is_lost):  # see `emptied_volumes`
                 node_exists = self._facts.view.get(Node, missing.node_id) is not None
+                node = NodeNames(self._facts.nodes).typed(missing.node_id)
+                give_up = f"to give it up: `covey volume rm --force --node {node} {missing.volume}`"
                 return ClusterProblem(
                     f"data-left:{self._name}",
                     ProblemKind.DATA_LEFT,
                     ProblemSeverity.WARNING,
                     f"{self._name}: started without its data",
                     f"task {self._name}.{task.slot} {left_text(missing, node_exists=node_exists)}",
+                    give_up if node_exists and not is_folder(missing.volume) else "",
                     began_at_ns=task.status.at_ns,
                     caused_by=self._facts.outage_of([missing.node_id]),
                     service=self._name,

@@ -25,7 +25,7 @@ from . import copies
 from .awaited_backups import note_returned
 from .cluster_restore import compare_report, mark_gone, note_heard
 from .lost_data import note_node_returned
-from .rejoined_hosts import was_old_copy
+from .rejoined_hosts import earlier_records, was_old_copy
 
 
 def write_inventory(
@@ -123,7 +123,9 @@ def _write_volume(draft: Draft, known: VolumeLocation, volume: ReportedVolume) -
     ):
         location = copies.superseded(location)
     draft.put(location)
-    if copies.was_restored(known, volume) and not location.claims:
+    if not location.claims and all(
+        copies.was_restored(each, volume) for each in (known, *earlier_records(draft, location))
+    ):
         return 1 + _note_restore(draft, volume.name, was_on="", now_on=known.node_id)
     return 1
 

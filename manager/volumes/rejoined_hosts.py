@@ -22,9 +22,17 @@ def rejoined_as(view: View, old: Node, storage: Storage) -> str:
 
 def was_old_copy(view: View, copy: VolumeLocation) -> bool:
     """Tell whether a copy that a node reports first was superseded while its host was another node."""
+    return not copy.superseded and any(each.superseded for each in earlier_records(view, copy))
+
+
+def earlier_records(view: View, copy: VolumeLocation) -> list[VolumeLocation]:
+    """List what is stored of this very copy from the times when its host was another node."""
     node = view.get(Node, copy.node_id)
-    old = (view.get(Node, e.node_id) for e in view.find(VolumeLocation, BY_VOLUME, copy.name) if e.superseded)
-    return node is not None and not copy.superseded and any(each and _follows(node, each) for each in old)
+    return [
+        each
+        for each in view.find(VolumeLocation, BY_VOLUME, copy.name)
+        if node is not None and (old := view.get(Node, each.node_id)) is not None and _follows(node, old)
+    ]
 
 
 def _follows(node: Node, old: Node) -> bool:

@@ -8,7 +8,7 @@ from covey.derived.lost_data import loss_of, restore_advice
 from covey.derived.stable_revision import stable_revision
 from covey.model.backups import moment_text
 from covey.model.names import listed
-from covey.model.objects import Node, Service, Storage, VolumeLocation
+from covey.model.objects import Node, Service, Storage, VolumeLocation, location_id
 from covey.model.risks import RiskKind
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState
@@ -16,6 +16,7 @@ from covey.model.storage import storage_text
 from covey.model.volume_doubts import NodeNames
 from covey.model.volume_sharing import USE_SEPARATE
 from manager.store.view import BY_NAME, View
+from manager.volumes.claims import satisfied
 from manager.volumes.held_files import HeldFiles
 from manager.volumes.rejoined_hosts import rejoined_as
 
@@ -81,9 +82,13 @@ def other_node(
     to = f"node {names.shown(min(outcome.nodes))}" if len(outcome.nodes) == 1 else "another node"
     remedy = "first copy the folder to the other node"
     if volume:
-        remedy = f"first move it (covey volume move {volume} --from {names.typed(held.node_id)} --to NODE)"
-    if old is not None and not volume and (new := rejoined_as(before, old, held.storage)):
+        untie = "remove its present constraint and " * _is_kept_from(before, service, outcome.nodes)
+        remedy = (
+            f"first {untie}move it (covey volume move {volume} --from {names.typed(held.node_id)} --to NODE)"
+        )
+    if old is not None and (new := rejoined_as(before, old, held.storage)):
         command = f"covey service update --constraint-add node.id=={new} {service}"
+        command = f"covey volume use {volume} --node {new}" if volume else command
         remedy = f"first run it on node {new}, as which that host has joined again ({command})"
     elif old is not None and old.status.state is not NodeState.READY:
         instead = " instead of removing it" * (after.get(Node, old.id) is None)
@@ -92,10 +97,22 @@ def other_node(
         remedy = f"let the service run on {node}, or {remedy}"
     if old is not None and volume and held.copy is not None:
         remedy += _if_lost(before, service, old, held.copy)
+    remedy = f"to keep the data, {remedy}"
+    there = [before.get(VolumeLocation, location_id(each, volume)) for each in outcome.nodes]
+    if there and after.get(Node, held.node_id) and all(each and service in each.left_by for each in there):
+        remedy = f"that is a return to earlier files: what it has written since stays on {node}"
     return (
         f"{_who(service, slots)} will start on {to} with {gets} at {held.path}, and leave its data in "
-        f"{storage_text(held.storage)} on node {node}; to keep the data, {remedy}"
+        f"{storage_text(held.storage)} on node {node}; {remedy}"
     )
+
+
+def _is_kept_from(view: View, name: str, node_ids: Collection[str]) -> bool:
+    """Tell whether a service's present constraints exclude all of these nodes, so that no move can go there."""
+    specs = (stable_revision(view, each).spec for each in view.find(Service, BY_NAME, name))
+    wanted = next(specs, ServiceSpec(name=name)).task.placement.constraints
+    nodes = [each for each in view.all(Node) if each.id in node_ids]
+    return bool(nodes) and all(satisfied(wanted, each) != wanted for each in nodes)
 
 
 def _if_lost(view: View, name: str, node: Node, copy: VolumeLocation) -> str:

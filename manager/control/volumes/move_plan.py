@@ -89,6 +89,8 @@ def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[P
             for other in others
         ]
         feasible = [other for other, obstacle in zip(others, obstacles, strict=True) if not obstacle]
+        if not feasible and all(_can_do_without(view, slot, node) for slot in bundle.slots):
+            continue
         if not feasible:
             lines = "".join(f"\n  {each}" for each in obstacles[:_OBSTACLES_SHOWN]) or " add a node"
             names = listed([each.name for each in bundle.sources])
@@ -97,6 +99,15 @@ def plan_drain(view: View, node_id: str, ruled_out: Mapping[str, str]) -> list[P
         room.reserve(bundle.slots, target)
         moves.append(bundle.planned(target))
     return moves
+
+
+def _can_do_without(view: View, slot: BoundSlot, node: Node) -> bool:
+    """Tell whether a slot's copies are as good as those that other replicas have on other nodes."""
+    volumes = slot.group.volumes
+    if volumes is None or not volumes.sharing.is_dispensable:
+        return False
+    others = (each for each in view.find(VolumeLocation, BY_SERVICE, slot.key[0]) if each.node_id != node.id)
+    return {each.name for copies in slot.copies for each in copies} <= {each.name for each in others}
 
 
 def _find_source(view: View, name: str, node_id: str) -> VolumeLocation:

@@ -3,6 +3,7 @@
 The copy that the user names is the *target*. Unless `--from` chooses the slots, these switch to it:
 
 * If slots have left the target earlier, those slots return.
+* If its host has joined again, the slots that had the copy there.
 * Otherwise, the slots of all services that do not claim the target. Each of these services must have only one other copy.
 * Other services that claim the old copy of such a slot switch too, unless another slot of the slot's service stays there.
 
@@ -20,7 +21,7 @@ from covey.derived.slot_key import is_global_place, slot_number
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed, node_name
 from covey.model.objects import AwaitedBackup, Node, VolumeClaim, VolumeLocation, location_id
-from covey.model.states import TaskState
+from covey.model.states import NodeState, TaskState
 from covey.model.volume_doubts import is_gone
 from manager.orchestrator.plan_context import PlanContext
 from manager.store.draft import Draft
@@ -30,6 +31,7 @@ from manager.volumes.awaited_backups import awaited_backups, end_waits
 from manager.volumes.claims import accepted_on, claim_restored, vacated
 from manager.volumes.cluster_restore import settle
 from manager.volumes.copies import chosen, superseded, with_restored_on
+from manager.volumes.rejoined_hosts import earlier_records
 
 from .move_plan import check_not_moving, check_stoppable, no_such_volume
 from .users import BoundSlot, Room, bound_slots
@@ -146,7 +148,7 @@ def _other_copies(view: View, target: VolumeLocation) -> list[VolumeLocation]:
 
 
 def _choose_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[SlotName]:
-    """Choose the slots that switch to the target, by `--from` or by the first two rules above."""
+    """Choose the slots that switch to the target, by `--from` or by the first three rules above."""
     others = _other_copies(view, target)
     if from_node_id:
         source = next((each for each in others if each.node_id == from_node_id and each.claims), None)
@@ -158,6 +160,13 @@ def _choose_slots(view: View, target: VolumeLocation, from_node_id: str) -> set[
         return set(map(_slot_name, source.claims))
     if target.former_claims:
         return set(map(_slot_name, target.former_claims))
+    earlier = (
+        each
+        for each in earlier_records(view, target)
+        if find_node(view, each.node_id).status.state is not NodeState.READY
+    )
+    if returning := {_slot_name(claim) for each in earlier for claim in each.claims}:
+        return returning
     present = {claim.service for claim in target.claims}
     claims = [(claim, each) for each in others for claim in each.claims if claim.service not in present]
     for service in sorted({claim.service for claim, _ in claims}):

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.objects import Cluster, Node, VolumeClaim, VolumeLocation, location_id
+from covey.model.objects import Cluster, Meta, Node, VolumeClaim, VolumeLocation, location_id
 from covey.model.states import NodeState
 from manager.store.draft import Draft
 from tests.support.commands.cli_command import SHORT_MONITOR, covey, listed
@@ -101,3 +101,27 @@ def test_a_backup_label_on_a_volume_gets_a_warning(cluster: FakeCluster) -> None
     # These simulated agents cannot create volumes; the warning comes first.
     said = covey(cluster, "volume", "create", "--node=w1", "--label=covey.backup=@daily", "v", code=3)[1]
     assert "label covey.backup has no effect on volumes" in said
+
+
+def test_the_copy_of_a_host_that_has_joined_again_is_not_called_old(cluster: FakeCluster) -> None:
+    new = "again".ljust(25, "0")
+
+    def join_again(draft: Draft) -> None:
+        old = draft.get(Node, W1)
+        draft.put(replace(old, id=new, meta=Meta(), status=replace(old.status, state=NodeState.READY)))
+        draft.put(
+            VolumeLocation(location_id(new, "pgdata"), name="pgdata", node_id=new, reported=True, used=True)
+        )
+
+    cluster.change(join_again)
+    said = covey(cluster, "volume", "use", "-d", "pgdata", "--node", new)[0]
+    assert "is now the active copy" in said
+    assert "volume rm" not in said  # by the host's name, that would remove the data
+
+
+def test_accepting_that_data_was_left_says_so(cluster: FakeCluster) -> None:
+    create_db(cluster)
+    covey(cluster, "service", "update", "-d", "--mount-add=source=new,target=/data", "db")
+    accept, note = ("service", "update", "-d", "--accept-risk", "db"), "db goes on without its earlier data"
+    assert note in covey(cluster, *accept)[1]
+    assert note not in covey(cluster, *accept)[1]

@@ -12,6 +12,7 @@ from covey.model.states import Availability, MountKind, NodeState, ServiceModeKi
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import ANONYMOUS_LABEL, FOLDERS_LABEL
 from manager.control.nodes import remove_node
+from manager.control.volumes.move_plan import plan_drain
 from manager.control.volumes.moves import begin_move
 from manager.control.volumes.other_copy import use_volume
 from tests.support.planners.data_cluster import DataCluster, with_constraints, with_mounts
@@ -652,3 +653,44 @@ def test_an_old_copy_stays_old_when_its_host_joins_again() -> None:
     cluster.describe("a2", hostname="a", feature_level=FEATURE_LEVEL)
     cluster.volume("a2", "data", used=True)
     assert cluster.location("a2").superseded
+
+
+def test_the_remedy_for_such_a_host_also_works_with_copies_on_other_nodes() -> None:
+    cluster = started(service("replicas=2"))
+    assert "covey volume use data --node a2" in rejoined(cluster)
+    cluster.write(lambda draft: use_volume(draft, "data", "a2", "", cluster.rng, cluster.now_ns()))
+    cluster.wait(20)
+    assert sorted(cluster.where("svc-db")) == ["a2", "b"]
+
+
+def test_an_earlier_restore_on_such_a_host_does_not_count_again() -> None:
+    cluster = started(service())
+    cluster.volume("a", "data", used=True, restored_ns=5)
+    updated(cluster, on("b"))
+    updated(cluster, with_constraints)
+    cluster.set_node("b", NodeState.DOWN)
+    cluster.wait(20)
+    cluster.node("a2", cpus=2, memory=1 << 30)
+    cluster.describe("a2", hostname="a", feature_level=FEATURE_LEVEL)
+    cluster.volume("a2", "data", used=True, restored_ns=5)
+    cluster.wait(20)
+    assert not cluster.location("b").restored_on
+    assert len(cluster.waiting("svc-db")) == 1
+
+
+def test_a_return_by_a_constraint_advises_no_move_over_the_earlier_data() -> None:
+    cluster = started(service("constraint=node.id==a"))
+    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", on("b")))
+    assert "first remove its present constraint and move it (covey volume move" in risk.text
+    cluster.wait(20)
+    (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", on("a")))
+    assert "that is a return to earlier files" in risk.text
+    assert "volume move" not in risk.text
+
+
+def test_a_drain_leaves_a_separate_copy_that_no_node_can_take() -> None:
+    assert plan_drain(started(service("replicas=3", sharing="separate")).tables, "a", {}) == []
+    assert len(plan_drain(started(service("replicas=2", sharing="separate")).tables, "a", {})) == 1
+    for spec in (service("replicas=3"), service("replicas=3 image=postgres", sharing="separate")):
+        with pytest.raises(FailedPrecondition, match="no other node can take volume data"):
+            plan_drain(started(spec).tables, "a", {})

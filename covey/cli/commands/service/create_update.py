@@ -232,6 +232,11 @@ async def _update(
     echo(service)
     image = image_of(after) if "image" in chosen else ""
     if after.revision.number == before.revision.number:
+        was, now = before.service, after.service
+        if len(now.left_files) + len(now.lost_data) < len(was.left_files) + len(was.lost_data):
+            print_notes(
+                [f"{was.name} goes on without its earlier data; that is no longer listed as a problem"]
+            )
         return dataclasses.replace(_unchanged(before, only_image), image=image)
     restarts = after.revision.restart_generation != before.revision.restart_generation
     goal = ConvergeGoal.UPDATE if restarts else ConvergeGoal.TASKS

@@ -27,6 +27,8 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, location_id
 from covey.model.quantity import data_size
 from covey.model.specs import NodeSpec
+from covey.model.states import NodeState
+from covey.model.volume_doubts import NodeNames
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import REPLACED, VANISHED
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -323,16 +325,19 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
         async with connect(host) as cluster:
             found = await find_node(cluster, host, node)
             from_id = source and (await find_node(cluster, host, source)).id
-            names = {each.id: node_name(each) for each in await cluster.nodes()}
+            nodes = await cluster.nodes()
             if (copy := await _accept_files(host, name, found)) and not (
                 source or copy.superseded or copy.unconfirmed
             ):
                 return []  # no task has to change its node
             service_ids, left = await cluster.use_volume(name, found.id, from_id)
             echo(f"Volume {name} on {node_name(found)} is now the active copy.")
+            # What a host had before it joined again is the very copy that is now active.
+            gone = (each for each in nodes if each.status.state is not NodeState.READY)
+            same_host = {each.id for each in gone if node_name(each) == node_name(found)}
             for each in left:
-                if each.superseded:
-                    echo(_old_copy_text(each.name, names.get(each.node_id, each.node_id)))
+                if each.superseded and each.node_id not in same_host:
+                    echo(_old_copy_text(each.name, NodeNames(nodes).typed(each.node_id)))
             return (await _services(cluster, service_ids))[0]
 
     waited = run(work)
