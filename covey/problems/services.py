@@ -15,7 +15,7 @@ from covey.model.dependencies import run_once
 from covey.model.history import AUTOMATIC
 from covey.model.missing_data import awaited_data, counted_state, left_data, left_text, waiting_summary
 from covey.model.names import container_name, listed, node_name
-from covey.model.objects import Node, Revision, Service, Task
+from covey.model.objects import Node, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import counted, duration_text
 from covey.model.reasons import TaskReason
@@ -119,6 +119,11 @@ class ServiceCheck:
             is_news = task.desired_state.wants_up and self._is_recent(task.status.at_ns)
             if missing and is_news and not (missing.is_restored or missing.is_lost):  # see `emptied_volumes`
                 node_exists = self._facts.view.get(Node, missing.node_id) is not None
+                is_kept = node_exists and not is_folder(missing.volume)
+                if is_kept and not self._facts.view.get(
+                    VolumeLocation, location_id(missing.node_id, missing.volume)
+                ):
+                    continue  # the user has given that copy up
                 node = NodeNames(self._facts.nodes).typed(missing.node_id)
                 give_up = f"to give it up: `covey volume rm --force --node {node} {missing.volume}`"
                 return ClusterProblem(
@@ -127,7 +132,7 @@ class ServiceCheck:
                     ProblemSeverity.WARNING,
                     f"{self._name}: started without its data",
                     f"task {self._name}.{task.slot} {left_text(missing, node_exists=node_exists)}",
-                    give_up if node_exists and not is_folder(missing.volume) else "",
+                    give_up if is_kept else "",
                     began_at_ns=task.status.at_ns,
                     caused_by=self._facts.outage_of([missing.node_id]),
                     service=self._name,

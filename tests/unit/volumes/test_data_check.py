@@ -694,3 +694,12 @@ def test_a_drain_leaves_a_separate_copy_that_no_node_can_take() -> None:
     for spec in (service("replicas=3"), service("replicas=3 image=postgres", sharing="separate")):
         with pytest.raises(FailedPrecondition, match="no other node can take volume data"):
             plan_drain(started(spec).tables, "a", {})
+
+
+def test_the_command_that_gives_a_copy_up_ends_the_problem() -> None:
+    cluster = started(service())
+    updated(cluster, on("b"))
+    (problem,) = problems_of(cluster)
+    assert "covey volume rm --force --node a data" in str(problem)
+    cluster.remove_volume("a", "data")
+    assert not problems_of(cluster)
