@@ -12,6 +12,7 @@ from covey.cli.commands.service.create_update import LEFT_TO_US, create, update
 from covey.cli.options import given_options as chosen
 from covey.cli.service_options import flattened
 from covey.cli.spec.apply_options import create_spec, update_spec
+from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import InvalidArgument, Refused
 from covey.model.difference import changes
 from covey.model.specs import ServiceSpec
@@ -46,7 +47,7 @@ def arguments_of(command: click.Command) -> st.SearchStrategy[list[str]]:
 def options(command: click.Command, words: list[str]) -> dict[str, Any] | None:
     """Parse a command line. Returns None if it is refused."""
     with suppress(click.UsageError):
-        parsed = command.make_context(command.name, words).params
+        parsed = command.make_context(command.name, words, obj=Host.parse(DEFAULT_HOST)).params
         given_options = flattened(chosen(parsed))
         return {name: value for name, value in given_options.items() if name not in LEFT_TO_US}
     return None

@@ -115,7 +115,8 @@ def places_of_all_keys() -> Problems:
     problems = Problems()
     plain = """services:
   a: {image: a, user: a, group_add: [a], working_dir: /a, hostname: a, stop_signal: INT, shm_size: 1m, oom_score_adj: 1,
-       sysctls: {a.b: c}, labels: {a: b}, networks: [default], deploy: {labels: {a: b}}}"""
+       sysctls: {a.b: c}, labels: {a: b}, networks: [default], deploy: {labels: {a: b}}, userns_mode: private,
+       x-route: a.test=80, x-update-max-errors: 5%}"""
     for text in (EVERYTHING, plain):
         for path, place in load(text).problems.places.items():
             problems.places[("services", "a", *path[2:])] = place

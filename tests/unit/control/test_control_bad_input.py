@@ -21,6 +21,7 @@ from covey.model.specs import (
     DeviceRate,
     DnsConfig,
     EndpointSpec,
+    ErrorLimit,
     FileReference,
     GenericResource,
     HealthCheck,
@@ -497,6 +498,8 @@ BAD: dict[str, object] = {
     "canary.count": -1,
     "canary.preview": "a b",
     "canary.promote_ns": -1,
+    "error_limit.percent": 101.0,
+    "error_limit.watch_ns": -1,
     "time_limit_ns": -1,
     **{f"backup.keep.{name}": -1 for name in Retention.__struct_fields__},
     "backup.cron": "61 * * * *",
@@ -632,6 +635,7 @@ ELEMENTS: dict[str, msgspec.Struct] = {
     "endpoint.routes[]": HttpRoute("shop.test"),
     "one_off": OneOff(),
     "canary": Canary(),
+    "error_limit": ErrorLimit(5),
     "task.placement.rules": PlacementRules(near=("db",)),
     "autoscale": Autoscale(connections=1),
     "depends_on[]": Dependency("db"),
@@ -686,6 +690,8 @@ def test_every_field_of_a_service_is_listed_here() -> None:
 def test_a_bad_value_in_any_field_is_refused(path: str) -> None:
     bare = ServiceSpec(name="web", task=replace(VALID.task, container=ContainerSpec(image="web:1")))
     bare = replace(bare, backup_command="dump")  # so that backups have something to save
+    if path.startswith("error_limit."):  # it needs a route to watch
+        bare = replace(bare, endpoint=replace(bare.endpoint, routes=(HttpRoute("shop.test"),)))
     validate.check_service(bare)
     with pytest.raises(InvalidArgument):
         validate.check_service(put(bare, path, BAD[path]))

@@ -8,6 +8,7 @@ from covey.model.objects import Revision, Service
 from covey.model.specs import (
     ContainerSpec,
     EndpointSpec,
+    ErrorLimit,
     FileReference,
     JoinedTask,
     NetworkAttachmentSpec,
@@ -36,7 +37,9 @@ SPEC = ServiceSpec(
         unhealthy_action=UnhealthyAction.KEEP,
         networks=(NetworkAttachmentSpec("lan", (), "10.0.0.9", "fd00::a00:9", 1),),
         container=ContainerSpec(
-            secrets=(FileReference("db", "db", env="DB"),), configs=(FileReference("c", "c", env="C"),)
+            secrets=(FileReference("db", "db", env="DB"),),
+            configs=(FileReference("c", "c", env="C"),),
+            userns_mode="private",
         ),
     ),
     endpoint=EndpointSpec(
@@ -48,6 +51,7 @@ SPEC = ServiceSpec(
         route_login="users",
     ),
     time_limit_ns=10**9,
+    error_limit=ErrorLimit(5, 10**11),
     backup=backup_policy("0 3 * * * keep-daily=7 dump-covers=/db shrink-guard=off check-data=off"),
     backup_command="pg_dumpall",
     backup_database="postgres",
