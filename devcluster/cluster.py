@@ -10,7 +10,17 @@ from agent.network.io import neighbour_limits
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io import netns
 
-from . import cluster_config, members, membership, namespaces, nodes, registry, slow_links, sweep
+from . import (
+    cluster_config,
+    cluster_lock,
+    members,
+    membership,
+    namespaces,
+    nodes,
+    registry,
+    slow_links,
+    sweep,
+)
 from .cluster_config import DevClusterConfig
 from .fabric import Fabric
 from .localhost.process import start_forwarding, stop_forwarding
@@ -63,7 +73,7 @@ def up(paths: ClusterPaths, config: DevClusterConfig, say: ReportStep) -> DevClu
     In an existing cluster, nodes can be added, and can allow other access.
     Raises FailedPrecondition for other differences.
     """
-    with cluster_config.locked(paths):
+    with cluster_lock.locked(paths):
         _adopt(paths, config)
         # the namespaces of the nodes do not have these files
         if problem := neighbour_limits.raise_neighbour_limits():
@@ -124,7 +134,7 @@ def _registry(paths: ClusterPaths) -> None:
 
 def down(paths: ClusterPaths) -> None:
     """Remove the cluster and everything that belongs to it."""
-    with cluster_config.locked(paths):
+    with cluster_lock.locked(paths):
         sweep.remove(paths)
 
 

@@ -1,11 +1,7 @@
-"""The options of a dev cluster, on disk, and the lock that lets only one command at a time change the cluster."""
+"""The options of a dev cluster, on disk."""
 
-import fcntl
 import json
-import os
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 
 from covey.errors import Corrupt, InvalidArgument, NotFound
@@ -109,29 +105,3 @@ def load(paths: ClusterPaths) -> DevClusterConfig:
         ) from error
     except (ValueError, KeyError, TypeError) as error:
         raise Corrupt(f"cannot read {paths.config_file} ({error}); run `covey dev down`") from error
-
-
-@contextmanager
-def locked(paths: ClusterPaths) -> Iterator[None]:
-    """Lock the cluster for a change.
-
-    `down` also deletes the lock file. So a process that has waited checks whether its lock is still the current one.
-    """
-    while True:
-        paths.root.mkdir(parents=True, exist_ok=True)
-        handle = os.open(paths.lock, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        try:
-            fcntl.flock(handle, fcntl.LOCK_EX)
-            if not _is_current(handle, paths):
-                continue
-            yield
-            return
-        finally:
-            os.close(handle)
-
-
-def _is_current(handle: int, paths: ClusterPaths) -> bool:
-    try:
-        return os.path.samestat(os.fstat(handle), os.stat(paths.lock))
-    except FileNotFoundError:
-        return False

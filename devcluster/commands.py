@@ -16,7 +16,7 @@ from covey.client.localhost import localhost_forwards
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.model.quantity import duration_ns, rate_bit_s
 
-from . import cluster, cluster_config, membership, nodes, paths, queries, slow_links
+from . import cluster, cluster_config, cluster_lock, membership, nodes, paths, queries, slow_links
 from .cli import dev
 from .cluster_config import DevClusterConfig
 from .fabric import Fabric, default_publish
@@ -191,7 +191,7 @@ def ports(where: ClusterPaths) -> None:
 def _changing(where: ClusterPaths, node: str) -> Iterator[None]:
     """Lock the cluster for a change, and check that it has the node."""
     cluster_config.load(where).require(node)
-    with cluster_config.locked(where):
+    with cluster_lock.locked(where):
         yield
 
 
@@ -298,7 +298,7 @@ def slow(
         raise InvalidArgument("give --delay, --loss or --rate; `covey dev heal` makes a link fast again")
     for node in names:
         cluster_config.load(where).require(node)
-    with cluster_config.locked(where):
+    with cluster_lock.locked(where):
         for node in names:
             slow_links.slow_down(where, node, link)
 

@@ -16,8 +16,9 @@ from covey.errors import CoveyError, Unavailable
 from covey.io import netns
 from covey.io.cleanup import clean_up
 from covey.io.trees import remove_tree
+from covey.io.user_namespaces import remove_staging_directory, staging_directory
 
-from . import cgroups, cluster_config, mounts
+from . import cgroups, cluster_lock, mounts
 from .paths import BASE, ClusterPaths, checkout_digest, clusters_of_checkout, image_cache
 
 
@@ -27,6 +28,9 @@ def clear(paths: ClusterPaths) -> None:
     for namespace in sorted(paths.root.glob("netns/*")):
         netns.delete(namespace)
     mounts.unmount_under(paths.root)
+    for bundle in paths.root.glob("*/state/containers/*"):
+        mounts.unmount_under(staging_directory(bundle))
+        remove_staging_directory(bundle)
     _unlink_dead_sockets()
     cgroups.remove(paths.cluster_cgroup)
     if left := mounts.mounted_under(paths.root):
@@ -82,7 +86,7 @@ def main() -> int:
         return 1
     for place in clusters:
         try:
-            with cluster_config.locked(place):
+            with cluster_lock.locked(place):
                 remove(place)
         except (CoveyError, OSError) as error:
             sys.stderr.write(f"dev cluster {place.name}: {error}\n")

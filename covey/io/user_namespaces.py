@@ -7,6 +7,7 @@ import select
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from hashlib import blake2b
 from pathlib import Path
 
 from covey import limits
@@ -14,6 +15,7 @@ from covey.errors import FailedPrecondition
 
 FIRST_ID = 0x7000_0000
 """Above the ranges of /etc/subuid and of systemd's containers (systemd.io/UIDS-GIDS)."""
+STAGING, STAGED_ROOT = Path("/run/covey-userns"), "rootfs"
 _NS_GET_USERNS = 0xB701  # ioctl_ns(2)
 _GET_SECUREBITS, _SET_SECUREBITS, _NO_SETUID_FIXUP = 27, 28, 4  # prctl(2)
 _START_S = 30
@@ -86,3 +88,15 @@ def creating_as(id: int) -> Iterator[None]:
         _libc.setfsuid(user)
         _libc.setfsgid(group)
         _libc.prctl(_SET_SECUREBITS, bits, 0, 0, 0)
+
+
+def staging_directory(bundle: Path) -> Path:
+    """Where the mounts of the container with this bundle wait for the OCI runtime. Several nodes can share a host."""
+    return STAGING / blake2b(os.fsencode(bundle), digest_size=16).hexdigest()
+
+
+def remove_staging_directory(bundle: Path) -> None:
+    """Remove that directory, if it exists. Nothing may be mounted on it."""
+    for each in (staging_directory(bundle) / STAGED_ROOT, staging_directory(bundle)):
+        with suppress(FileNotFoundError):
+            each.rmdir()

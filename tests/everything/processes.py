@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from devcluster import cluster_config, sweep
+from devcluster import cluster_lock, sweep
 from tests.everything import recorder
 from tests.everything.cpu import ClusterMeter
 from tests.support.runs import leftovers
@@ -65,7 +65,7 @@ def _remove_clusters(pid_file: Path) -> None:
     """Tests end the names of their clusters with their process id. A developer's own clusters stay."""
     for paths in sweep.leftover_clusters() if os.geteuid() == 0 else ():
         if re.search(rf"\D{pid_file.stem}$", paths.name):
-            with cluster_config.locked(paths):
+            with cluster_lock.locked(paths):
                 sweep.remove(paths)
             print(f"removed the leftover cluster {paths.name}", flush=True)
     pid_file.unlink()

@@ -11,8 +11,6 @@ import os
 import stat
 import struct
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from hashlib import blake2b
 from pathlib import Path
 from typing import Any
 
@@ -20,14 +18,20 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import InvalidArgument
-from covey.io.user_namespaces import FIRST_ID, creating_as, owner_of
+from covey.io.user_namespaces import (
+    FIRST_ID,
+    STAGED_ROOT,
+    STAGING,
+    creating_as,
+    owner_of,
+    remove_staging_directory,
+    staging_directory,
+)
 
 from .bundle import Bundle
 from .mounts import mount, mount_overlay, unmount
 from .spec import INIT_TARGET, BoundMount
 
-STAGING = Path("/run/covey-userns")
-_ROOTFS = "rootfs"
 _OPEN_TREE, _MOVE_MOUNT, _MOUNT_SETATTR = 428, 429, 442  # the same on all architectures
 _AT_FDCWD, _AT_EMPTY_PATH, _AT_RECURSIVE = -100, 0x1000, 0x8000
 _OPEN_TREE_CLONE, _MOVE_FROM_FD = 1, 4
@@ -44,7 +48,7 @@ class StagedMounts:
     """
 
     def __init__(self, bundle: Bundle, netns: str, *, with_ids: bool) -> None:
-        self._bundle, self._netns, self._directory = bundle, netns, _directory_of(bundle)
+        self._bundle, self._netns, self._directory = bundle, netns, staging_directory(bundle.directory)
         self._with_ids, self._count = with_ids, 0
 
     def stage(
@@ -72,7 +76,7 @@ class StagedMounts:
         STAGING.mkdir(exist_ok=True)
         STAGING.chmod(0o711)
         self._directory.mkdir(mode=0o700)
-        (self._directory / _ROOTFS).mkdir()  # for each command, runc enters the path that the root had
+        (self._directory / STAGED_ROOT).mkdir()  # for each command, runc enters the path that the root had
         mount("covey-userns", self._directory, "tmpfs", f"mode=0500,uid={FIRST_ID},gid={FIRST_ID}")
         mount("", self._directory, "", flags=_MS_PRIVATE)
 
@@ -85,7 +89,7 @@ class StagedMounts:
         with creating_as(FIRST_ID):
             links = self._directory / "layers"
             mount_overlay(lower, links, own.upper, own.work, self._bundle.rootfs, durable=durable)
-        (root := self._directory / _ROOTFS).mkdir()
+        (root := self._directory / STAGED_ROOT).mkdir()
         mount(self._clone(str(self._bundle.rootfs)), root, "", flags=_MS_BIND)
         return str(root)
 
@@ -153,20 +157,13 @@ def _not_idmapped(tree: int, attributes: bytes, what: str) -> InvalidArgument:
 
 def unmount_staged(bundle: Bundle) -> None:
     """Unmount what was staged for a container. Once it is created, it has copies of these mounts."""
-    unmount(_directory_of(bundle))
+    unmount(staging_directory(bundle.directory))
 
 
 def remove_staged(bundle: Bundle) -> None:
     """Remove a container's staging directory, if it has one."""
     unmount_staged(bundle)
-    for each in (_directory_of(bundle) / _ROOTFS, _directory_of(bundle)):
-        with suppress(FileNotFoundError):
-            each.rmdir()
-
-
-def _directory_of(bundle: Bundle) -> Path:
-    """Several nodes can share a host."""
-    return STAGING / blake2b(os.fsencode(bundle.directory), digest_size=16).hexdigest()
+    remove_staging_directory(bundle.directory)
 
 
 def _call(path: str, number: int, *arguments: int | bytes) -> int:

@@ -11,7 +11,7 @@ import pytest
 
 from covey.errors import InvalidArgument
 from covey.io import netns
-from devcluster import cgroups, cluster_config, members, mounts, namespaces, nodes, sweep
+from devcluster import cgroups, cluster_lock, members, mounts, namespaces, nodes, sweep
 from devcluster.fabric import Fabric, default_publish, filter_rules, port_range
 from devcluster.paths import OUTSIDE, ClusterPaths, address_of, ipv6_of
 from devcluster.slow_links import SlowLink
@@ -27,14 +27,14 @@ both_families = pytest.mark.parametrize("of", [address_of, ipv6_of], ids=["ipv4"
 @pytest.fixture(scope="module")
 def place() -> Iterator[ClusterPaths]:
     place = ClusterPaths(f"tf{os.getpid()}")
-    with cluster_config.locked(place):
+    with cluster_lock.locked(place):
         sweep.clear(place)
         fabric = Fabric(place)
         fabric.build(default_publish)
         for member in MEMBERS:
             fabric.plug(member)
     yield place
-    with cluster_config.locked(place):
+    with cluster_lock.locked(place):
         sweep.remove(place)
     assert not place.root.exists()
     assert not mounts.mounted_under(place.root)

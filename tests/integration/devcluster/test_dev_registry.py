@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import cluster_config, members, namespaces, registry, sweep
+from devcluster import cluster_lock, members, namespaces, registry, sweep
 from devcluster.fabric import Fabric, default_publish
 from devcluster.images import samples
 from devcluster.paths import REGISTRY, ClusterPaths
@@ -22,7 +22,7 @@ WRITTEN = {"demo-web-1", "demo-web-2", "demo-tools-1", "demo-redis-1", "stamp"}
 @pytest.fixture(scope="module")
 def place() -> Iterator[ClusterPaths]:
     place = ClusterPaths(f"tr{os.getpid()}")
-    with cluster_config.locked(place):
+    with cluster_lock.locked(place):
         sweep.clear(place)
         Fabric(place).build(default_publish)
         Fabric(place).plug("w1")
@@ -33,7 +33,7 @@ def place() -> Iterator[ClusterPaths]:
             registry.start(place)
         registry.push_samples(place)
     yield place
-    with cluster_config.locked(place):
+    with cluster_lock.locked(place):
         sweep.remove(place)
 
 
@@ -61,7 +61,7 @@ def test_starting_it_again_changes_nothing(place: ClusterPaths) -> None:
 
 def test_a_later_registry_has_the_same_images_without_a_push(place: ClusterPaths) -> None:
     later = ClusterPaths(f"tl{os.getpid()}")
-    with cluster_config.locked(later):
+    with cluster_lock.locked(later):
         try:
             Fabric(later).build(default_publish)
             Fabric(later).plug("w1")

@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from devcluster import cgroups, mounts
+from covey.io.user_namespaces import STAGED_ROOT, staging_directory
+from devcluster import cgroups, mounts, sweep
+from devcluster.paths import ClusterPaths
 from tests.support.runs import leftovers
 
 pytestmark = pytest.mark.root
@@ -53,3 +55,17 @@ def test_leftovers_of_a_killed_run_are_removed() -> None:
         assert not {f"control group {group}", f"process {program}", folder} & set(leftovers.sweep())
     finally:
         cgroups.remove(mine)
+
+
+def test_a_clone_is_cleaned_before_it_has_its_packages() -> None:
+    """`make clean` falls back to the system's Python; -S hides every installed package."""
+    argv = [sys.executable, "-S", "-c", "import devcluster.sweep"]
+    subprocess.run(argv, timeout=60, cwd=Path(__file__).parents[3], check=True)
+
+
+def test_a_cleared_cluster_leaves_no_staging_directory() -> None:
+    place = ClusterPaths(f"{leftovers.prefix()}s")
+    (bundle := place.state("w1") / "containers" / "abc").mkdir(parents=True)
+    (staging_directory(bundle) / STAGED_ROOT).mkdir(parents=True)
+    sweep.remove(place)
+    assert not staging_directory(bundle).exists()

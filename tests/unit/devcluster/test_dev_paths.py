@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from covey.errors import Corrupt, InvalidArgument, NotFound
-from devcluster import cluster_config
+from devcluster import cluster_config, cluster_lock
 from devcluster import paths as places
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths, address_of, ipv6_of
@@ -93,8 +93,8 @@ def test_invalid_generic_resources_are_refused(offer: str) -> None:
 
 
 def test_the_lock_is_taken_again_if_the_cluster_was_removed_meanwhile(place: ClusterPaths) -> None:
-    with cluster_config.locked(place):
+    with cluster_lock.locked(place):
         place.lock.unlink()
         place.root.rmdir()
-    with cluster_config.locked(place):
+    with cluster_lock.locked(place):
         assert place.lock.exists()
