@@ -9,14 +9,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from agent.runtime.oci.bundle import Bundle
 from agent.runtime.oci.host_info import probe_host
-from agent.runtime.oci.idmapped_mounts import _directory_of
 from agent.runtime.oci.mounts import mount, unmount
 from agent.runtime.runtime import Command, ContainerFile, ExecResult, Owner, SecretVariable
 from covey.errors import FailedPrecondition
 from covey.io import netns
-from covey.io.user_namespaces import FIRST_ID
+from covey.io.user_namespaces import FIRST_ID, staging_directory
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from devcluster.images.oci_layout import LayerEntry, directory
@@ -35,7 +33,7 @@ def private(bed: ContainerBed, tmp_path_factory: pytest.TempPathFactory) -> Iter
     bed.add_layer(directory("data", 0o700, 999, 998), LayerEntry("data/first", b"1\n", 0o600, 999, 998))
     yield {"userns_mode": "private", "netns": str(path), "strict_confinement": True}
     netns.delete(path)
-    assert not _directory_of(Bundle(bed.file("a", ""))).exists()
+    assert not staging_directory(bed.file("a", "")).exists()
 
 
 def owner(path: Path) -> tuple[int, int]:
