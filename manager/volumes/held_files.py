@@ -75,16 +75,18 @@ class SlotHistory:
 
     @cached_property
     def _spec_before_zero(self) -> ServiceSpec | None:
-        """The last spec with replicas of a service that has none now. Nothing says where its folders were then."""
+        """The last spec with replicas of a service that was scaled to zero, and has run no task since.
+
+        Nothing says where its folders were then.
+        """
         spec, service = self._spec, self._service
-        if (
-            spec is None
-            or service is None
-            or spec.mode.kind is not ServiceModeKind.REPLICATED
-            or spec.mode.replicas
-        ):
+        if spec is None or service is None or spec.mode.kind is not ServiceModeKind.REPLICATED:
             return None
-        with_replicas = (e for e in self._view.find(Revision, BY_SERVICE, service.id) if e.spec.mode.replicas)
+        if spec.mode.replicas and self.last_tasks:
+            return None
+        revisions = self._view.find(Revision, BY_SERVICE, service.id)
+        zero = max((each.number for each in revisions if not each.spec.mode.replicas), default=0)
+        with_replicas = (each for each in revisions if each.spec.mode.replicas and each.number < zero)
         last = max(with_replicas, key=lambda each: each.number, default=None)
         return None if last is None else last.spec
 

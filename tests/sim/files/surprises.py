@@ -118,7 +118,7 @@ class Surprises:
         self._notices += (_Notice(FILES, name, set(slots)) for name in names)
 
     def on_choice(self, place: Place) -> None:
-        """`volume use` or a restore has named a copy. That counts for a service until it runs on another one."""
+        """`volume use` or a restore has named a copy. That counts for a service until a slot goes to another one."""
         self._chosen |= {(place.source, name): place.host for name in stack.NAMES}
 
     def on_restore(self, place: Place) -> None:
@@ -175,7 +175,7 @@ class Surprises:
         if (place := self.world.served(container)) and place.host != FILE_SERVER:
             self._check_copies(container, place, had)
         for host, source in (each.place for each in mounts.values()):
-            if self._chosen.get((source, container.revision.spec.name), host) != host:
+            if had and self._chosen.get((source, container.revision.spec.name), host) != host:
                 del self._chosen[source, container.revision.spec.name]
 
     def on_late_start(self, container: RunningContainer) -> None:

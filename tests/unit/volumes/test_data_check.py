@@ -632,6 +632,13 @@ def test_mounts_that_change_and_change_back_at_no_replicas_are_reported_once() -
     assert updated(cluster, lambda _: service("", folder())) == []
 
 
+def test_a_folder_is_still_data_between_a_scale_from_zero_and_the_first_start() -> None:
+    cluster = started(service("", folder()))
+    kinds(cluster, lambda: cluster.scale("svc-db", 0))
+    cluster.scale("svc-db", 1)
+    assert updated(cluster, mounting(nfs())) == [OTHER]
+
+
 def test_a_report_names_the_readers_that_follow_a_slot_to_its_new_copy() -> None:
     cluster = started(service("", volume(read_only=True), name="nginx"), started(service()))
     (risk,) = cluster.risks_of(lambda: cluster.update("svc-db", on("b")))
