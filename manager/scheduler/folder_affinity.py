@@ -97,5 +97,5 @@ class FolderAffinity:
         return min(frozenset[str]().union(*found), default="")
 
     def _held(self, task: Task) -> HeldFiles | None:
-        files = self._history.files(SlotKey(task.slot)) if self.applies and not task.canary else ()
+        files = self._history.files(SlotKey(task.slot)) if self.applies else ()
         return next((e for e in files if e.node_id and not e.copy and e.named in self._folders), None)

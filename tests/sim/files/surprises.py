@@ -325,7 +325,7 @@ class Surprises:
 
     def _may_leave_folder(self, container: RunningContainer, had: _Had) -> bool:
         """A slot without a claim does not wait for the node of its folder, and only its last task remembers that node."""
-        if self._was_scaled_away(had) or container.task.canary:
+        if self._was_scaled_away(had):
             return True
         was_out = any(end >= had.at_ms for _, end in self._outages[had.container.node])
         return was_out and stack.allows(container.revision.spec, self.world.host_of(had.container.node))

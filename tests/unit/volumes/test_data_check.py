@@ -15,6 +15,7 @@ from manager.control.nodes import remove_node
 from manager.control.volumes.move_plan import plan_drain
 from manager.control.volumes.moves import begin_move
 from manager.control.volumes.other_copy import use_volume
+from manager.orchestrator import revisions, trials
 from tests.support.planners.data_cluster import DataCluster, with_constraints, with_mounts
 from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import problems_of
@@ -637,6 +638,19 @@ def test_a_folder_is_still_data_between_a_scale_from_zero_and_the_first_start() 
     kinds(cluster, lambda: cluster.scale("svc-db", 0))
     cluster.scale("svc-db", 1)
     assert updated(cluster, mounting(nfs())) == [OTHER]
+
+
+@pytest.mark.parametrize("image", ["web", "postgres"])
+def test_a_canary_goes_to_the_folder_of_its_slot(image: str) -> None:
+    """After its promotion it is the slot's task."""
+    cluster = DataCluster()
+    id = cluster.deploy_on_c("db", f"image={image}", folder())
+    current, before = cluster.revision(id), cluster.service(id)
+    spec = spec_with(current.spec, ["canary=1", f"image={image}:2"])
+    after = revisions.next_revision(before, current, spec, cluster.rng)
+    cluster.write(lambda draft: draft.put(trials.adopt_update(draft, before, current, after)))
+    cluster.wait(20)
+    assert sorted((each.canary, each.node_id) for each in cluster.live(id)) == [(False, "c"), (True, "c")]
 
 
 def test_a_report_names_the_readers_that_follow_a_slot_to_its_new_copy() -> None:
