@@ -98,6 +98,19 @@ def test_start_first_stops_first_on_a_bind_mount(dev: DevCluster, image: str, tm
 
 
 @pytest.mark.campaign
+def test_a_canary_waits_beside_the_server_of_its_folder(dev: DevCluster, image: str, tmp_path: Path) -> None:
+    (tmp_path / "db").mkdir()
+    mount = ("--mount", f"type=bind,source={tmp_path / 'db'},target={DATA}")
+    dev.create("db", "--env", "POSTGRES_PASSWORD=secret", "--update-canary", "1", *mount, image)
+    until_it_answers(dev, "db")
+    add_rows(dev, "db")
+    said = dev.refused("service", "update", "--env-add", "A=1", "db")
+    assert "already runs" in said
+    dev.covey("service", "rollback", "db", timeout_s=180)
+    assert rows(dev, "db") == 20
+
+
+@pytest.mark.campaign
 def test_other_names_of_the_files_restarts_and_tools(dev: DevCluster, image: str, tmp_path: Path) -> None:
     folder = tmp_path / "all" / "one"
     folder.mkdir(parents=True)
