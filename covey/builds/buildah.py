@@ -75,7 +75,7 @@ class Buildah:
         if self._build.context == STANDARD_INPUT:
             self._build = self._unpacked()
         dockerfile = parse(self._build.read_dockerfile())
-        index = _target(dockerfile, "".join(self._build.values("target")))
+        index = dockerfile.target("".join(self._build.values("target")))
         self._build, dockerfile = _with_labels_as_steps(self._build, dockerfile, index)
         build, path = self._build, self._build.find_dockerfile()
         found = re.search(r"(\d+)\.(\d+)\S*", self._ask("--version"))
@@ -90,7 +90,7 @@ class Buildah:
             )
             steps = BuildahSteps(
                 dockerfile,
-                ContextCopy(build.context, rules, self._folder / "context"),
+                ContextCopy(build.context, rules, self._folder / "context", build.named_paths),
                 build.contexts(),
                 build.build_arguments(self._environment),
                 "".join(build.values("platform")),
@@ -264,20 +264,6 @@ def _with_labels_as_steps(build: Build, dockerfile: Dockerfile, target: int) -> 
     arguments = (*build.values("build_arg"), *(f"{name}={value}" for name, value in values.items()))
     flags = {**build.flags, "label": (), "build_arg": arguments}
     return replace(build, flags=flags), replace(dockerfile, stages=tuple(stages))
-
-
-def _target(dockerfile: Dockerfile, name: str) -> int:
-    names = [stage.name for stage in dockerfile.stages]
-    if not names:
-        raise InvalidArgument("the Dockerfile has no FROM; begin it with one, such as FROM debian:12")
-    if not name:
-        return len(names) - 1
-    if name.isdecimal() and int(name) < len(names):
-        return int(name)
-    if name.lower() not in names:
-        known = listed([each for each in names if each], 20) or "none with a name"
-        raise InvalidArgument(f"the Dockerfile has no stage {name!r}; it has {known}")
-    return names.index(name.lower())
 
 
 def with_auth_file(environment: Mapping[str, str], folder: Path) -> dict[str, str]:

@@ -299,11 +299,7 @@ class BuildahSteps:
             state.has = replace(state.has, volumes=())  # once is enough
 
     def _stage_called(self, name: str, before: int) -> int | None:
-        """Return the index of an earlier stage. A context of the same name takes its place."""
-        if name.isdecimal():
-            return int(name) if int(name) < before else None
-        found = [at for at, each in enumerate(self._file.stages[:before]) if each.name == name.lower()]
-        return found[-1] if found and name and name not in self._named else None
+        return self._file.stage_called(name, before, self._named)
 
     def _context_called(self, name: str) -> ContextCopy | None:
         if name not in self._copies and os.path.isdir(path := self._named.get(name, "")):

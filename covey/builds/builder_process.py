@@ -31,6 +31,7 @@ class Build:
 
     `dockerfile_text` takes the place of a file. `variables` are added to the builder's environment, for secrets.
     `own_images` were just built, so `pull` is not about them. A build `for_docker_client` obeys no `.containerignore`.
+    With `named_paths` the context has only those, and the build raises `IncompleteContext` if it needs others.
     """
 
     context: str
@@ -42,6 +43,7 @@ class Build:
     variables: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
     own_images: tuple[str, ...] = ()
     for_docker_client: bool = False
+    named_paths: tuple[str, ...] | None = None
 
     def arguments(self) -> Iterator[str]:
         """Yield the names and the flags for a builder's command line."""

@@ -10,10 +10,14 @@ from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from covey.errors import InvalidArgument
+from covey.errors import FailedPrecondition, InvalidArgument
 
 _MAX_LINKS = 40  # in one path, as in Linux
 _PATTERN_PIECE = re.compile(r"\*\*/?|\[(?:\\.|[^\]\\])+\]|\\.|.")
+
+
+class IncompleteContext(FailedPrecondition):
+    """A build needs more than the paths that its Dockerfile names. It can be repeated with the whole context."""
 
 
 class IgnoreRules:
@@ -71,9 +75,19 @@ def ignore_rules(context: str, dockerfile: str = "", *, only_dockers: bool = Fal
 
 
 class ContextCopy:
-    """A copy of the folder `original` in `path`. It has only what was taken, so large folders cost nothing."""
+    """A copy of the folder `original` in `path`. It has only what was taken, so large folders cost nothing.
 
-    def __init__(self, original: str, rules: Sequence[IgnoreRules], path: Path) -> None:
+    With `named_paths`, the original has only those.
+    """
+
+    def __init__(
+        self,
+        original: str,
+        rules: Sequence[IgnoreRules],
+        path: Path,
+        named_paths: Sequence[str] | None = None,
+    ) -> None:
+        self._named_paths = named_paths
         self.original, self.rules, self.path = Path(original), rules, path
         self._folders, self._files = {""}, set[str]()
         path.mkdir()
@@ -82,8 +96,10 @@ class ContextCopy:
     def take(self, source: str) -> list[str]:
         """Copy a source of COPY or of a mount, which may have wildcards, with what links on its way point at.
 
-        Returns the paths that it consists of. Raises `OSError`.
+        Returns the paths that it consists of. Raises `OSError` and `IncompleteContext`.
         """
+        if self._named_paths is not None and "/".join(_parts(source)) not in self._named_paths:
+            raise IncompleteContext(f"the build needs {source or '.'} of its context, which was not sent")
         taken = list(self._find("", _parts(source), _MAX_LINKS))
         for path in taken:
             self._copy(path)

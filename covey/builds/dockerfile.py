@@ -2,10 +2,13 @@
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import takewhile
+
+from covey.errors import InvalidArgument
+from covey.model.names import listed
 
 _DIRECTIVE = re.compile(r"\s*#\s*(\w+)\s*=\s*(\S+)\s*")
 _WORD = r"""(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|\S)+"""
@@ -14,6 +17,13 @@ _HERE_DOCUMENT = re.compile(r"""<<(-?)[ \t]*["']?([\w.-]+)["']?|"(?:\\.|[^"\\])*
 _VARIABLE = r"\$(?P<bare>\w+)|\$\{(?P<name>\w+)(?P<modifier>(?:[^{}]|\{[^{}]*\})*)\}"
 _PIECE = re.compile(rf"""\\(?P<escaped>.)|'(?P<single>[^']*)'|"(?P<double>(?:\\.|[^"\\])*)"|{_VARIABLE}""")
 _QUOTED_PIECE = re.compile(rf"""\\(?P<escaped>["$\\])|{_VARIABLE}""")
+_MOUNT_OPTIONS = {
+    "src": "source",
+    "dst": "target",
+    "destination": "target",
+    "readwrite": "rw",
+    "readonly": "ro",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +41,11 @@ class BuildStep:
 
     def flag(self, name: str) -> str:
         """Return the value of `--name=`; empty without it."""
-        return next((each.partition("=")[2] for each in self.flags if each.startswith(f"--{name}=")), "")
+        return next(iter(self.flag_values(name)), "")
+
+    def flag_values(self, name: str) -> list[str]:
+        """Return the values of a flag that may be repeated."""
+        return [each.partition("=")[2] for each in self.flags if each.startswith(f"--{name}=")]
 
     def words(self) -> list[str]:
         """Return what follows the flags, be it a JSON list or words. Words keep their quotes."""
@@ -69,6 +83,27 @@ class Dockerfile:
         for step in self.head:
             values |= declared(step, given, {**given, **values}, self.escape)
         return values
+
+    def target(self, name: str) -> int:
+        """Return the index of the stage that `--target` means. Raises `InvalidArgument`."""
+        names = [stage.name for stage in self.stages]
+        if not names:
+            raise InvalidArgument("the Dockerfile has no FROM; begin it with one, such as FROM debian:12")
+        if not name:
+            return len(names) - 1
+        if name.isdecimal() and int(name) < len(names):
+            return int(name)
+        if name.lower() not in names:
+            known = listed([each for each in names if each], 20) or "none with a name"
+            raise InvalidArgument(f"the Dockerfile has no stage {name!r}; it has {known}")
+        return names.index(name.lower())
+
+    def stage_called(self, name: str, before: int, contexts: Collection[str]) -> int | None:
+        """Return the index of an earlier stage. A context of the same name takes its place."""
+        if name.isdecimal():
+            return int(name) if int(name) < before else None
+        found = [at for at, each in enumerate(self.stages[:before]) if each.name == name.lower()]
+        return found[-1] if found and name and name not in contexts else None
 
     def sources(self, given: Mapping[str, str]) -> set[str]:
         """Return the names after FROM and `from=` that are no stages: images, or other contexts."""
@@ -131,6 +166,19 @@ def _here_documents(step: BuildStep, following: Sequence[str]) -> tuple[str, ...
             if name in lines[end:]:  # else it is the shell's `<<`, as in $((1<<2))
                 end = lines.index(name, end) + 1
     return tuple(following[:end])
+
+
+def is_address(source: str) -> bool:
+    """Return whether a source of ADD is a URL or a Git repository."""
+    return source.startswith(("http://", "https://", "git://", "ssh://", "git@"))
+
+
+def mount_options(text: str) -> dict[str, str]:
+    """Return the options of a `--mount`, each by one of its names. One without `=` is true."""
+    pairs = (each.partition("=") for each in text.split(","))
+    return {"type": "bind"} | {
+        _MOUNT_OPTIONS.get(key.lower(), key.lower()): value if sign else "true" for key, sign, value in pairs
+    }
 
 
 def expand(word: str, values: Mapping[str, str], pieces: re.Pattern[str] = _PIECE) -> str:
