@@ -296,7 +296,8 @@ class NodeDescription(Part, frozen=True):
     """What an agent reports about its node. `data_address` is the source address of its VXLAN packets.
 
     `boot_id` changes when the host boots: then all its containers have ended. `allowed` is the access to the node
-    that tasks may have (`covey.model.node_access`).
+    that tasks may have (`covey.model.node_access`). `takes_snapshots`: its volumes are on Btrfs, and btrfs-progs is
+    installed.
     """
 
     hostname: str = ""
@@ -313,6 +314,7 @@ class NodeDescription(Part, frozen=True):
     conditions: Annotated[tuple[NodeCondition, ...], Option(since=3)] = ()
     allowed: Annotated[tuple[str, ...], Option(since=3)] = ()
     route_faults: Annotated[tuple[RouteFault, ...], Option(since=4)] = ()
+    takes_snapshots: Annotated[bool, Option(since=7)] = False
 
 
 class NodeHost(Part, frozen=True):

@@ -1,0 +1,151 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class ReadStandbys(_message.Message):
+    __slots__ = ("names", "images")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    IMAGES_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    images: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class StandbyList(_message.Message):
+    __slots__ = ("standbys", "missing_images")
+    STANDBYS_FIELD_NUMBER: _ClassVar[int]
+    MISSING_IMAGES_FIELD_NUMBER: _ClassVar[int]
+    standbys: _containers.RepeatedCompositeFieldContainer[HeldStandby]
+    missing_images: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ..., missing_images: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class HeldStandby(_message.Message):
+    __slots__ = ("name", "snapshot_id", "equal_at_ns", "source_node_id", "held_ids", "has_volume", "promoted")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    HELD_IDS_FIELD_NUMBER: _ClassVar[int]
+    HAS_VOLUME_FIELD_NUMBER: _ClassVar[int]
+    PROMOTED_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    snapshot_id: str
+    equal_at_ns: int
+    source_node_id: str
+    held_ids: _containers.RepeatedScalarFieldContainer[str]
+    has_volume: bool
+    promoted: bool
+    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., held_ids: _Optional[_Iterable[str]] = ..., has_volume: _Optional[bool] = ..., promoted: _Optional[bool] = ...) -> None: ...
+
+class TakeSnapshot(_message.Message):
+    __slots__ = ("names", "standbys")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    STANDBYS_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    standbys: _containers.RepeatedCompositeFieldContainer[HeldStandby]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ...) -> None: ...
+
+class TakenSnapshot(_message.Message):
+    __slots__ = ("id", "unchanged", "volumes", "needs_restart")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    UNCHANGED_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_RESTART_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    unchanged: bool
+    volumes: _containers.RepeatedCompositeFieldContainer[SnapshotVolume]
+    needs_restart: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., unchanged: _Optional[bool] = ..., volumes: _Optional[_Iterable[_Union[SnapshotVolume, _Mapping]]] = ..., needs_restart: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class SnapshotVolume(_message.Message):
+    __slots__ = ("name", "snapshot_id", "parent_id", "data_id", "labels")
+    class LabelsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    PARENT_ID_FIELD_NUMBER: _ClassVar[int]
+    DATA_ID_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    snapshot_id: str
+    parent_id: str
+    data_id: str
+    labels: _containers.ScalarMap[str, str]
+    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., parent_id: _Optional[str] = ..., data_id: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class SendSnapshot(_message.Message):
+    __slots__ = ("volume",)
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    volume: SnapshotVolume
+    def __init__(self, volume: _Optional[_Union[SnapshotVolume, _Mapping]] = ...) -> None: ...
+
+class ReceiveSnapshot(_message.Message):
+    __slots__ = ("volume",)
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    volume: SnapshotVolume
+    def __init__(self, volume: _Optional[_Union[SnapshotVolume, _Mapping]] = ...) -> None: ...
+
+class CommitStandbys(_message.Message):
+    __slots__ = ("snapshot_id", "expected", "equal_at_ns", "source_node_id", "images")
+    class ExpectedEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    IMAGES_FIELD_NUMBER: _ClassVar[int]
+    snapshot_id: str
+    expected: _containers.ScalarMap[str, str]
+    equal_at_ns: int
+    source_node_id: str
+    images: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, snapshot_id: _Optional[str] = ..., expected: _Optional[_Mapping[str, str]] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., images: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ReleaseSnapshots(_message.Message):
+    __slots__ = ("names", "keep_id")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    KEEP_ID_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    keep_id: str
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., keep_id: _Optional[str] = ...) -> None: ...
+
+class PromoteStandbys(_message.Message):
+    __slots__ = ("names", "snapshot_id", "not_before_ns")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    NOT_BEFORE_NS_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    snapshot_id: str
+    not_before_ns: int
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., snapshot_id: _Optional[str] = ..., not_before_ns: _Optional[int] = ...) -> None: ...
+
+class DemoteVolume(_message.Message):
+    __slots__ = ("name", "unsent", "only_promoted")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    UNSENT_FIELD_NUMBER: _ClassVar[int]
+    ONLY_PROMOTED_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    unsent: bool
+    only_promoted: bool
+    def __init__(self, name: _Optional[str] = ..., unsent: _Optional[bool] = ..., only_promoted: _Optional[bool] = ...) -> None: ...
+
+class RemoveStandbys(_message.Message):
+    __slots__ = ("names", "keep")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    keep: bool
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., keep: _Optional[bool] = ...) -> None: ...
