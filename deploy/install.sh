@@ -31,6 +31,7 @@ runtime=(
 optional=(
     haproxy=haproxy                              # HTTP routes
     restic=restic                                # scheduled backups
+    btrfs-progs=btrfs                            # standby copies of volumes
     procps=ps                                    # `covey top`
 )
 # The oldest versions that will do. Programs that are not named may have any.

@@ -90,6 +90,7 @@ class Host:
 OFFERED = (
     "runc", "conmon", "catatonit", "skopeo", "containers-storage", "golang-github-containers-common", "iproute2",
     "nftables", "wireguard-go", "python3", "python3-venv", "ca-certificates", "tzdata", "haproxy", "restic", "procps",
+    "btrfs-progs",
 )  # fmt: skip
 
 
