@@ -455,6 +455,9 @@ image_query_timeout_s = 30.0
 image_platforms_max = 64  # an image with more platforms is treated as suitable for all
 image_resolve_timeout_s = 10.0  # part of a request, which ends after `rpc_timeout_s`
 image_pulls_at_once = 3
+image_pull_failures_before_pause = 3  # of one image on one node, after its manifest has arrived
+image_pull_pause_ms_min = 10_000  # doubles with each further failure
+image_pull_pause_ms_max = 1_800_000
 exec_output_bytes_max = 4096  # of the output of a command in a container; same as Docker for health checks
 
 # --- commands that people run in containers ----------------------------------------------------------

@@ -38,6 +38,7 @@ from covey.images.registry import (
 )
 from covey.io.architecture import architecture
 from covey.io.cleanup import clean_up
+from covey.io.clock import now_ms
 from covey.io.files import free_bytes
 from covey.io.own_thread import run_to_end
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
@@ -60,12 +61,14 @@ from .containers_storage import (
     lowerdirs,
     unpacked_digests,
 )
+from .failed_pulls import FailedPulls
 from .host_policy import PolicyDemand, find_policy, read_demand
 from .pull_progress import PullProgress, is_busy_with_store
 
 _log = logging.getLogger(__name__)
 _NOTHING = (b"", b"[]", b"null")
 _EXPORT_POLL_S = 0.05
+_ASKS_FOR_BLOB = b"/blobs/sha"  # in skopeo's debug messages, and only after the manifest
 
 
 class SkopeoImages:
@@ -92,6 +95,8 @@ class SkopeoImages:
         self._pull_slots = asyncio.Semaphore(limits.image_pulls_at_once)
         self._queued = set[str]()  # pulls that wait for a slot
         self._copying = dict[str, tuple[Reference, PullProgress]]()  # with the registry or mirror in use
+        self._failed = FailedPulls()
+        self._counted = set[str]()  # pulls under way that have got a manifest from the registry itself
         self._removal = asyncio.Lock()
         self._listed = b"", StoreContents()  # the last list, with the digest of the index that it is from
         self._policy = policy
@@ -112,6 +117,7 @@ class SkopeoImages:
         demand = await self._demand(reference)
 
         async def get() -> LocalImage:
+            self._failed.require_due(demand.reference, now_ms())
             login = await auth() if callable(auth) else auth
             return await self._get_anew(demand, lambda: self._pull(demand, login))
 
@@ -303,6 +309,19 @@ class SkopeoImages:
         return next(iter(images(self._checked(done).stdout)), None)
 
     async def _pull(self, demand: PolicyDemand, auth: RegistryAuth | None) -> None:
+        """Pull an image, and note how that has ended."""
+        reference = demand.reference
+        try:
+            await self._copy_from_first_source(demand, auth)
+        except CoveyError as error:
+            if reference.pull_name in self._counted:
+                self._failed.note_failure(reference, error, now_ms())
+            raise
+        finally:
+            self._counted.discard(reference.pull_name)
+        self._failed.note_success(reference)
+
+    async def _copy_from_first_source(self, demand: PolicyDemand, auth: RegistryAuth | None) -> None:
         """Copy an image from a mirror of its registry, or else from the registry itself."""
         reference = demand.reference
         for mirror in self._registries.mirrors_of(reference):
@@ -387,7 +406,7 @@ class SkopeoImages:
             downloads = Path(mkdtemp(dir=self._downloads))
         except OSError as error:  # skopeo would have failed in the same way, on a full disk for example
             return ProcessResult(1, b"", str(error).encode())
-        progress, digest_file = PullProgress(downloads), downloads / "digest"
+        progress, digest_file, said = PullProgress(downloads), downloads / "digest", b""
         self._copying[demand.reference.pull_name] = source, progress
         try:
             with skopeo_options(source.registry, self._registries, auth, "src-") as (options, fds):
@@ -400,13 +419,16 @@ class SkopeoImages:
                 done = await run(
                     argv, timeout_s=stall_s, pass_fds=fds, advances=progress.advances, expendable=True
                 )
-                digest = b"" if done.code else digest_file.read_bytes()
+                digest, said = b"" if done.code else digest_file.read_bytes(), done.stderr
                 return ProcessResult(done.code, digest, without_debug(done.stderr))
         except ProcessTimeout as error:
+            said = error.stderr
             if not progress.is_rate_limited:
                 error.stderr = without_debug(error.stderr)
             raise timeout_error(source, error, stall_s) from error
         finally:
+            if source == demand.reference and _ASKS_FOR_BLOB in said:
+                self._counted.add(source.pull_name)
             del self._copying[demand.reference.pull_name]
             await asyncio.to_thread(clean_up, downloads)
 

@@ -8,7 +8,7 @@ import io
 import json
 import os
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -57,7 +57,11 @@ def files_of_an_image(compression: str) -> dict[str, bytes]:
 
 @contextmanager
 def serving(
-    *, stalls: bool = False, compression: str = "gzip", limited: Event | None = None
+    *,
+    stalls: bool = False,
+    compression: str = "gzip",
+    limited: Event | None = None,
+    fails: Callable[[str], bool] = lambda _path: False,
 ) -> Iterator[str]:
     """Run a registry with one image, `web:1`; yield its address. If it `stalls`, it sends half of the layer."""
     files, over = files_of_an_image(compression), Event()
@@ -68,6 +72,9 @@ def serving(
                 self.send_response(429)
                 self.send_header("Retry-After", "1")
                 self.end_headers()
+                return
+            if fails(self.path):
+                self.send_error(502)
                 return
             data = files[self.path.rpartition("/")[2]]
             self.send_response(200)
@@ -164,6 +171,32 @@ def test_a_pull_names_a_rate_limit_while_it_waits_and_then_continues(
 
     with serving(limited=limited) as address:
         asyncio.run(main(f"{address}/web:1", f"{address}/other:1"))
+
+
+@pytest.mark.parametrize(("broken", "manifests"), [("/blobs/", 3), ("/manifests/", 6)])
+def test_only_failures_that_the_registry_counts_pause_the_pulls_of_tasks(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broken: str, manifests: int
+) -> None:
+    monkeypatch.setattr(limits, "image_pull_pause_ms_min", 600_000)
+    store, asked, repaired = SkopeoImages(tmp_path / "images", tmp_path / "run"), list[str](), Event()
+
+    def fails(path: str) -> bool:
+        asked.append(path)
+        return broken in path and not repaired.is_set()
+
+    async def main(image: str) -> None:
+        for _ in range(5):
+            with pytest.raises(Unavailable):
+                await store.ensure(image)
+        with pytest.raises(Unavailable, match="502") as last:
+            await store.ensure(image)
+        assert sum("/manifests/" in each for each in asked) == manifests
+        assert (f"covey image pull {image}" in str(last.value)) == (broken == "/blobs/")
+        repaired.set()
+        assert await store.pull(image) == await store.ensure(image)
+
+    with serving(fails=fails) as address:
+        asyncio.run(main(f"{address}/web:1"))
 
 
 def test_zstd_in_dockers_format_is_not_tried_again(tmp_path: Path) -> None:
