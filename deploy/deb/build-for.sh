@@ -21,7 +21,7 @@ in_root() { unshare --mount --pid --fork --kill-child --mount-proc="$root/proc" 
 
 make_system() {
     local mirror
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Identifier: Packages' 'Label: Debian' | sed 1q)
+    mirror=$(deploy/deb/mirror.sh)
     rm -rf --one-file-system "$root"
     unshare --mount debootstrap --variant=minbase --include=python3-venv,ca-certificates "${releases[$system]}" "$root" \
         ${mirror:+"$mirror"}

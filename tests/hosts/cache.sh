@@ -37,7 +37,7 @@ in_root() { # FOLDER CMD... Mounts and processes are in namespaces, and end with
 bootstrap() {
     local mirror
     command -v debootstrap >/dev/null || fail "there is no debootstrap; first: make setup"
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Identifier: Packages' 'Label: Debian' | sed -n 1p)
+    mirror=$("$checkout/deploy/deb/mirror.sh")
     unshare --mount --pid --fork --kill-child debootstrap --variant=minbase trixie "$1" ${mirror:+"$mirror"}
 }
 

@@ -15,7 +15,7 @@ fail() { printf 'arm64.sh: %s\n' "$*" >&2; exit 1; }
 
 download() { # PACKAGE... With this machine's apt, but none of its state.
     local mirror
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Identifier: Packages' 'Label: Debian' | sed 1q)
+    mirror=$("$checkout/deploy/deb/mirror.sh")
     [[ $mirror ]] || fail "apt has no list of a Debian mirror; first: apt-get update"
     mkdir -p "$root"/{etc/apt/{apt.conf,preferences}.d,var/{cache/apt,lib/{apt,dpkg/{info,updates}}}}
     touch "$root/var/lib/dpkg/status"

@@ -46,7 +46,7 @@ build() {
     down
     export DEBIAN_FRONTEND=noninteractive
     dpkg -s "${tools[@]}" >/dev/null 2>&1 || apt-get install -qy --no-install-recommends "${tools[@]}"
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Identifier: Packages' 'Label: Debian' | sed 1q)
+    mirror=$("$checkout/deploy/deb/mirror.sh")
     [[ $mirror ]] || fail "apt has no list of a Debian mirror; first: apt-get update"
     mkdir -p "$folder"
     rm -rf --one-file-system "$folder"/{digest,disk,root}

@@ -104,6 +104,23 @@ def test_a_runc_that_docker_brought_is_used_and_nothing_is_removed(tmp_path: Pat
     assert "Remv" not in done.stdout
 
 
+@pytest.mark.parametrize(
+    ("address", "mirror"),
+    [
+        ("http://a.test/debian/", "http://a.test/debian/\n"),
+        ("mirror+file:{list}/", "https://b.test/debian\n"),
+        ("tor+http://c.test/debian/", ""),
+    ],
+)
+def test_debootstrap_gets_only_mirrors_that_it_knows(tmp_path: Path, address: str, mirror: str) -> None:
+    (tmp_path / "list").write_text("# a cloud's\nhttps://b.test/debian\tpriority:1\nhttps://d.test/debian\n")
+    host = Host(tmp_path, [], [])
+    (host.bin / "awk").symlink_to("/usr/bin/awk")
+    host.add_program("apt-get", prints=address.format(list=tmp_path / "list"))
+    done = host.run(ROOT / "deploy/deb/mirror.sh")
+    assert (done.returncode, done.stdout) == (0, mirror)
+
+
 def test_a_new_daemon_is_disabled_whether_or_not_systemd_runs(tmp_path: Path) -> None:
     host = Host(tmp_path, [], OFFERED)
     host.add_program("systemctl", prints='systemctl "$@"')
