@@ -106,7 +106,7 @@ def check_stack(stack: Stack, left_out: Collection[str], problems: Problems) -> 
         path = ("services", name)
         is_wrong = any(problems.has_error((*path, key)) for key in ("image", "extends"))
         if not (service.image or service.build or is_wrong):
-            _error(problems, path, "there is no image; write one, such as image: nginx:1.27, or build: .")
+            _error(problems, path, "there is no image; write one, such as image: nginx:stable, or build: .")
         _check_build(stack, service, path, problems)
         if service.deploy.mode in ("global", "global-job") and service.deploy.replicas is not None:
             _error(

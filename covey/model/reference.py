@@ -70,7 +70,7 @@ def parse(text: str) -> Reference:
     if registry in ("", "index.docker.io"):
         registry = DOCKER_HUB
     if not repository:
-        raise InvalidArgument(f"image {text!r}: the repository is missing; write it like nginx:1.27")
+        raise InvalidArgument(f"image {text!r}: the repository is missing; write it like nginx:stable")
     for component in repository.split("/"):
         _require(_COMPONENT, component, "repository", text)
     if registry == DOCKER_HUB and "/" not in repository:

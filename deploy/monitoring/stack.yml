@@ -18,6 +18,7 @@ services:
       resources: {limits: {memory: 32M, pids: 32}}
 
   prometheus:
+    # This tag gets no updates: change it to the newest patch release.
     image: prom/prometheus:v3.5.0
     command:
       - --config.file=/etc/prometheus/prometheus.yml
@@ -44,6 +45,7 @@ services:
     deploy: {resources: {limits: {memory: 256M}}}
 
   grafana:
+    # This tag gets no updates: change it to the newest patch release.
     image: grafana/grafana:12.1.1
     ports: ["127.0.0.1:3000:3000"]
     environment:

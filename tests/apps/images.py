@@ -144,13 +144,13 @@ def redis() -> Image:
 STAND_INS = {
     "mariadb:11": mariadb,
     "nats:2-alpine": nats,
-    "nginx:1.28": nginx,
+    "nginx:stable": nginx,
     "postgres:17": postgres_image.like_official,
     "python:3.13-slim": python,
     "quay.io/coreos/etcd:v3.5.21": etcd,
     "redis:7": redis,
-    "wordpress:6": wordpress_on_port_80,
-    "wordpress:6-fpm": wordpress,
+    "wordpress:7": wordpress_on_port_80,
+    "wordpress:7-fpm": wordpress,
 }
 
 

@@ -72,7 +72,7 @@ def container_spec(spec: DockerContainerSpec, log: DockerDriver | None) -> Conta
 
 
 def _image(text: str) -> tuple[str, str]:
-    """Split `nginx:1.27@sha256:...`, which is how clients pin a tag, into the tag and its digest."""
+    """Split `nginx:stable@sha256:...`, which is how clients pin a tag, into the tag and its digest."""
     name, _, digest = text.partition("@")
     tagged = ":" in name.rpartition("/")[2]
     return (name, digest) if digest and tagged else (text, "")

@@ -19,7 +19,7 @@ x-rolling: &rolling
 
 services:
   nginx:
-    image: nginx:1.28
+    image: nginx:stable
     configs: [{source: nginx, target: /etc/nginx/conf.d/default.conf}]
     volumes: ["uploads:/srv/uploads:ro"]
     x-volume-sharing: shared

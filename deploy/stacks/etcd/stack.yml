@@ -2,6 +2,7 @@
 # Services on the network `backend` reach it at http://etcd:2379, without a login.
 services:
   etcd:
+    # This tag gets no updates: change it to the newest patch release.
     image: quay.io/coreos/etcd:v3.5.21
     hostname: "etcd-{{.Task.Slot}}"
     environment:

@@ -10,7 +10,7 @@ name: blog
 
 services:
   nginx:
-    image: nginx:1.28
+    image: nginx:stable
     restart: unless-stopped
     configs: [{source: nginx, target: /etc/nginx/conf.d/default.conf}]
     volumes: ["html:/var/www/html:ro"]
@@ -18,7 +18,7 @@ services:
     x-route: ${BLOG_HOST:-blog.localhost}=80
 
   wordpress:
-    image: wordpress:6-fpm
+    image: wordpress:7-fpm
     restart: unless-stopped
     environment:
       WORDPRESS_DB_HOST: db

@@ -39,7 +39,7 @@ services:
         "1.yml:7:16: services.web.networks.front: the network 'front' is not in the networks of the stack; "
         "add it there",
         "1.yml:9:17: services.web.deploy.replicas: 'many' is not a whole number",
-        "1.yml:10:3: services.db: there is no image; write one, such as image: nginx:1.27, or build: .",
+        "1.yml:10:3: services.db: there is no image; write one, such as image: nginx:stable, or build: .",
     ]
 
 

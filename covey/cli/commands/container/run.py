@@ -76,7 +76,7 @@ volume_option = click.option(
         "covey run --rm --like shop_web ./manage.py migrate",
         "covey run --rm -i --network shop_default postgres:17 psql -h db -U shop < fix.sql",
         "covey run --rm -it --network container:web.1 --pid container:web.1 alpine:3 sh",
-        "covey run -d --name demo -p 8080:80 nginx:1.27",
+        "covey run -d --name demo -p 8080:80 nginx:stable",
     ),
 )
 @click.argument("words", nargs=-1, type=click.UNPROCESSED, metavar="IMAGE [COMMAND] [ARG]...")

@@ -188,7 +188,7 @@ def pull(host: Host, reference: str, nodes: Sequence[str]) -> None:
 
 @image.command(
     short_help="Remove images from the cluster and its nodes.",
-    epilog=example("covey image rm nginx:1.27", "covey image rm --node node1 4edc04093ea7"),
+    epilog=example("covey image rm nginx:stable", "covey image rm --node node1 4edc04093ea7"),
 )
 @click.argument("references", nargs=-1, required=True, metavar="IMAGE...")
 @click.option("-f", "--force", is_flag=True, help="Remove an image that has several names by its id.")

@@ -56,12 +56,12 @@ ALONGSIDE_ROLLBACK = ("rollback", "planned", "detach", "quiet")
     headings=option_headings.SERVICE,
     context_settings={"ignore_unknown_options": False, "allow_interspersed_args": False},
     epilog=example(
-        "covey service create --name web --replicas 3 -p 8080:80 nginx:1.27",
+        "covey service create --name web --replicas 3 -p 8080:80 nginx:stable",
         "covey service create --name shop --route shop.example.com=8080 shop:1",
         "covey service create --name db --mount source=data,target=/data redis:7",
         "covey service create --name fast --constraint node.labels.disk==ssd redis:7",
         "covey service create --name once --mode replicated-job alpine:3 echo done",
-        "covey service create --plan --name web --replicas 30 nginx:1.27",
+        "covey service create --plan --name web --replicas 30 nginx:stable",
     ),
 )
 @click.argument("image", type=IMAGE)
@@ -136,7 +136,7 @@ def create(host: Host, /, **options: Any) -> None:
     cls=SectionedCommand,
     headings=option_headings.SERVICE,
     epilog=example(
-        "covey service update --image nginx:1.28 --update-parallelism 2 web",
+        "covey service update --image nginx:mainline --update-parallelism 2 web",
         "covey service update --env-add LEVEL=debug web",
         "covey service update --publish-rm 80 --publish-add 9090:80 web",
         "covey service update --plan --replicas 5 --limit-memory 256m web",
