@@ -15,7 +15,8 @@ subclasses of `Refused` if the request is refused, `Unavailable` if there is no 
 Operations of several steps, which the command, the dashboard and the gateway share, have modules of their own: `actions`,
 `one_offs`, `one_off_changes`, `volume_moves`, `volume_removal`, `volume_restores`, `trash`, `image_loads` and
 `image_exports`. `all_nodes`, `volumes` and `chosen_nodes` ask many nodes at once. `volume_copies` joins their answers
-with what the managers know, and `volume_owners` finds out whose the volumes are.
+with what the managers know, and `volume_owners` finds out whose the volumes are. `volume_changes` has the steps that
+changes of their files share.
 `connection` reaches a cluster from another machine.
 
 Calls that are safe to repeat (reads, and changes that were certainly not made) are retried for the few seconds

@@ -4,9 +4,8 @@ import posixpath
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from covey.errors import FailedPrecondition, Interrupted, InvalidArgument
+from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import FOLDER_COPIES
-from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Task
 from covey.model.specs import Mount
@@ -16,9 +15,7 @@ from covey.v1.volumes_pb2 import CopyFolder
 from covey.version_gate import older_managers, refusal, require_nodes
 
 from .cluster import ClusterClient
-from .node_calls import call_node
-
-_REPORT_POLL_S, _REPORT_WAIT_S = 0.2, 15.0  # for the node to tell the managers of the copy
+from .volume_changes import change_on_node, wait_for_report
 
 
 class FolderCopy(NamedTuple):
@@ -55,13 +52,17 @@ async def copy_folder(cluster: ClusterClient, path: str, name: str, node: Node |
         if any(task.node_id != node.id and not task.status.state.terminal for task in each.tasks)
     )
     wanted = CopyFolder(name=name, path=folder, writers_elsewhere=sorted(set(elsewhere)))
-    async with call_node(cluster.channel, NodeCallRequest(node_id=node.id, copy_folder=wanted)) as call:
-        response = await anext(call.responses, None)
-    if response is None:
-        raise Interrupted("the node closed the connection without a response; run the command again")
+    request = NodeCallRequest(node_id=node.id, copy_folder=wanted)
+    response = await change_on_node(
+        cluster.channel, request, f"the copy of {folder}", "see `covey volume ls`"
+    )
     warnings = [*response.volumes.warnings, *others]
-    if not (response.volumes.warnings or await _is_reported(cluster, node, name, folder)):
-        warnings.append("the managers do not know the copy as current yet, so the switch may count as a risk")
+    if not response.volumes.warnings and (
+        why := await wait_for_report(cluster, name, node.id, lambda each: each.copied_from == folder)
+    ):
+        warnings.append(
+            f"the managers do not know the copy as current yet ({why}), so the switch may count as a risk"
+        )
     notes = [f"volume {name} on node {node_name(node)} has the files of {folder}, which is unchanged"]
     notes += (
         f"before {each.service} starts again, mount the volume at {each.mount.target} instead: in its stack file, or by "
@@ -114,13 +115,3 @@ async def _check_other_copies(
     return [
         f"volume {name} has other files on {listed(names)}, which tasks may get instead; see `covey volume ls`"
     ]
-
-
-async def _is_reported(cluster: ClusterClient, node: Node, name: str, folder: str) -> bool:
-    poll = Poll(_REPORT_POLL_S, _REPORT_WAIT_S)
-    while True:
-        copies = await cluster.list_volume_locations(name)
-        if any((each.node_id, each.copied_from) == (node.id, folder) for each in copies):
-            return True
-        if not await poll.again():
-            return False

@@ -7,9 +7,8 @@ from msgspec import Struct
 
 from covey import limits
 from covey.derived.copy_state import CopyState, copy_state
-from covey.errors import CoveyError, FailedPrecondition, Interrupted, InvalidArgument, NotFound, Unavailable
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import TRASH
-from covey.io.waiting import Poll
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, VolumeLocation
 from covey.model.quantity import ago, first_few
@@ -21,8 +20,8 @@ from covey.version_gate import node_refusal, require_nodes
 
 from .chosen_nodes import ChosenNodes
 from .cluster import ClusterClient
-from .node_calls import call_node
-from .volume_restores import TAKEOVER_POLL_S, TAKEOVER_WAIT_S, FoundCopy, PendingRestore, VolumeRestore, Warn
+from .volume_changes import change_on_node, wait_for_report
+from .volume_restores import FoundCopy, PendingRestore, VolumeRestore, Warn
 from .volumes import ask_nodes
 
 
@@ -144,17 +143,13 @@ async def restore_trash(
     keep = current is not None and not current.options  # the node refuses one with options
     pending = PendingRestore(chosen, name, FoundCopy(copies, current, (), ()), keep=keep, warn=warn)
     request = NodeCallRequest(node_id=item.node_id, restore_trash=RestoreTrash(id=item.id, name=name))
-    try:
-        async with call_node(chosen.channel, request) as call:
-            response = await anext(call.responses, None)
-        if response is None:
-            raise Unavailable("the node closed the connection")
-    except Unavailable as error:
-        raise Interrupted(
-            f"the restore of {item.id} was not confirmed: {error}; it may have succeeded, "
-            "so repeat it only if `covey trash ls` still lists the entry"
-        ) from error
-    pending.warnings += await _wait_until_reported(chosen, copies.locations or (), name)
+    remedy = "repeat it only if `covey trash ls` still lists the entry"
+    response = await change_on_node(chosen.channel, request, f"the restore of {item.id}", remedy)
+    earlier = {0, *(each.restored_ns for each in copies.locations or () if each.node_id == item.node_id)}
+    if why := await wait_for_report(
+        cluster, name, item.node_id, lambda each: each.restored_ns not in earlier
+    ):
+        pending.warnings.append(f"volume {name} is restored, but tasks may not find it yet: {why}")
     pending.warnings += _copy_warnings(item, name, copies.locations or ())
     return await pending.outcome(response.volumes, force=False)
 
@@ -168,23 +163,6 @@ def _copy_warnings(item: TrashItem, name: str, before: Sequence[VolumeLocation])
     else:
         return []
     return [f"{problem}; to choose a copy: covey volume use {name} --node NODE"]
-
-
-async def _wait_until_reported(chosen: ChosenNodes, before: Sequence[VolumeLocation], name: str) -> list[str]:
-    """Wait until the managers know of a restore, or return a warning. A new service could start empty on another node."""
-    (node,), poll = chosen.nodes, Poll(TAKEOVER_POLL_S, TAKEOVER_WAIT_S)
-    earlier = {0, *(each.restored_ns for each in before if each.node_id == node.id)}
-    try:
-        while all(
-            e.node_id != node.id or e.restored_ns in earlier for e in await chosen.locations(name) or ()
-        ):
-            if not await poll.again():
-                return [
-                    f"{node_name(node)} has not reported volume {name} yet; tasks may not find it until it has"
-                ]
-    except Unavailable as error:
-        return [f"volume {name} is restored, but tasks may not find it yet: {error}"]
-    return []
 
 
 async def remove_trash(cluster: ClusterClient, items: Collection[TrashItem]) -> TrashRemoval:

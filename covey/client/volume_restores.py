@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from covey.errors import CoveyError, FailedPrecondition, Interrupted, InvalidArgument, NotFound
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound
 from covey.feature_level import SET_ASIDE
 from covey.io.waiting import Poll
 from covey.model.missing_data import awaited_data
@@ -19,11 +19,10 @@ from covey.v1.volumes_pb2 import RestoreVolume, RevertVolume, VolumeList
 from .chosen_nodes import ChosenNodes, checked
 from .cluster import ClusterClient
 from .node_calls import call_node
+from .volume_changes import REPORT_POLL_S, REPORT_WAIT_S, change_on_node
 from .volume_copies import VolumeCopies, claimants, where
 from .volumes import NodeVolume, SetAsideCopy, volume_from
 
-TAKEOVER_WAIT_S = 10.0  # for the node to report the restore, and the leader to give it a task that waits
-TAKEOVER_POLL_S = 0.2
 Warn = Callable[[Sequence[str]], None]
 """Gets the warnings that are known before any file is replaced. They are then left out of the outcome."""
 
@@ -144,10 +143,10 @@ async def revert_volume(
     aside = choose_set_aside(found.copies, found.current, node, oldest=oldest, newest=newest)
     pending = PendingRestore(chosen, name, found, keep=keep, warn=warn)
     wanted = RevertVolume(name=name, set_aside_id=int(aside.id), force=force, no_keep=not keep)
-    async with call_node(chosen.channel, NodeCallRequest(node_id=node.id, revert_volume=wanted)) as call:
-        response = await anext(call.responses, None)
-    if response is None:
-        raise Interrupted("the node closed the connection without a response; see `covey volume ls`")
+    request = NodeCallRequest(node_id=node.id, revert_volume=wanted)
+    response = await change_on_node(
+        chosen.channel, request, f"the revert of volume {name}", "see `covey volume ls`"
+    )
     return await pending.outcome(response.volumes, force=force)
 
 
@@ -201,7 +200,7 @@ async def restore_notes(cluster: ClusterClient, before: VolumeCopies, name: str,
     services = {id: each for id, each in services.items() if any(s.startswith(f"{each}.") for s in slots)}
     if not services:
         return []
-    poll = Poll(TAKEOVER_POLL_S, TAKEOVER_WAIT_S)
+    poll = Poll(REPORT_POLL_S, REPORT_WAIT_S)
     while True:
         tasks = [
             (slot, task)

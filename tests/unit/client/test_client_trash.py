@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from covey.client import trash, volume_removal
+from covey.client import trash, volume_changes, volume_removal
 from covey.client.trash import TrashItem, find_entry, find_to_restore, plan_restores
 from covey.client.volume_removal import RemovedFiles, outcome_of
 from covey.client.volumes import NodeAnswers
@@ -68,7 +68,7 @@ def test_the_undo_has_the_steps_for_anonymous_volumes() -> None:
 def test_a_lost_connection_is_not_called_a_failed_restore(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Mock(get_node=AsyncMock(return_value=Node(id="n1")))
     monkeypatch.setattr(trash.ChosenNodes, "copies", AsyncMock(return_value=Mock(named=lambda _: [])))
-    monkeypatch.setattr(trash, "call_node", Mock(side_effect=Unavailable("connection lost")))
+    monkeypatch.setattr(volume_changes, "call_node", Mock(side_effect=Unavailable("connection lost")))
     with pytest.raises(Interrupted, match="connection lost; it may have succeeded"):
         asyncio.run(trash.restore_trash(cluster, OLD))
 
