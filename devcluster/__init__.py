@@ -19,7 +19,8 @@ themselves. IPv6 is for clients of published ports, and for connections of tasks
   need only the standard library, so that `sweep` works without .venv.
 * `launch`: enters the cgroup and namespaces of a node, and starts a program there.
 * `registry`, `images`: Debian's docker-registry on the fabric, and the sample images in it.
-* `nodes`: boot and power loss of a node. `membership`: init and join. `cluster`: the cluster as a whole.
+* `nodes`: boot and power loss of a node. `volume_disks`: its Btrfs.
+* `membership`: init and join. `cluster`: the cluster as a whole.
 * `members`: runs any program as a member of the cluster. `cluster_config`: the options of `covey dev up`, on
   disk.
 * `localhost`: lets published ports answer on this machine.

@@ -120,6 +120,12 @@ def _adopt(paths: ClusterPaths, config: DevClusterConfig) -> None:
             f"dev cluster '{paths.name}' is running with the generic resources {', '.join(there.generic) or 'none'}, "
             "which cannot be changed. Remove it first with `covey dev down`."
         )
+    if not shrinks and any(there.btrfs_bytes(node) != config.btrfs_bytes(node) for node in there.nodes):
+        options = " ".join(f"--btrfs {entry}" for entry in there.btrfs)
+        raise FailedPrecondition(
+            f"dev cluster '{paths.name}' was made {f'with {options}' if options else 'without --btrfs'}, which cannot be "
+            "changed for the nodes that it has. Repeat that, or remove it first with `covey dev down`."
+        )
     if there.publish != config.publish or shrinks:
         raise FailedPrecondition(
             f"dev cluster '{paths.name}' is running with {there.managers} managers, {there.workers} workers and "

@@ -7,11 +7,13 @@ from dataclasses import asdict, dataclass
 from covey.errors import Corrupt, InvalidArgument, NotFound
 from covey.model.generic import offered
 from covey.model.node_access import check_allowed
+from covey.model.quantity import size_bytes, size_text
 
 from .fabric import default_publish, port_range
 from .paths import ClusterPaths, managers_max, workers_max
 
 _format = 1
+_btrfs_min_bytes = 256 << 20
 _OF_NODE = re.compile(r"(\w+):(.*)")
 
 
@@ -25,6 +27,7 @@ class DevClusterConfig:
     generic: tuple[str, ...] = ()  # generic resources of nodes, as NODE:KIND=VALUE
     localhost: bool = False  # whether published ports are forwarded to this machine
     allow: tuple[str, ...] = ()  # the access that nodes allow, as [NODE:]ACCESS
+    btrfs: tuple[str, ...] = ()  # the file systems for volumes, as [NODE:]SIZE
 
     def __post_init__(self) -> None:
         if not 1 <= self.managers <= managers_max:
@@ -40,11 +43,16 @@ class DevClusterConfig:
             self.require(node)
         for node in self.nodes:
             offered(self.generic_of(node), f"{node}'s generic resources")
-        for entry in self.allow:
+        for entry in (*self.allow, *self.btrfs):
             if one := _OF_NODE.fullmatch(entry):
                 self.require(one[1])
         for node in self.nodes:
             check_allowed(self.allowed_on(node))
+            for size in _entries_for(node, self.btrfs):
+                if size_bytes(size) < _btrfs_min_bytes:
+                    raise InvalidArgument(
+                        f"{size!r} is too small for Btrfs; give at least {size_text(_btrfs_min_bytes)}"
+                    )
 
     @property
     def manager_nodes(self) -> list[str]:
@@ -68,13 +76,22 @@ class DevClusterConfig:
 
     def allowed_on(self, node: str) -> list[str]:
         """Return the access that a node allows, in the format of coveyd's option."""
-        entries = ((_OF_NODE.fullmatch(entry), entry) for entry in self.allow)
-        return [one[2] if one else entry for one, entry in entries if not one or one[1] == node]
+        return _entries_for(node, self.allow)
+
+    def btrfs_bytes(self, node: str) -> int:
+        """Return the size of a node's Btrfs, or 0 if it has none. Of several sizes, the last counts."""
+        return next(map(size_bytes, reversed(_entries_for(node, self.btrfs))), 0)
 
     def require(self, node: str) -> None:
         """Raise NotFound if this cluster has no such node."""
         if node not in self.nodes:
             raise NotFound(f"this cluster has no node '{node}'; its nodes are {', '.join(self.nodes)}")
+
+
+def _entries_for(node: str, entries: tuple[str, ...]) -> list[str]:
+    """Return the values of the `[NODE:]VALUE` entries that apply to a node."""
+    matches = ((_OF_NODE.fullmatch(entry), entry) for entry in entries)
+    return [one[2] if one else entry for one, entry in matches if not one or one[1] == node]
 
 
 def save(paths: ClusterPaths, record: DevClusterConfig) -> None:
@@ -95,9 +112,10 @@ def load(paths: ClusterPaths) -> DevClusterConfig:
             )
         generic = tuple(map(str, kept.get("generic", ())))
         allow = tuple(map(str, kept.get("allow", ())))
+        btrfs = tuple(map(str, kept.get("btrfs", ())))
         managers, workers = int(kept["managers"]), int(kept["workers"])
         return DevClusterConfig(
-            managers, workers, tuple(kept["publish"]), generic, bool(kept.get("localhost")), allow
+            managers, workers, tuple(kept["publish"]), generic, bool(kept.get("localhost")), allow, btrfs
         )
     except FileNotFoundError as error:
         raise NotFound(

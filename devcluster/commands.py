@@ -73,6 +73,13 @@ def named(command: F) -> F:
     "or a device such as /dev/fuse; repeatable. It replaces what a running cluster allows.",
 )
 @click.option(
+    "--btrfs",
+    multiple=True,
+    metavar="[NODE:]SIZE",
+    help="Keep the volumes of all nodes, or of one, on a Btrfs of this size, such as 2g; repeatable. "
+    "Standby copies need it.",
+)
+@click.option(
     "--no-localhost",
     is_flag=True,
     help="Forward no ports to this machine. Services can then publish only those of --publish-range.",
@@ -84,6 +91,7 @@ def up(
     publish: tuple[str, ...],
     generic: tuple[str, ...],
     allow: tuple[str, ...],
+    btrfs: tuple[str, ...],
     no_localhost: bool,
 ) -> None:
     """Start a dev cluster, or add nodes to a running one.
@@ -91,7 +99,13 @@ def up(
     Example: covey dev up --name t --workers 3
     """
     config = DevClusterConfig(
-        managers, workers, publish or default_publish, generic, localhost=not no_localhost, allow=allow
+        managers,
+        workers,
+        publish or default_publish,
+        generic,
+        localhost=not no_localhost,
+        allow=allow,
+        btrfs=btrfs,
     )
     console = Console(stderr=True)
     with console.status("starting") as status:

@@ -17,7 +17,7 @@ from covey.io.cleanup import clean_up
 from covey.io.process import open_pidfd
 from covey.model.node_config import CDI_SPEC_DIRS
 
-from . import cluster_config, members, slow_links
+from . import cluster_config, members, slow_links, volume_disks
 from .fabric import Fabric
 from .paths import REGISTRY, ClusterPaths, address_of
 
@@ -38,6 +38,8 @@ def boot(paths: ClusterPaths, node: str) -> None:
         Fabric(paths).plug(node)
     for folder in (paths.state(node), paths.run(node), paths.log(node).parent):
         folder.mkdir(parents=True, exist_ok=True)
+    if size := cluster_config.load(paths).btrfs_bytes(node):
+        volume_disks.attach(paths, node, size)
     with suppress(FileExistsError):
         (paths.run(node) / LOCALHOST_SOCKET).symlink_to(paths.localhost_socket)
     pid = members.start(paths, node, coveyd(paths, node))

@@ -123,6 +123,14 @@ class ClusterPaths:
         """Return the state directory of a node, which survives a power loss."""
         return self.home(node) / "state"
 
+    def volumes(self, node: str) -> Path:
+        """Return the directory with the volumes of a node."""
+        return self.state(node) / "volumes"
+
+    def volume_disk(self, node: str) -> Path:
+        """Return the file with the Btrfs that is mounted there, if the node has one."""
+        return self.home(node) / "volumes.btrfs"
+
     def run(self, node: str) -> Path:
         """Return the run directory of a node, which is lost in a power loss."""
         return self.home(node) / "run"

@@ -11,6 +11,7 @@ from devcluster import cluster
 from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
 from tests.support.clusters import traces
+from tests.support.clusters.btrfs_cluster import btrfs_cluster
 from tests.support.clusters.dev_cluster import DevCluster, remove_cluster
 from tests.support.commands import warm_covey
 from tests.support.monitoring.dashboard import Dashboard, open_browser, run_dashboard
@@ -50,6 +51,13 @@ def dev(session_cluster: DevCluster) -> Iterator[DevCluster]:
 
 
 @pytest.fixture
+def btrfs_dev() -> Iterator[DevCluster]:
+    """A cluster for this test alone: one manager and two workers, whose volumes are on Btrfs."""
+    with btrfs_cluster() as made:
+        yield made
+
+
+@pytest.fixture
 def quick_commands(monkeypatch: pytest.MonkeyPatch) -> None:
     """Have `dev.covey` return once all tasks run, without watching for two seconds whether they keep running."""
     monkeypatch.setenv(warm_covey.STABLE_MS, "100")
@@ -73,7 +81,8 @@ def page(dashboard: Dashboard) -> Iterator["Page"]:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Show what the nodes have logged beside a test that fails on them."""
     report = yield
-    cluster_used = getattr(item, "funcargs", {}).get("dev")
+    fixtures = getattr(item, "funcargs", {})
+    cluster_used = fixtures.get("dev") or fixtures.get("btrfs_dev")
     if report.failed and isinstance(cluster_used, DevCluster):
         report.sections.append(("the end of each node's log", cluster_used.log_tails()))
     return report

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from covey.io.unix_socket import is_served
-from devcluster import cgroups, mounts
+from devcluster import cgroups, cluster, mounts
 from devcluster.paths import ClusterPaths
 from tests.support.clusters import crashes
-from tests.support.waiting import TIMEOUT_S
+from tests.support.waiting import TIMEOUT_S, wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
@@ -74,3 +74,26 @@ def _text(path: Path) -> str:
         return path.read_text()
     except OSError:
         return ""
+
+
+def test_volumes_on_btrfs_outlast_a_power_loss_and_leave_no_loop_device(name: str) -> None:
+    paths, up = ClusterPaths(name), ("up", "--name", name, "--workers", "1", "--no-localhost")
+
+    def output(*argv: str | Path) -> str:
+        return subprocess.check_output(argv, text=True, timeout=TIMEOUT_S).strip()
+
+    for wrong, said in (("1m", "too small"), ("much", "not a size"), ("w7:1g", "no node 'w7'")):
+        assert said in dev(*up, "--btrfs", wrong).stderr
+    done(*up, "--btrfs", "w1:300m")
+    assert paths.volume_disk("w1").stat().st_blocks * 512 >= 300 << 20
+    assert not paths.volume_disk("m1").exists()
+    assert "was made with --btrfs w1:300m" in dev(*up).stderr
+    cluster.covey(paths, "m1", "volume", "create", "--node", "w1", "kept")
+    done("kill", "w1", "--name", name)
+    assert not list(paths.volumes("w1").iterdir())
+    done("start", "w1", "--name", name)
+    assert output("stat", "-f", "-c", "%T", paths.volumes("w1") / "kept") == "btrfs"
+
+    crashes.release(paths.root)
+    done("down", "--name", name)
+    wait_until("its loop device to end", lambda: paths.tag not in output("losetup", "--list"))

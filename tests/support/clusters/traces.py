@@ -67,7 +67,7 @@ def remains(place: ClusterPaths, node: str) -> list[str]:
 def _remains(place: ClusterPaths, node: str) -> Iterator[str]:
     home, group = place.home(node), f"{place.cgroup(node)}/{members.tasks_group}"
     yield from (f"process {pid}" for pid in cgroups.processes(group))
-    yield from (f"mount {point}" for point in mounts.mounted_under(home))
+    yield from (f"mount {point}" for point in mounts.mounted_under(home) if point != place.volumes(node))
     groups = (
         path for tree in cgroups.cgroup_trees() for path in (tree.root / group).glob("*") if path.is_dir()
     )
