@@ -10,6 +10,7 @@
 #   hosts.sh clean            do that for all sets of this checkout, and stop its builds
 #
 # COVEY_HOSTS_NAME names the set, so that several can run side by side. It must be unique on the machine.
+# With COVEY_HOSTS_BTRFS=2G, the blank hosts of an `up` get a Btrfs of that size for their volumes.
 . "$(dirname "${BASH_SOURCE[0]}")/cache.sh"
 self=$here/hosts.sh sets=$checkout/build/hosts/sets
 name=${COVEY_HOSTS_NAME:-$(digest <<<"$checkout")}
@@ -78,6 +79,11 @@ make_disk() { # /var is a real folder: containers cannot write to an overlay on 
     printf '127.0.0.1 localhost\n127.0.1.1 h%s\n' "$1" >"$etc/hosts"
     tr -d - </proc/sys/kernel/random/uuid >"$etc/machine-id"
     printf '%s\n' '[Match]' Name=eth0 '[Network]' "Address=192.0.2.$1/24" {Gateway,DNS}=192.0.2.100 >"$etc/systemd/network/10-eth0.network"
+    if [[ ${COVEY_HOSTS_BTRFS:-} ]]; then
+        truncate -s "$COVEY_HOSTS_BTRFS" "$disk/volumes.btrfs"
+        mkfs.btrfs -q "$disk/volumes.btrfs" >/dev/null
+        mkdir -m 700 "$disk"/var/lib/covey{,/volumes}
+    fi
     mv -T "$disk" "$folder/h$1"
 }
 
@@ -105,6 +111,7 @@ _boot() { # Of the kernel's settings, the host can write only those of its netwo
     cd "$folder/h$1"
     mount -t overlay disk -o "lowerdir=$system/root,upperdir=$PWD/upper,workdir=$PWD/work,index=off" root
     mount --bind var root/var
+    [[ ! -e volumes.btrfs ]] || mount -o loop,noatime volumes.btrfs root/var/lib/covey/volumes # the host sees no device
     cd root
     mount -t tmpfs -o mode=755,nosuid,nodev,noexec,size=200m tmpfs run
     mount -t tmpfs -o mode=755 tmpfs dev
@@ -206,5 +213,5 @@ clean() {
 case ${1:-} in
     up | on | cut | down | clean | _power | _plug | _boot) "$@" ;;
     outside) exec_outside "${@:2}" ;;
-    *) sed -n '2,12s/^# \{0,1\}//p' "$self"; exit 2 ;;
+    *) sed -n '2,13s/^# \{0,1\}//p' "$self"; exit 2 ;;
 esac

@@ -118,9 +118,12 @@ class Hosts:
     def __iter__(self) -> Iterator[Host]:
         return iter(self._hosts.values())
 
-    def up(self, *numbers: int) -> list[Host]:
-        """Boot hosts, blank or as they were left, and wait until their units have started."""
-        self._call("up", *numbers)
+    def up(self, *numbers: int, btrfs: str = "") -> list[Host]:
+        """Boot hosts, blank or as they were left, and wait until their units have started.
+
+        With `btrfs`, a size such as `2G`, blank ones get a Btrfs for their volumes, which each boot mounts.
+        """
+        self._call("up", *numbers, btrfs=btrfs)
         return [self._hosts.setdefault(each, Host(self._script, self.folder, each)) for each in numbers]
 
     def cut(self, *numbers: int) -> None:
@@ -136,9 +139,11 @@ class Hosts:
             if (done := host.attempt("timeout 60 journalctl -q -a -o cat -u coveyd")).returncode == 0:
                 (self.folder / f"{host.name}.log").write_text(done.stdout)
 
-    def cluster(self, package: Path, managers: int = 1, workers: int = 0, init: str = "") -> list[Host]:
+    def cluster(
+        self, package: Path, managers: int = 1, workers: int = 0, init: str = "", btrfs: str = ""
+    ) -> list[Host]:
         """Boot hosts, and add them with `covey node add`. `init` has further options for the first."""
-        first, *others = self.up(*range(1, managers + workers + 1))
+        first, *others = self.up(*range(1, managers + workers + 1), btrfs=btrfs)
         add = f"covey node add --package {shlex.quote(str(package))}"
         self.outside.run(f"env -u COVEY_HOST {add} --init {init} root@{first.address}")
         for host in others:
@@ -146,8 +151,9 @@ class Hosts:
             self.outside.run(f"{add} --role {role} root@{host.address}")
         return [first, *others]
 
-    def _call(self, *words: object) -> None:
-        subprocess.run([*self._script, *map(str, words)], timeout=BUILD_S, check=True)
+    def _call(self, *words: object, btrfs: str = "") -> None:
+        argv = ["env", f"COVEY_HOSTS_BTRFS={btrfs}", *self._script, *map(str, words)]
+        subprocess.run(argv, timeout=BUILD_S, check=True)
 
 
 running = list[Hosts]()
