@@ -565,6 +565,7 @@ host_apt_lock_timeout_s = 600  # for another apt to end, as at the first boot of
 folder_listing_timeout_s = 120.0  # for a node to list the folders that an imported service binds
 host_install_timeout_s = 1_800.0  # to copy the package to a host and install it
 host_return_timeout_s = 300.0  # until a host that was added or upgraded is ready; `--timeout` changes it
+volume_disk_bytes_min = 1024 * 1024 * 1024  # of the file that `node add --btrfs` makes
 text_file_bytes_max = 1024 * 1024  # of env files and coveyd.toml
 credential_helper_timeout_s = 60.0  # some ask for a passphrase
 

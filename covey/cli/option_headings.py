@@ -47,7 +47,7 @@ INIT: Headings = {
     OTHER_OPTIONS: "force-new-cluster",
 }
 NODE_ADD: Headings = {
-    COMMON: "package role init encrypt-networks risky-changes advertise-addr",
+    COMMON: "package role init encrypt-networks risky-changes advertise-addr btrfs",
     **_NEW_CLUSTER,
     OTHER_OPTIONS: "timeout",
 }

@@ -21,7 +21,7 @@ release=trixie disk_size=8G
 inside=/opt/covey # where the docs put Covey on a host
 tools=(debootstrap qemu-system-x86 e2fsprogs)
 packages=(linux-image-amd64 systemd-sysv dbus udev kmod python3 python3-venv git ca-certificates
-    apparmor crun docker.io firewalld haproxy iptables nfs-kernel-server rsyslog runc ufw)
+    apparmor crun docker.io firewalld haproxy iptables nfs-kernel-server openssh-server rsyslog runc ufw)
 
 fail() { printf 'vm.sh: %s\n' "$*" >&2; exit 1; }
 running() { [[ $(ps -o stat=,comm= -p "$(cat "$folder/host.pid" 2>/dev/null)" 2>/dev/null) == [^Z]*qemu-system* ]]; }

@@ -2,6 +2,7 @@
 
 * `package_file` reads a Debian package of Covey, without dpkg.
 * `remote_host` looks at a host, checks that a package fits it, and installs one.
+* `volume_disk` puts the volumes of a new host on Btrfs.
 * `node_return` waits until a node is ready, and unlocks it.
 * `upgrade_order` decides which host is next, and whether a manager may restart. Pure.
 * `options` has the flags of both commands.

@@ -138,7 +138,7 @@ class RemoteHost:
     @classmethod
     async def inspect(cls, login: RemoteAddress) -> Self:
         """Log in, become root, and look. Nothing is changed."""
-        done = await _run(login, _FACTS, timeout_s=limits.ssh_login_timeout_s)
+        done = await run_script(login, _FACTS, timeout_s=limits.ssh_login_timeout_s)
         lines = (
             line.removeprefix("covey:") for line in done.output.splitlines() if line.startswith("covey:")
         )
@@ -213,7 +213,7 @@ class RemoteHost:
         if self.has(package):
             return ""
         arguments = package.depends, package.version, self._version
-        done = await _run(self.login, _CHECK_FIT, *arguments, timeout_s=limits.host_install_timeout_s)
+        done = await run_script(self.login, _CHECK_FIT, *arguments, timeout_s=limits.host_install_timeout_s)
         if done.code == _IS_NEWER:
             return f"is older than the host's {self._version}; use that version or a newer one"
         if done.code:
@@ -241,7 +241,7 @@ class RemoteHost:
         except OSError as error:
             raise FailedPrecondition(f"cannot read {package.path}: {error.strerror}") from error
         with file:
-            done = await _run(
+            done = await run_script(
                 self.login, _INSTALL, package.digest, given=file, timeout_s=limits.host_install_timeout_s
             )
         if done.code:
@@ -251,20 +251,22 @@ class RemoteHost:
             )
 
     async def _systemctl(self, script: str) -> None:
-        done = await _run(self.login, script, timeout_s=limits.processes_start_timeout_s)
+        done = await run_script(self.login, script, timeout_s=limits.processes_start_timeout_s)
         if done.code:
             raise FailedPrecondition(f"coveyd does not start on {self.login}: {done.errors}")
 
 
-class _ScriptResult(NamedTuple):
+class ScriptResult(NamedTuple):
+    """How a script on a host has ended."""
+
     code: int
     output: str
     errors: str
 
 
-async def _run(
+async def run_script(
     login: RemoteAddress, script: str, *arguments: str, timeout_s: float, given: BinaryIO | None = None
-) -> _ScriptResult:
+) -> ScriptResult:
     """Run a script as root. Raises an error with the remedy if ssh or sudo fail, or the time is over."""
     command = ssh_to(login, shlex.join(["sh", "-c", _AS_ROOT, script, *arguments]))
     try:
@@ -291,4 +293,4 @@ async def _run(
             "wait for it to finish, and run this command again. apt said:\n"
             f"{said}"
         )
-    return _ScriptResult(code, output.decode(errors="replace"), said)
+    return ScriptResult(code, output.decode(errors="replace"), said)

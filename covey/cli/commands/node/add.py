@@ -15,13 +15,14 @@ from covey.cli.cluster_options import (
     settings_in_fields,
     settings_options,
 )
+from covey.cli.hosts import volume_disk
 from covey.cli.hosts.login_address import nat_notes, preferred_address
 from covey.cli.hosts.node_return import wait_until_back
 from covey.cli.hosts.options import LOGIN, PackageCommand, package_option, return_timeout
 from covey.cli.hosts.package_file import PackageFile, common_version, is_newer
 from covey.cli.hosts.remote_host import RemoteHost
 from covey.cli.interrupts import sigterm_interrupts
-from covey.cli.options import EnumChoice, example, given_options
+from covey.cli.options import EnumChoice, ParsedType, example, given_options
 from covey.client.cluster import connect
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
@@ -54,6 +55,13 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
 @listen
 @data_path
 @availability
+@click.option(
+    "--btrfs",
+    "btrfs_bytes",
+    type=ParsedType("size", volume_disk.parse_size),
+    help="Keep the host's volumes on Btrfs, as standby copies need: make a file of this size, such as 50g, and "
+    "mount it by /etc/fstab. The host must have no volumes yet.",
+)
 @return_timeout
 @click.option(
     "--init",
@@ -70,6 +78,7 @@ def add(
     login: RemoteAddress,
     packages: Sequence[PackageFile],
     role: NodeRole | None,
+    btrfs_bytes: int | None,
     timeout_ns: int,
     is_first: bool,
     **options: Any,
@@ -91,13 +100,17 @@ def add(
         )
     with one_login_per_host(), sigterm_interrupts():
         if is_first:
-            run(lambda: _create(login, packages, timeout_ns, settings_in_fields(given)))
+            run(lambda: _create(login, packages, btrfs_bytes, timeout_ns, settings_in_fields(given)))
         else:
-            run(lambda: _join(context.obj, login, packages, role, timeout_ns, given))
+            run(lambda: _join(context.obj, login, packages, role, btrfs_bytes, timeout_ns, given))
 
 
 async def _create(
-    login: RemoteAddress, packages: Sequence[PackageFile], timeout_ns: int, options: dict[str, Any]
+    login: RemoteAddress,
+    packages: Sequence[PackageFile],
+    btrfs_bytes: int | None,
+    timeout_ns: int,
+    options: dict[str, Any],
 ) -> None:
     remote = await RemoteHost.inspect(login)
     info = await remote.info() if remote.is_active else DaemonInfo()
@@ -106,10 +119,10 @@ async def _create(
         echo(f"{info.node_name} is a manager of cluster {info.cluster_id} already. Nothing was changed.")
         _warn_of_unused(remote, info, options)
         await _check_encryption(remote.host, info.node_id, is_asked="encrypt_networks" in options)
-        _refuse_old_code(remote, info, packages)
+        await _refuse_differences(remote, info, packages, btrfs_bytes)
         return
     _refuse_other_cluster(remote, info, "")
-    info = await _install(remote, packages, "")
+    info = await _install(remote, packages, btrfs_bytes, "")
     async with connect_daemon(remote.host) as daemon:
         preferred = preferred_address(remote, encrypt_networks="encrypt_networks" in options)
         made = await daemon.init(preferred_address=preferred, **options)
@@ -132,6 +145,7 @@ async def _join(
     login: RemoteAddress,
     packages: Sequence[PackageFile],
     role: NodeRole | None,
+    btrfs_bytes: int | None,
     timeout_ns: int,
     options: dict[str, Any],
 ) -> None:
@@ -145,7 +159,7 @@ async def _join(
     info = await remote.info() if remote.is_active else DaemonInfo()
     _refuse_other_cluster(remote, info, manager.cluster_id)
     if not info.cluster_id:
-        info = await _install(remote, packages, manager.cluster_id)
+        info = await _install(remote, packages, btrfs_bytes, manager.cluster_id)
     if info.cluster_id:
         _refuse_other_membership(remote, info, {node.id for node in nodes}, role)
         await wait_until_back(host, remote, info.version, timeout_ns)
@@ -154,7 +168,7 @@ async def _join(
         )
         _warn_of_unused(remote, info, options)
         await _check_encryption(host, info.node_id)
-        _refuse_old_code(remote, info, packages)
+        await _refuse_differences(remote, info, packages, btrfs_bytes)
         return
     if namesakes := [node.id for node in nodes if node_name(node).lower() == info.node_name.lower()]:
         print_warnings(
@@ -220,7 +234,9 @@ async def _check_encryption(host: Host, node_id: str, *, is_asked: bool = False)
         )
 
 
-async def _install(remote: RemoteHost, packages: Sequence[PackageFile], cluster_id: str) -> DaemonInfo:
+async def _install(
+    remote: RemoteHost, packages: Sequence[PackageFile], btrfs_bytes: int | None, cluster_id: str
+) -> DaemonInfo:
     """Have the coveyd of a package run on the host, and return what it says."""
     if remote.unit_command and not remote.runs_from_package:
         raise FailedPrecondition(
@@ -228,20 +244,29 @@ async def _install(remote: RemoteHost, packages: Sequence[PackageFile], cluster_
             "remove /etc/systemd/system/coveyd.service first"
         )
     package = await remote.choose(packages)
+    if btrfs_bytes and not remote.stored_cluster_id:
+        await volume_disk.check_room(remote, btrfs_bytes)
     if not remote.has(package):
         echo(f"Installing Covey {package.covey_version} on {remote.hostname} ({remote.system})")
     await remote.bring_up(package)
     info = await remote.info()
     _refuse_other_cluster(remote, info, cluster_id)  # its state may be in an unusual directory
+    if btrfs_bytes and not info.cluster_id:
+        echo(await volume_disk.provide(remote, btrfs_bytes))
     return info
 
 
-def _refuse_old_code(remote: RemoteHost, info: DaemonInfo, packages: Sequence[PackageFile]) -> None:
+async def _refuse_differences(
+    remote: RemoteHost, info: DaemonInfo, packages: Sequence[PackageFile], btrfs_bytes: int | None
+) -> None:
+    """Raise an error if a host that is a node already lacks what was asked for."""
     version = common_version(packages)
     if info.version != version and not is_newer(info.version, version):
         raise FailedPrecondition(
             f"{remote.login} runs Covey {info.version}, not {version}; a node is upgraded by `covey cluster upgrade`"
         )
+    if btrfs_bytes:
+        await volume_disk.require_btrfs(remote)
 
 
 def _refuse_other_cluster(remote: RemoteHost, info: DaemonInfo, cluster_id: str) -> None:
