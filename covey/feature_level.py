@@ -154,6 +154,7 @@ VOLUME_SHARING = _feature(Placement, "volume_sharing", "--volume-sharing")
 EXCLUSIVE_VOLUMES = Feature(7, "volume-sharing exclusive")  # agents act only on this mode
 CHECKED_LOADS = Feature(7, "loads that wait for a first start, and check passwords", FeatureScope.NODE)
 NODE_RECOVERY = Feature(7, "covey node recover", instead="restore each service: covey backup restore SERVICE")
+STANDBYS = _feature(ServiceSpec, "standby_ns", "standby", FeatureScope.ALL_NODES)
 FOLDER_COPIES = _feature(VolumeLocation, "copied_from", "copies of folders", FeatureScope.NODE)
 RISKY_CHANGES = _feature(ClusterSpec, "refuse_risky_changes", "--risky-changes")
 CLUSTER_IMAGES = Feature(

@@ -490,6 +490,16 @@ database_start_ms = (
 database_scan_depth = 3  # how many directories below a mount point they look
 volume_scan_period_s = 30.0  # how soon the managers learn of files that were copied into a volume by hand
 volume_move_lease_ms = 20_000  # a move is called off if its command is silent for so long
+standby_interval_ns = 10_000_000_000  # between two snapshots for a standby, by default
+standby_interval_ns_min = 1_000_000_000  # the shortest interval that --standby takes
+standby_interval_ns_max = 3_600_000_000_000  # the longest one
+standby_late_intervals = 3  # a standby is late if its lag is longer than so many intervals
+standby_late_ns_min = 60_000_000_000  # and longer than this
+standby_node_down_ms = 3_600_000  # another node gets a standby whose node has been down for so long
+standby_whole_copies_at_once = 2  # that the leader carries
+standby_differences_at_once = 8  # that it carries beside those
+standby_stall_s = 120.0  # a call for a standby fails if nothing moves for so long
+standby_first_snapshot_s = 900.0  # the same for taking a snapshot, which may first have to copy the volume
 volume_node_answer_s = 15.0  # for one node to answer; the others do not wait for it
 
 # --- tasks -------------------------------------------------------------------------------------------

@@ -48,6 +48,7 @@ from manager.api.registries.login_server import LoginServer
 from manager.api.registries.logins import find_login
 from manager.api.registries.tag_digests import TagDigests
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
+from manager.api.standbys.standby_server import StandbyServer
 from manager.api.status.cluster_facts import describe_managers
 from manager.api.status.feature_levels import FeatureLevels
 from manager.api.status.log_room import keeping_log_room
@@ -163,6 +164,7 @@ class _Manager:
         self._backups = SeriesServer(
             store, self._node_calls.call_for_manager, self._cluster_images, self._rng
         )
+        self._standbys = StandbyServer(store, self._node_calls)
         self._status = self._status_server()
         self._notifications = Notifications(
             store, config.node_id, self._status.problems, self._describe_managers, self._ask_status
@@ -214,7 +216,10 @@ class _Manager:
         bindings += [*self._status.bindings(), *BackupServer(self._store).bindings()]
         bindings += [*self._audit.bindings(), *self._files.bindings(), *self._feed.bindings()]
         bindings += [*self._logins.bindings(), *self._rotation.bindings(), *self._backups.bindings()]
-        bindings += CertificateServer(self._store, self._config.node_id).bindings()
+        bindings += [
+            *CertificateServer(self._store, self._config.node_id).bindings(),
+            *self._standbys.bindings(),
+        ]
         bindings += autoscaling_bindings(
             lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
         )
@@ -321,6 +326,7 @@ class _Manager:
                 parts.create_task(self._rotation.run(), name="root rotation")
                 parts.create_task(self._cluster_images.run_copies(), name="copies of images")
                 parts.create_task(self._backups.make_backups(), name="backups")
+                parts.create_task(self._standbys.keep_standbys(), name="standbys")
                 issuing = IssuingLoop(self._store, dispatcher.has_all_applied_ingress)
                 parts.create_task(issuing.run(), name="certificates of routes")
                 parts.create_task(self._audit.run_periodically(), name="audits")

@@ -4,10 +4,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from agent.runtime.runtime import ContainerState, ObservedContainer
-from agent.tasks.container import image_reference
 from agent.tasks.lifecycle import ContainerPhase, Goal
 from agent.tasks.task_record import TaskRecord
 from covey.io.netns import PinnedProcess
+from covey.model.cluster_images import image_reference
 from covey.model.objects import Revision
 
 NONE: Mapping[str, Revision] = {}

@@ -3,11 +3,11 @@
 from dataclasses import dataclass, field
 
 from agent.health.health_checks import ProbeFinished
-from agent.tasks.container import image_reference
 from agent.tasks.events import ActionFinished, ContainerExited, ProcessesKilled
 from agent.tasks.lifecycle import ActionKind, ContainerPhase
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.task_record import TaskRecord
+from covey.model.cluster_images import image_reference
 from covey.model.names import container_id, container_name
 from covey.model.objects import Revision
 from covey.model.one_offs import follows_docker

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from agent.dns.feed import Resolver
 from agent.health.check import check_of, with_early_checks
 from agent.network.networks import Sandbox
+from covey.model.cluster_images import image_reference
 from covey.model.one_offs import follows_docker
 from covey.model.sidecars import manages_network
 from covey.model.signals import signal_number
@@ -16,7 +17,7 @@ from covey.model.stacks import stack_of
 from covey.model.states import HealthState, UnhealthyAction
 
 from .assignment_cache import REDACTED, AssignmentCache
-from .container import JoinedContainer, build_container, image_reference, uses_host_network
+from .container import JoinedContainer, build_container, uses_host_network
 from .container_files import NodeFacts, build_resolver, own_addresses, with_own_names
 from .events import (
     Action,

@@ -47,13 +47,6 @@ class JoinedContainer(NamedTuple):
     holder_revision: Revision
 
 
-def image_reference(spec: ContainerSpec) -> str:
-    """The reference to pull: the image as the user wrote it, with the digest that it had then."""
-    if not spec.image_digest or "@" in spec.image:
-        return spec.image
-    return f"{spec.image}@{spec.image_digest}"
-
-
 def build_container(
     task: Task,
     revision: Revision,

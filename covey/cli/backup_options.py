@@ -1,6 +1,6 @@
-"""The flags of a service's scheduled backups."""
+"""The flags of a service's scheduled backups, and of its standby."""
 
-from covey.parse.labelled_options import BACKUP, BACKUP_COMMAND, BACKUP_DATABASE
+from covey.parse.labelled_options import BACKUP, BACKUP_COMMAND, BACKUP_DATABASE, STANDBY
 
 from .option_rows import SingleOption
 from .options import ParsedType
@@ -25,5 +25,11 @@ BACKUP_OPTIONS = (
         ParsedType("command", BACKUP_COMMAND.checked),
         "For other databases: save what this command prints in the running task, and not the volumes: "
         "'mongodump --archive'. none saves the volumes again.",
+    ),
+    SingleOption(
+        "--standby",
+        ParsedType("interval", STANDBY.checked),
+        "Keep a copy of the named local volumes on another node, and update it at this interval: on (10s), a "
+        "duration, or off. Both nodes need Btrfs. [default: off]",
     ),
 )

@@ -10,7 +10,7 @@ COMMON = "Common options"
 _CONTAINER: Headings = {
     "Container": "args entrypoint env-file user group workdir hostname init tty stop-* label container-label",
     "Image": "pull with-registry-auth no-resolve-image",
-    "Files and backups": "mount tmpfs secret config data-wait volume-sharing backup*",
+    "Files and backups": "mount tmpfs secret config data-wait volume-sharing standby backup*",
     "Network and DNS": "allow-from route-login network-* ip ip6 endpoint-mode affinity drain-time linger "
     "host add-host dns*",
     "Placement and scaling": "mode constraint placement-pref place replicas-max-per-node autoscale",

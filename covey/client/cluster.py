@@ -22,6 +22,7 @@ from covey.model.objects import (
 )
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, RegistryAuth, ServiceSpec, StoredFileSpec
 from covey.model.stacks import StackMaker, StackSpecs
+from covey.model.standbys import StandbyStatus
 from covey.model.states import ClientRole, FileKind, NodeRole
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
@@ -240,6 +241,11 @@ class ClusterClient:
         request = pb.ListVolumeLocationsRequest(name=name, node_id=node_id)
         pages = await self._pages(ControlService.list_volume_locations, request)
         return [from_message(each, VolumeLocation) for page in pages for each in page.locations]
+
+    async def list_standbys(self) -> list[StandbyStatus]:
+        """Return the standbys of all volumes, with their lags. It needs a leader of feature level 7."""
+        pages = await self._pages(ControlService.list_standbys, pb.ListStandbysRequest())
+        return [from_message(each, StandbyStatus) for page in pages for each in page.standbys]
 
     async def plan_volume_moves(
         self,

@@ -25,6 +25,7 @@ from covey.parse.labelled_options import (
     ROUTE,
     ROUTE_LOGIN,
     SCHEDULE,
+    STANDBY,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
     VOLUME_SHARING,
@@ -270,6 +271,10 @@ def _security(item: StackItem) -> tuple[str, ...]:
     return tuple(found)
 
 
+def _text_or_truth(item: StackItem) -> str:
+    return str(item.node.value).lower() if isinstance(item.node.value, bool) else text(item)
+
+
 def _gpus(item: StackItem) -> int:
     if isinstance(item.node.value, list):
         wanted = each(lambda entry: device(entry, ("gpu",)))(item)
@@ -403,6 +408,7 @@ _ELSEWHERE: Mapping[str, Reader] = {
     BACKUP.key: checked(BACKUP.parse),
     BACKUP_COMMAND.key: checked(BACKUP_COMMAND.parse),
     BACKUP_DATABASE.key: checked(BACKUP_DATABASE.parse),
+    STANDBY.key: checked(STANDBY.parse, _text_or_truth),
     CANARY.key: checked(CANARY.parse),
     MAX_ERRORS.key: checked(MAX_ERRORS.parse),
     PLACE.key: checked(PLACE.parse),
@@ -435,6 +441,7 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         backup=found.get(BACKUP.key, ""),
         backup_command=found.get(BACKUP_COMMAND.key, ""),
         backup_database=found.get(BACKUP_DATABASE.key, ""),
+        standby=found.get(STANDBY.key, ""),
         canary=found.get(CANARY.key, ""),
         max_errors=found.get(MAX_ERRORS.key, ""),
         route=found.get(ROUTE.key, ""),

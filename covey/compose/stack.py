@@ -26,6 +26,7 @@ from covey.parse.labelled_options import (
     ROUTE,
     ROUTE_LOGIN,
     SCHEDULE,
+    STANDBY,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
     VOLUME_SHARING,
@@ -386,6 +387,7 @@ class ComposeService(ComposePart, frozen=True):
     volume_sharing: str = field(default="", name=VOLUME_SHARING.key)
     unhealthy_action: str = field(default="", name=UNHEALTHY_ACTION.key)
     max_errors: str = field(default="", name=MAX_ERRORS.key)
+    standby: str = field(default="", name=STANDBY.key)
 
     @property
     def owner(self) -> str:
@@ -419,6 +421,7 @@ class ComposeService(ComposePart, frozen=True):
             BACKUP_DATABASE: self.backup_database,
             ALLOW_FROM: self.allow_from,
             ROUTE_LOGIN: self.route_login,
+            STANDBY: self.standby,
         }
 
 

@@ -13,6 +13,7 @@ change against `TRANSITIONS`. A new copy is `EMPTY`, and a copy in any state can
 | `UNCONFIRMED` | in a restored cluster, it has files that may be newer than the backup | waits for a person's choice |
 | `GONE` | in a restored cluster, its node lacks the files that a slot claims | waits for a person's choice |
 | `SHARED` | its files are on a file server, or in memory | goes anywhere |
+| `STANDBY` | it is a snapshot of another node's copy, and stays one until it is deleted | ignores it |
 """
 
 from collections.abc import Collection, Mapping
@@ -33,6 +34,7 @@ class CopyState(Enum):
     UNCONFIRMED = auto()
     GONE = auto()
     SHARED = auto()
+    STANDBY = auto()
 
 
 OLD = (CopyState.SUPERSEDED, CopyState.LEFTOVER)
@@ -114,6 +116,7 @@ TRANSITIONS: Mapping[CopyState, Mapping[CopyEvent, Collection[CopyState]]] = {
         "report": {_S.CURRENT, _S.BORROWED, _S.EMPTY},
         "doubt": {_S.UNCONFIRMED},
     },
+    _S.STANDBY: {},  # a switch is a move, whose target the node makes from the snapshot
 }
 """For each state: the events that can change it, and the states that they lead to. Any event may leave it as it is."""
 
@@ -129,6 +132,8 @@ def copy_state(copy: VolumeLocation) -> CopyState:
     `unconfirmed` is checked first: a copy that is superseded in the restored backup of the cluster may have been used
     again after that backup was made.
     """
+    if copy.standby is not None:
+        return CopyState.STANDBY
     if copy.unconfirmed:
         return CopyState.GONE if copy.claims else CopyState.UNCONFIRMED
     if copy.superseded:

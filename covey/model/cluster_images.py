@@ -10,7 +10,7 @@ from covey.errors import InvalidArgument, NotFound
 from .objects import ClusterImage as ClusterImage
 from .objects import ImageBlob as ImageBlob
 from .reference import parse, split_registry
-from .specs import ServiceSpec
+from .specs import ContainerSpec, ServiceSpec
 
 _ID = re.compile(r"(?:sha256:)?([0-9a-f]{1,64})")
 
@@ -39,6 +39,13 @@ class RemovedNames(Struct, frozen=True):
     digest: str = ""
     services: tuple[str, ...] = ()
     other_names: tuple[str, ...] = ()
+
+
+def image_reference(spec: ContainerSpec) -> str:
+    """The reference to pull: the image as the user wrote it, with the digest that it had then."""
+    if not spec.image_digest or "@" in spec.image:
+        return spec.image
+    return f"{spec.image}@{spec.image_digest}"
 
 
 def cluster_image_of(spec: ServiceSpec) -> tuple[str, ...]:

@@ -894,6 +894,31 @@ class UnfinishedRestore(Part, frozen=True):
     pending_undo: str = ""
 
 
+class Standby(Part, frozen=True):
+    """Makes a location the standby of the volume on the node `source_node_id`. It is not written for each snapshot.
+
+    It has at least what was written before `equal_at_ns`; 0 means that it has no complete snapshot yet. `fault` says why
+    it is missing or late, and `no_room` why its node could not run the tasks now. `has_restarted`: the leader has
+    stopped the tasks so that the volume can have snapshots, and none was sent since.
+    """
+
+    source_node_id: str = ""
+    equal_at_ns: int = 0
+    is_late: bool = False
+    fault: str = ""
+    no_room: str = ""
+    has_restarted: bool = False
+
+
+class Retirement(Part, frozen=True):
+    """Marks the old copy that a switch to its standby has left. The leader has its node put the files into the trash.
+
+    After a loss, they have what was written since `unsent_since_ns`, and stay there until a user deletes them.
+    """
+
+    unsent_since_ns: int = 0
+
+
 class VolumeLocation(Part, frozen=True):
     """A *copy*: a named volume on one node. Its id is `location_id(node_id, name)`; `name` has no templates any more.
 
@@ -942,6 +967,9 @@ class VolumeLocation(Part, frozen=True):
     """While `awaits_dump`: the lineage of the replaced files, which returns with them."""
     copied_from: Annotated[str, Option(since=7)] = ""
     """The folder of its node whose files it has. No task could write to either since the copy."""
+    standby: Annotated[Standby | None, Option(since=7)] = None
+    """It is a standby, and its id is `covey.model.standbys.standby_id`. `node_id` is empty while no node can keep it."""
+    retirement: Annotated[Retirement | None, Option(since=7)] = None
 
 
 def location_id(node_id: str, name: str) -> str:

@@ -50,6 +50,13 @@ _ERROR_WATCH = Bounds(
     "is out of range; use 30s to 1h",
     shown=duration_text,
 )
+_STANDBY = Bounds(
+    limits.standby_interval_ns_min,
+    limits.standby_interval_ns_max,
+    "is out of range; use 1s to 1h",
+    or_zero=True,
+    shown=duration_text,
+)
 _FILE_MODE = Bounds(0, 0o7777, "is not a file mode; write one like 1770", shown=oct)
 _HEALTH_DURATION = Option(
     unset_at_zero=True,
@@ -738,6 +745,8 @@ class ServiceSpec(Spec, frozen=True):
     error_limit: Annotated[
         ErrorLimit | None, Option(since=7, managers_only=True, label="update-max-errors")
     ] = None
+    standby_ns: Annotated[int, Option(since=7, unset_at_zero=True, bounds=_STANDBY)] = 0
+    """How often its volumes are sent to their standby (`covey.model.standbys`); 0: they have none."""
 
 
 def files_of(spec: ServiceSpec) -> tuple[FileReference, ...]:

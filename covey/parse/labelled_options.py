@@ -29,6 +29,7 @@ from .error_limit import error_limit
 from .placement import placement_rules
 from .routes import routes
 from .schedule import schedule
+from .standby import standby_ns
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +164,7 @@ BACKUP_COMMAND: Final = LabelledOption(
 BACKUP_DATABASE: Final = LabelledOption(
     "backup-database", database_setting, lambda spec, text: replace(spec, backup_database=text or "")
 )
+STANDBY: Final = LabelledOption("standby", standby_ns, lambda spec, ns: replace(spec, standby_ns=ns or 0))
 BACKUP_OPTIONS: Final = (BACKUP, BACKUP_COMMAND, BACKUP_DATABASE)
 LABELLED_OPTIONS: Final = (
     DATA_WAIT,
@@ -179,6 +181,7 @@ LABELLED_OPTIONS: Final = (
     UNHEALTHY_ACTION,
     ALLOW_FROM,
     ROUTE_LOGIN,
+    STANDBY,
     *BACKUP_OPTIONS,
 )
 

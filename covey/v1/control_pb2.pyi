@@ -423,6 +423,42 @@ class ListVolumeLocationsResponse(_message.Message):
     locations: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeLocation]
     def __init__(self, locations: _Optional[_Iterable[_Union[_objects_pb2.VolumeLocation, _Mapping]]] = ...) -> None: ...
 
+class ListStandbysRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListStandbysResponse(_message.Message):
+    __slots__ = ("standbys",)
+    STANDBYS_FIELD_NUMBER: _ClassVar[int]
+    standbys: _containers.RepeatedCompositeFieldContainer[StandbyStatus]
+    def __init__(self, standbys: _Optional[_Iterable[_Union[StandbyStatus, _Mapping]]] = ...) -> None: ...
+
+class StandbyStatus(_message.Message):
+    __slots__ = ("volume", "source_node_id", "node_id", "services", "interval_ns", "snapshot_id", "equal_at_ns", "lag_ns", "is_late", "fault", "no_room")
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    INTERVAL_NS_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    LAG_NS_FIELD_NUMBER: _ClassVar[int]
+    IS_LATE_FIELD_NUMBER: _ClassVar[int]
+    FAULT_FIELD_NUMBER: _ClassVar[int]
+    NO_ROOM_FIELD_NUMBER: _ClassVar[int]
+    volume: str
+    source_node_id: str
+    node_id: str
+    services: _containers.RepeatedScalarFieldContainer[str]
+    interval_ns: int
+    snapshot_id: str
+    equal_at_ns: int
+    lag_ns: int
+    is_late: bool
+    fault: str
+    no_room: str
+    def __init__(self, volume: _Optional[str] = ..., source_node_id: _Optional[str] = ..., node_id: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., interval_ns: _Optional[int] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., lag_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ...) -> None: ...
+
 class PlannedMove(_message.Message):
     __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids")
     ID_FIELD_NUMBER: _ClassVar[int]

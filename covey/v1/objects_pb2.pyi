@@ -1022,8 +1022,30 @@ class VolumeMove(_message.Message):
     renewals: int
     def __init__(self, id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., renewals: _Optional[int] = ...) -> None: ...
 
+class Standby(_message.Message):
+    __slots__ = ("source_node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted")
+    SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    IS_LATE_FIELD_NUMBER: _ClassVar[int]
+    FAULT_FIELD_NUMBER: _ClassVar[int]
+    NO_ROOM_FIELD_NUMBER: _ClassVar[int]
+    HAS_RESTARTED_FIELD_NUMBER: _ClassVar[int]
+    source_node_id: str
+    equal_at_ns: int
+    is_late: bool
+    fault: str
+    no_room: str
+    has_restarted: bool
+    def __init__(self, source_node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ...) -> None: ...
+
+class Retirement(_message.Message):
+    __slots__ = ("unsent_since_ns",)
+    UNSENT_SINCE_NS_FIELD_NUMBER: _ClassVar[int]
+    unsent_since_ns: int
+    def __init__(self, unsent_since_ns: _Optional[int] = ...) -> None: ...
+
 class VolumeLocation(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from")
+    __slots__ = ("id", "meta", "name", "node_id", "claims", "reported", "used", "shared", "restored_ns", "superseded", "restored_on", "move", "left_by", "former_claims", "leftover", "moved_by", "borrowed", "from_backup", "unconfirmed", "lineage", "generation", "emptied_ns", "lost", "awaits_dump", "unfinished_restore", "former_lineage", "copied_from", "standby", "retirement")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1051,6 +1073,8 @@ class VolumeLocation(_message.Message):
     UNFINISHED_RESTORE_FIELD_NUMBER: _ClassVar[int]
     FORMER_LINEAGE_FIELD_NUMBER: _ClassVar[int]
     COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
+    RETIREMENT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1078,7 +1102,9 @@ class VolumeLocation(_message.Message):
     unfinished_restore: UnfinishedRestore
     former_lineage: str
     copied_from: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ...) -> None: ...
+    standby: Standby
+    retirement: Retirement
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ...) -> None: ...
 
 class UnfinishedRestore(_message.Message):
     __slots__ = ("finish", "undo", "pending_undo")

@@ -534,7 +534,7 @@ class Dependency(_message.Message):
     def __init__(self, service: _Optional[str] = ..., condition: _Optional[_Union[_types_pb2.DependencyCondition, str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off", "backup", "backup_command", "backup_database", "error_limit")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "grants", "autoscale", "schedule", "canary", "time_limit_ns", "one_off", "backup", "backup_command", "backup_database", "error_limit", "standby_ns")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -560,6 +560,7 @@ class ServiceSpec(_message.Message):
     BACKUP_COMMAND_FIELD_NUMBER: _ClassVar[int]
     BACKUP_DATABASE_FIELD_NUMBER: _ClassVar[int]
     ERROR_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_NS_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task: TaskSpec
@@ -578,7 +579,8 @@ class ServiceSpec(_message.Message):
     backup_command: str
     backup_database: str
     error_limit: ErrorLimit
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., backup_command: _Optional[str] = ..., backup_database: _Optional[str] = ..., error_limit: _Optional[_Union[ErrorLimit, _Mapping]] = ...) -> None: ...
+    standby_ns: int
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., grants: _Optional[_Iterable[str]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., schedule: _Optional[_Union[Schedule, _Mapping]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ..., time_limit_ns: _Optional[int] = ..., one_off: _Optional[_Union[OneOff, _Mapping]] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., backup_command: _Optional[str] = ..., backup_database: _Optional[str] = ..., error_limit: _Optional[_Union[ErrorLimit, _Mapping]] = ..., standby_ns: _Optional[int] = ...) -> None: ...
 
 class ErrorLimit(_message.Message):
     __slots__ = ("percent", "watch_ns")

@@ -41,6 +41,7 @@ from .placement import check_placement, check_rules
 from .rollouts import check_canary, check_error_limit, check_mode, check_rollouts
 from .routes import check_routes, route_doubts
 from .schedules import check_schedule, check_time_limit, schedule_doubts
+from .standbys import check_standby, standby_doubts
 
 
 def check_service(
@@ -62,6 +63,7 @@ def check_service(
     check_time_limit(spec)
     check_canary(spec)
     check_error_limit(spec)
+    check_standby(spec)
     check_rules(spec)
     check_container(spec)
     _check_task(spec.task)
@@ -93,6 +95,7 @@ def doubts_about(spec: ServiceSpec) -> list[tuple[str, str]]:
         *(("route", text) for text in route_doubts(spec)),
         *(("schedule", text) for text in schedule_doubts(spec)),
         *(("backup", text) for text in backup_doubts(spec)),
+        *(("standby", text) for text in standby_doubts(spec)),
         *(("hostname", text) for text in host_name_doubts(spec)),
         *(("log-opt", text) for text in log_file_doubts(spec.task.container.log)),
         *(("log-opt", text) for text in log_doubts(spec.task.container.log)),

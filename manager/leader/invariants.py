@@ -31,6 +31,7 @@ from covey.model.objects import (
 )
 from covey.model.routes import route_key
 from covey.model.specs import PortConfig, files_of
+from covey.model.standbys import standby_id
 from covey.model.states import (
     Protocol,
     PublishMode,
@@ -309,7 +310,12 @@ def _volumes(view: View) -> Iterator[str]:
     """A slot claims one copy of a volume at most. Nobody claims old data, or a volume on a file server."""
     claimed: Counter[tuple[str, int, str]] = Counter()
     for location in view.all(VolumeLocation):
-        if location.id != location_id(location.node_id, location.name):
+        if (standby := location.standby) is not None:
+            if location.id != standby_id(standby.source_node_id, location.name):
+                yield f"the standby of volume {location.name} is stored as {location.id}"
+            if location.claims or location.used or location.node_id == standby.source_node_id:
+                yield f"the standby {location.id} is claimed, used, or on the node of its source"
+        elif location.id != location_id(location.node_id, location.name):
             yield f"volume {location.name} of node {location.node_id} is stored as {location.id}"
         if location.claims and (location.superseded or location.shared):
             yield f"volume {location.name} of node {location.node_id} is claimed, but it is superseded or shared"

@@ -68,6 +68,8 @@ BY_FIREWALL = Index("firewall")  # True: the nodes that report a problem with th
 BY_INGRESS = Index("ingress")  # True finds the ingress network, and those before it that are being removed
 BY_ROUTED = Index("routed")  # True finds the revisions that have routes
 BY_BACKUP = Index("backup")  # True finds the revisions that have backups
+BY_STANDBY = Index("standby")  # True finds the standbys of volumes, and the revisions that ask for one
+BY_RETIRED = Index("retired")  # True finds the old copies that a switch to a standby has left
 BY_ROUTE = Index("route")  # the host names of routes
 BY_ADDRESS = Index("address")  # the fixed ones: (the id of a network, a number)
 BY_PORT = Index("port")  # the published numbers, with those of health ports; 0 is not among them
@@ -96,6 +98,7 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_ADDRESS: lambda revision: tuple(fixed_numbers(revision.spec).items()),
         BY_ROUTED: lambda revision: revision.spec.endpoint.routes and (True,),
         BY_BACKUP: lambda revision: () if revision.spec.backup is None else (True,),
+        BY_STANDBY: lambda revision: (True,) if revision.spec.standby_ns else (),
         BY_ROUTE: lambda revision: {route.host for route in revision.spec.endpoint.routes},
         BY_LOGIN: lambda revision: (
             ((name := revision.spec.endpoint.route_login) and (True, name.casefold())) or ()
@@ -127,8 +130,10 @@ KEYS: Mapping[ObjectKind, Mapping[Index, Keys]] = {
         BY_FILE: lambda content: (content.file_id,),
     },
     VolumeLocation: {
-        BY_VOLUME: lambda location: (location.name,),
-        BY_NODE: lambda location: (location.node_id,),
+        BY_VOLUME: lambda location: () if location.standby else (location.name,),
+        BY_NODE: lambda location: () if location.standby else (location.node_id,),
+        BY_STANDBY: lambda location: (True,) if location.standby else (),
+        BY_RETIRED: lambda location: (True,) if location.retirement else (),
         BY_SERVICE: lambda location: {claim.service for claim in location.claims},  # by its name
         BY_UNFINISHED: lambda location: (True,) if location.unfinished_restore else (),
         BY_LEAVER: lambda location: location.left_by,

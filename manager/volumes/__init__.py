@@ -18,6 +18,7 @@ A task *follows* a copy, and the copy *binds* the task, if the task has to run o
 * `data_notes`: what users are told of a service whose tasks wait for their data, or went on without it.
 * `inventory`: updates the locations from an agent's report of its volumes.
 * `lost_data`: which backups have the data that a slot has left on a lost node.
+* `standbys`: the standby of a copy, and what a move does to it.
 * `moves`: the leases of moves, and how one is called off. The rest is in `manager.control.volumes`.
 
 A folder that a service of a Compose project writes to (`covey.model.volumes.claimed_folders`) is a location, too, with

@@ -10,7 +10,16 @@ from msgspec.structs import replace
 
 from covey.derived.copy_state import CopyEvent, copy_state, is_transition
 from covey.model.assignments import ReportedVolume
-from covey.model.objects import UnfinishedRestore, VolumeClaim, VolumeLocation, VolumeMove, location_id
+from covey.model.objects import (
+    Retirement,
+    Standby,
+    UnfinishedRestore,
+    VolumeClaim,
+    VolumeLocation,
+    VolumeMove,
+    location_id,
+)
+from covey.model.standbys import standby_id
 from covey.model.volume_doubts import is_gone
 from manager.store.draft import Draft
 from manager.store.view import View
@@ -81,6 +90,7 @@ def reported(copy: VolumeLocation, volume: ReportedVolume) -> VolumeLocation:
         left_by=(),
         restored_on="",
         awaits_dump=False,
+        retirement=None,
         generation=max(volume.restored_ns, copy.generation + 1),
         lineage=copy.former_lineage if undoes_load else copy.lineage,
         unfinished_restore=mark and replace(mark, undo=mark.pending_undo, pending_undo=""),
@@ -130,6 +140,7 @@ def _with_writer(copy: VolumeLocation, service: str) -> VolumeLocation:
         leftover=False,
         borrowed=False,
         unconfirmed=is_gone(copy),
+        retirement=None,
         former_claims=tuple(each for each in copy.former_claims if each.service != service),
         left_by=tuple(each for each in copy.left_by if each != service),
     )
@@ -172,7 +183,9 @@ def chosen(copy: VolumeLocation, coming: Collection[VolumeClaim]) -> VolumeLocat
     left_by = tuple(each for each in after.left_by if any(c.service == each for c in after.former_claims))
     after = replace(after, superseded=False, leftover=False, borrowed=False, unconfirmed=False)
     return _checked(
-        "use", copy, replace(after, claims=(*copy.claims, *coming), left_by=left_by, restored_on="")
+        "use",
+        copy,
+        replace(after, claims=(*copy.claims, *coming), left_by=left_by, restored_on="", retirement=None),
     )
 
 
@@ -191,7 +204,9 @@ def superseded(copy: VolumeLocation) -> VolumeLocation:
 
 def made_target(copy: VolumeLocation, move: VolumeMove) -> VolumeLocation:
     """A move to the copy's node begins. Until it is complete, the copy is a leftover."""
-    return _checked("begin-move", copy, replace(copy, move=move, superseded=True, leftover=True))
+    return _checked(
+        "begin-move", copy, replace(copy, move=move, superseded=True, leftover=True, retirement=None)
+    )
 
 
 def moved_to(
@@ -215,6 +230,39 @@ def moved_to(
         generation=max(source.restored_ns, source.generation),
     )
     return _checked("end-move", target, after)
+
+
+# --- standbys ---
+
+
+def get_or_new_standby(view: View, source_node_id: str, name: str) -> VolumeLocation:
+    """Return the standby of a node's volume, or one without a node that is not stored yet."""
+    id = standby_id(source_node_id, name)
+    return view.get(VolumeLocation, id) or VolumeLocation(id, name=name, standby=Standby(source_node_id))
+
+
+def standby_placed(copy: VolumeLocation, node_id: str, fault: str = "") -> VolumeLocation:
+    """A standby begins anew on a node, or has none because of `fault`."""
+    assert copy.standby is not None, "it is a standby"
+    return replace(copy, node_id=node_id, standby=Standby(copy.standby.source_node_id, fault=fault))
+
+
+def standby_taken_over(copy: VolumeLocation, old: VolumeLocation) -> VolumeLocation:
+    """The source of the standby `old` was moved to a third node. Its snapshot stays until that node has sent one."""
+    assert copy.standby is not None, "it is a standby"
+    assert old.standby is not None, "it is a standby"
+    state = replace(old.standby, source_node_id=copy.standby.source_node_id)
+    return replace(copy, node_id=old.node_id, standby=state)
+
+
+def with_standby(copy: VolumeLocation, standby: Standby) -> VolumeLocation:
+    """A standby has become complete, late or up to date, or its fault has changed."""
+    return _checked(None, copy, replace(copy, standby=standby))
+
+
+def with_retirement(copy: VolumeLocation, retirement: Retirement | None) -> VolumeLocation:
+    """The files of an old copy are to go to the trash, or have gone there."""
+    return replace(copy, retirement=retirement)
 
 
 # --- after a restore of the cluster ---

@@ -38,6 +38,7 @@ _OWN_RULES = (
     "unhealthy_action",
     "backup_command",
     "backup_database",
+    "standby",
     "allow_from",
     "route_login",
 )

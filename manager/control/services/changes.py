@@ -25,6 +25,7 @@ from covey.feature_level import (
     ERROR_LIMITS,
     FIXED_ADDRESSES,
     SINGLE_CONTAINERS,
+    STANDBYS,
     cluster_level,
 )
 from covey.ids import new_id
@@ -482,6 +483,8 @@ def claim_endpoint(
     require_able_nodes(draft, spec, before)
     if spec.error_limit is not None and not (before and before.error_limit):
         require_nodes(ERROR_LIMITS, *(each for each in draft.all(Node) if each.description.feature_level))
+    if spec.standby_ns and not (before and before.standby_ns):
+        require_nodes(STANDBYS, *(each for each in draft.all(Node) if each.description.feature_level))
     if older_nodes(draft, spec, before):
         require_nodes(FIXED_ADDRESSES, *draft.all(Node))
     check_pair(draft, spec, before, together)

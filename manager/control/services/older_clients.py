@@ -27,6 +27,7 @@ from covey.parse.labelled_options import (
     DRAIN_TIME,
     MAX_ERRORS,
     ROUTE_LOGIN,
+    STANDBY,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
     VOLUME_SHARING,
@@ -44,7 +45,7 @@ _NEW_LABELLED = {
         UNHEALTHY_ACTION,
         DRAIN_TIME,
     ),
-    7: (MAX_ERRORS,),
+    7: (MAX_ERRORS, STANDBY),
 }
 """The options that have labels, by the level that brought them."""
 _IS_SAME_ENTRY: dict[type, Callable[[Any, Any], bool]] = {

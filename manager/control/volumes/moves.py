@@ -22,6 +22,7 @@ from manager.store.view import BY_VOLUME, View
 from manager.volumes import copies
 from manager.volumes.claims import accepted_on, vacated
 from manager.volumes.moves import call_off
+from manager.volumes.standbys import follow_move
 
 from .move_plan import plan_moves
 from .users import mounting_tasks
@@ -84,6 +85,7 @@ def _switch(draft: Draft, move: PlannedMove, target: VolumeLocation) -> None:
     draft.put(copies.with_restored_on(copies.with_move(vacated(draft, source, source.claims), None), ""))
     claims = (accepted_on(draft, claim, node) for claim in source.claims)
     draft.put(copies.moved_to(target, source, claims, move.id))
+    follow_move(draft, source, target.node_id)
     for other in draft.find(VolumeLocation, BY_VOLUME, target.name):
         if other.restored_on == source.node_id:  # the moved copy is a restored backup of `other`
             draft.put(copies.with_restored_on(other, target.node_id))

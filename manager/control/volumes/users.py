@@ -58,9 +58,13 @@ class BoundSlot(NamedTuple):
         return any(copy.id == location.id for copies in self.copies for copy in copies)
 
 
-def bound_slots(view: View) -> list[BoundSlot]:
-    """List all slots that have to follow volumes, also of stopped or scaled-down services, and of jobs between runs."""
-    services = sorted((each for each in view.all(Service) if not each.pending_delete), key=lambda s: s.name)
+def bound_slots(view: View, among: Iterable[Service] | None = None) -> list[BoundSlot]:
+    """List all slots that have to follow volumes, also of stopped or scaled-down services, and of jobs between runs.
+
+    `among` limits the search to these services, and must have their sidecars.
+    """
+    among = view.all(Service) if among is None else among
+    services = sorted((each for each in among if not each.pending_delete), key=lambda s: s.name)
     slots = {service.id: list(_slots_of(view, service)) for service in services}
     for owner in services:  # it follows the volumes of its sidecars, too
         of_sidecars = [

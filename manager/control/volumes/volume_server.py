@@ -54,7 +54,7 @@ class VolumeServer:
             return [each for each in found if request.node_id in ("", each.node_id)]
         if request.node_id:
             return self._store.find(VolumeLocation, BY_NODE, request.node_id)
-        return self._store.all(VolumeLocation)
+        return [each for each in self._store.all(VolumeLocation) if each.standby is None]
 
     async def _list(
         self, request: pb.ListVolumeLocationsRequest, caller: Caller

@@ -10,7 +10,7 @@ from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from pathlib import Path
 from random import Random
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -42,10 +42,12 @@ from manager.api.autoscaling import autoscaling_bindings
 from manager.api.backup import open_archive
 from manager.api.backup.backup_server import BackupServer
 from manager.api.feed.feed_server import FeedServer
+from manager.api.node_calls import NodeCallServer
 from manager.api.notifications import Notifications
 from manager.api.registries.login_server import LoginServer
 from manager.api.remote_access.remote_access_server import RemoteAccessServer
 from manager.api.root_rotation import RotationServer
+from manager.api.standbys.standby_server import StandbyServer
 from manager.control.control_server import ControlServer
 from manager.control.files.file_server import FileServer
 from manager.control.one_offs.one_off_server import OneOffServer
@@ -137,11 +139,13 @@ class FakeCluster:
         )
         feed = self._feed = FeedServer(store)
         specs = SpecChecker(store, self._resolve)
+        standbys = StandbyServer(store, cast(NodeCallServer, None))  # no node has Btrfs, so none is called
         people = [
             *control.bindings(),
             *OneOffServer(store, Random(6), specs, "m1".ljust(25, "0")).bindings(),
             *autoscaling_bindings(lambda _service: ()),
             *feed.bindings(),
+            *standbys.bindings(),
             *FileServer(store, Random(5), "m1".ljust(25, "0")).bindings(),
             *BackupServer(store).bindings(),
             *UnlockKeyServer(store, KeyReporter(store, self.root / "covey.sock")).bindings(),
@@ -158,6 +162,7 @@ class FakeCluster:
         ]
         running = [
             asyncio.create_task(feed.run()),
+            asyncio.create_task(standbys.keep_standbys()),
             asyncio.create_task(lead(store, Random(3))),
             asyncio.create_task(_simulate_agents(store)),
         ]

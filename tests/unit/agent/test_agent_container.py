@@ -5,9 +5,10 @@ from agent.dns.feed import ResolverNetwork, Upstream
 from agent.images.images import ImageConfig, LocalImage
 from agent.network.networks import Attachment, Sandbox
 from agent.runtime.runtime import Container
-from agent.tasks.container import build_container, image_reference
+from agent.tasks.container import build_container
 from agent.tasks.container_files import NodeFacts, build_resolver, hosts_file, own_addresses
 from covey.errors import FailedPrecondition, InvalidArgument
+from covey.model.cluster_images import image_reference
 from covey.model.objects import Endpoint, Network, Revision, Task
 from covey.model.specs import (
     ContainerSpec,

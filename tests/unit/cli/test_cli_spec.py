@@ -37,7 +37,7 @@ from covey.parse import mounts, ports
 @pytest.mark.parametrize("command", [create, update])
 def test_every_flag_sets_the_field_with_its_label_or_has_code_of_its_own(command: click.Command) -> None:
     with_code = {"publish", "cap_add", "cap_drop", "security_opt", "log_driver", "log_opt", "no_healthcheck"}
-    with_code |= {"backup", "backup_command", "backup_database", "update_max_errors"}
+    with_code |= {"backup", "backup_command", "backup_database", "update_max_errors", "standby"}
     with_code |= {"data_wait", "linger", "autoscale", "schedule", "update_canary", "place", "time_limit"}
     with_code |= {"allow_from", "route_login", "drain_time", "volume_sharing", "unhealthy_action"}
     flags = (

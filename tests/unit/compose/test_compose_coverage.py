@@ -102,7 +102,8 @@ services:
     x-place: pack,near=a,away=b
     x-update-canary: 2,preview=next,promote=1m
     deploy: {resources: {reservations: {cpus: "1", memory: 1g}}}
-volumes: {data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
+  kept: {image: "web:1", volumes: ["rows:/rows"], x-standby: true}
+volumes: {rows: {}, data: {driver: local, driver_opts: {type: tmpfs, device: tmpfs}}}
 secrets: {key: {content: x}}
 configs: {conf: {content: x}}
 """

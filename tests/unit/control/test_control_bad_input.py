@@ -500,6 +500,7 @@ BAD: dict[str, object] = {
     "canary.promote_ns": -1,
     "error_limit.percent": 101.0,
     "error_limit.watch_ns": -1,
+    "standby_ns": -1,
     "time_limit_ns": -1,
     **{f"backup.keep.{name}": -1 for name in Retention.__struct_fields__},
     "backup.cron": "61 * * * *",

@@ -51,6 +51,7 @@ SPEC = ServiceSpec(
         route_login="users",
     ),
     time_limit_ns=10**9,
+    standby_ns=10**10,
     error_limit=ErrorLimit(5, 10**11),
     backup=backup_policy("0 3 * * * keep-daily=7 dump-covers=/db shrink-guard=off check-data=off"),
     backup_command="pg_dumpall",

@@ -42,7 +42,15 @@ def test_the_methods_of_viewers() -> None:
     allowed = {m.name for m in all_methods() if Role.ANYONE not in m.roles and allows(authorize, m, None)}
     assert allowed == {
         *("GetCluster", "GetClusterStatus", "AuditCluster", "WatchChanges"),
-        *("ListNodes", "GetNode", "ListVolumeLocations", "CallNode", "ListClusterImages", "ReadImageBlob"),
+        *(
+            "ListNodes",
+            "GetNode",
+            "ListVolumeLocations",
+            "ListStandbys",
+            "CallNode",
+            "ListClusterImages",
+            "ReadImageBlob",
+        ),
         *(
             "ListServices",
             "GetService",

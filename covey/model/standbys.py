@@ -1,0 +1,73 @@
+"""Standby copies of volumes (`--standby`): what one covers, and how far behind it is. Pure."""
+
+from covey import limits
+
+from .objects import Part, VolumeLocation
+from .specs import Mount, ServiceSpec
+from .states import MountKind
+from .volumes import ANONYMOUS_LABEL, depends_on_node, is_shared, local_mounts, mounted_type
+
+
+class StandbyStatus(Part, frozen=True):
+    """The standby of one volume, as the leader knows it now. `node_id` is empty while no node can keep it.
+
+    The standby has all that was written before `equal_at_ns`, which is `lag_ns` ago. Both are 0 while it has no complete
+    snapshot. `snapshot_id` is empty until this leader has read the standby's disk; the lag may be overstated until then.
+    `services` are all that have to switch together. `fault` and `no_room` are as in `Standby`.
+    """
+
+    volume: str = ""
+    source_node_id: str = ""
+    node_id: str = ""
+    services: tuple[str, ...] = ()
+    interval_ns: int = 0
+    snapshot_id: str = ""
+    equal_at_ns: int = 0
+    lag_ns: int = 0
+    is_late: bool = False
+    fault: str = ""
+    no_room: str = ""
+
+
+def standby_id(source_node_id: str, name: str) -> str:
+    """Return the id of the location that is the standby of a node's volume."""
+    return f"{source_node_id}.{name}:standby"
+
+
+def is_complete(copy: VolumeLocation | None) -> bool:
+    """Tell whether a location is a standby that has a complete snapshot."""
+    return copy is not None and copy.standby is not None and copy.standby.equal_at_ns > 0
+
+
+def is_restarting(copy: VolumeLocation) -> bool:
+    """Tell whether the tasks of a copy are stopped so that it can have snapshots: that is a move to its own node."""
+    return copy.move is not None and copy.move.to_node_id == copy.node_id and not copy.leftover
+
+
+def late_after_ns(interval_ns: int) -> int:
+    """Return the lag from which a standby is late."""
+    return max(limits.standby_late_intervals * interval_ns, limits.standby_late_ns_min)
+
+
+def covered_mounts(spec: ServiceSpec) -> list[Mount]:
+    """Return the mounts that `--standby` covers, or would: writable named volumes in the node's own directory."""
+    return [
+        each
+        for each in local_mounts(spec)
+        if not (
+            each.read_only or each.volume_options or ANONYMOUS_LABEL in each.labels or depends_on_node(each)
+        )
+    ]
+
+
+def uncovered_mounts(spec: ServiceSpec) -> list[str]:
+    """Name the mounts through which a task writes to its node's disk, and that no standby covers."""
+    covered, found = covered_mounts(spec), list[str]()
+    for each in spec.task.container.mounts:
+        if each.read_only or each in covered:
+            continue
+        if each.kind is MountKind.BIND:
+            found.append(f"the bind mount at {each.target}")
+        elif each.kind is MountKind.VOLUME and not is_shared(mounted_type(each.volume_options)):
+            found.append(f"the volume at {each.target}")
+    return found

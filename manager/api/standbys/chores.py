@@ -1,0 +1,275 @@
+"""Decides which calls to nodes are due, and carries each out. The leader's loop and the simulation both run these."""
+
+# shell: calls nodes, and commits
+
+import logging
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from functools import partial
+from typing import NamedTuple, Protocol
+
+from covey.errors import CoveyError, FailedPrecondition, NotFound
+from covey.model.cluster_images import image_reference
+from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.specs import ContainerSpec
+from covey.model.standbys import is_complete
+from covey.statemachine.backoff import doubled
+from covey.v1 import specs_pb2
+from covey.v1.images_pb2 import PullImage
+from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.wire.codec import to_message
+from manager.control.volumes.users import mounting_tasks
+from manager.store.draft import Draft
+from manager.store.lookup import get_cluster, name_of_node
+from manager.store.view import BY_RETIRED, View
+from manager.volumes import copies
+from manager.volumes.standbys import all_standbys, standby_of
+
+from .passes import Nodes, Pass, demote, held_names, make_pass, read_standbys, remove_standbys
+from .planner import StandbyPlanner, is_undone, pause_of
+from .progress import RETRY_MS, RETRY_MS_MAX
+from .sets import StandbySet, node_fault
+
+PULL_RETRY_MS_MAX = 3_600_000  # registries limit the number of pulls
+EARLY_MS = 500  # the loop wakes once a second, so a pass may begin so much before its time
+
+log = logging.getLogger(__name__)
+
+
+class Leadership(Protocol):
+    """What the chores need of the leader."""
+
+    @property
+    def view(self) -> View:
+        """The committed state."""
+        ...
+
+    def now_ms(self) -> int:
+        """Read the monotonic clock."""
+        ...
+
+    def now_ns(self) -> int:
+        """Read the wall clock."""
+        ...
+
+    async def barrier(self) -> None:
+        """Wait until the view has all that was committed before, also by another leader."""
+        ...
+
+    async def update(self, change: Callable[[Draft], None]) -> None:
+        """Commit a change."""
+        ...
+
+
+class Chore(NamedTuple):
+    """Calls that are due. No two chores with one of the same `locks` may run at once; most are names of volumes.
+
+    A pass has its `job`: it is to be cancelled once that `is_obsolete`.
+    """
+
+    locks: Collection[str]
+    run: Callable[[], Awaitable[None]]
+    job: Pass | None = None
+
+
+class Chores:
+    """Each term has a new one."""
+
+    def __init__(self, leader: Leadership, nodes: Nodes) -> None:
+        self.planner = StandbyPlanner()
+        self._leader = leader
+        self._nodes = nodes
+        self._retries = dict[str, tuple[int, int]]()  # of all but passes: the failures, and when to try again
+        self._expected = dict[str, frozenset[str]]()  # by node: the names that its snapshots may have
+        self._strays = dict[str, set[str]]()  # by node: the names that they may have, but must not
+        self._missing = dict[tuple[str, str], Pass]()  # the images that nodes lack
+
+    async def plan(self) -> None:
+        """Store what has changed."""
+        leader = self._leader
+        await leader.update(lambda draft: self.planner.plan(draft, leader.now_ms(), leader.now_ns()))
+
+    def due(self) -> Iterator[Chore]:
+        """Yield what is due, also if it is under way."""
+        view, now_ms = self._leader.view, self._leader.now_ms()
+        yield from self._demotions(view)
+        yield from self._cleanups(view)
+        for each in self.planner.sets(view):
+            if (job := self._job(each)) is None:
+                continue
+            if _can_pass(view, each, job.node_id):
+                if min(progress.due_ms for progress in job.progress.values()) <= now_ms + EARLY_MS:
+                    yield Chore(each.names, partial(self._pass_or_note, each, job), job)
+                yield from self._pulls(each, job)
+            elif any(is_complete(job.rows[n]) and e.equal_at_ns is None for n, e in job.progress.items()):
+                yield from self._retried(
+                    job.node_id, each.names, "read", partial(read_standbys, self._nodes, job)
+                )
+
+    def is_obsolete(self, job: Pass) -> bool:
+        """Tell whether a pass fills a standby that has gone, or has another node now."""
+        rows = (self._leader.view.get(VolumeLocation, each.id) for each in job.rows.values())
+        return any(each is None or each.node_id != job.node_id for each in rows)
+
+    # --- passes ---
+
+    def _job(self, each: StandbySet) -> Pass | None:
+        """Describe a pass for those volumes of a set whose standbys are on one node."""
+        rows = [
+            row for source in each.sources if (row := standby_of(self._leader.view, source)) and row.node_id
+        ]
+        by_name = {row.name: row for row in rows if row.node_id == rows[0].node_id}
+        progress = {
+            name: self.planner.progress.of(row, self._leader.now_ns()) for name, row in by_name.items()
+        }
+        return (
+            Pass(each.source_node_id, rows[0].node_id, by_name, progress, [*each.containers])
+            if rows
+            else None
+        )
+
+    def find(self, source_node_id: str, name: str) -> tuple[StandbySet, Pass]:
+        """Return the set of a volume, and its pass."""
+        for each in self.planner.sets(self._leader.view):
+            if each.source_node_id == source_node_id and name in each.names and (job := self._job(each)):
+                return each, job
+        raise NotFound(
+            f"volume {name} of node {name_of_node(self._leader.view, source_node_id)} has no standby"
+        )
+
+    async def pass_now(self, source_node_id: str, name: str, nodes: Nodes) -> None:
+        """Make a pass of a volume's set, also during a move. The caller holds the locks of the set's names."""
+        each, job = self.find(source_node_id, name)
+        if pause := pause_of(self._leader.view, each):
+            raise FailedPrecondition(f"the standby of volume {name} cannot be updated: {pause}")
+        await self._pass(each, job, nodes)
+
+    async def _pass_or_note(self, each: StandbySet, job: Pass) -> None:
+        try:
+            await self._pass(each, job, self._nodes)
+        except CoveyError as error:
+            log.warning("the standby of %s was not updated: %s", ", ".join(each.names), error)
+
+    async def _pass(self, each: StandbySet, job: Pass, nodes: Nodes) -> None:
+        begun_ms = self._leader.now_ms()
+        try:
+            missing = await make_pass(nodes, job, self._leader.now_ns)
+        except CoveyError as error:
+            for progress in job.progress.values():
+                progress.note_failure(str(error), self._leader.now_ms())
+            raise
+        for progress in job.progress.values():
+            progress.note_success(begun_ms + each.interval_ns // 10**6)
+            progress.image_error = progress.image_error if missing else ""
+        self._missing = {key: e for key, e in self._missing.items() if e.rows.keys().isdisjoint(job.rows)}
+        self._missing |= {(job.node_id, image): job for image in missing}
+
+    # --- all else ---
+
+    def _retried(
+        self, node_id: str, locks: Collection[str], what: str, run: Callable[[], Awaitable[object]]
+    ) -> Iterator[Chore]:
+        """Yield a chore for a node that is able, unless it has failed recently."""
+        key, leader = f"{what} {' '.join(locks)} on {node_id}", self._leader
+        failures, at_ms = self._retries.get(key, (0, 0))
+
+        async def attempt() -> None:
+            try:
+                await run()
+                self._retries.pop(key, None)
+            except CoveyError as error:
+                log.warning("for standbys, cannot %s: %s", key, error)
+                most_ms = PULL_RETRY_MS_MAX if what == "pull" else RETRY_MS_MAX
+                self._retries[key] = failures + 1, leader.now_ms() + doubled(RETRY_MS, most_ms, failures)
+
+        if at_ms <= leader.now_ms() and not node_fault(leader.view, node_id):
+            yield Chore(locks, attempt)
+
+    def _pulls(self, each: StandbySet, job: Pass) -> Iterator[Chore]:
+        for image in job.images:
+            if (job.node_id, image) in self._missing:
+                pull = partial(self._pull, job, each.containers[image])
+                yield from self._retried(job.node_id, [f"{image} to {job.node_id}"], "pull", pull)
+
+    async def _pull(self, job: Pass, container: ContainerSpec) -> None:
+        image, auth = image_reference(container), container.registry_auth
+        pull = PullImage(
+            reference=image, auth=None if auth is None else to_message(auth, specs_pb2.RegistryAuth)
+        )
+        try:
+            await self._nodes.call(NodeCallRequest(node_id=job.node_id, pull_image=pull))
+        except CoveyError as error:
+            node = name_of_node(self._leader.view, job.node_id)
+            for progress in job.progress.values():
+                progress.image_error = (
+                    progress.image_error or f"node {node} cannot pull {container.image}: {error}"
+                )
+            raise
+        self._missing.pop((job.node_id, image), None)
+
+    def _demotions(self, view: View) -> Iterator[Chore]:
+        beside = (view.get(VolumeLocation, location_id(e.node_id, e.name)) for e in all_standbys(view))
+        undone = (each for each in beside if each is not None and is_undone(view, each))
+        for copy in (*view.find(VolumeLocation, BY_RETIRED, True), *undone):
+            if not any(task.may_run for task in mounting_tasks(view, copy)):
+                yield from self._retried(copy.node_id, [copy.name], "retire", partial(self._demote, copy))
+
+    async def _demote(self, copy: VolumeLocation) -> None:
+        def forget(draft: Draft) -> None:
+            now = draft.get(VolumeLocation, copy.id)
+            if now is not None and now.superseded and not now.move:
+                copies.delete(draft, now)
+
+        await self._leader.barrier()
+        if self._leader.view.get(VolumeLocation, copy.id) == copy:
+            await demote(self._nodes, copy)
+            await self._leader.update(forget)
+
+    def _cleanups(self, view: View) -> Iterator[Chore]:
+        """Remove the snapshots that no standby accounts for. In a restored cluster, they may be all that is left."""
+        if get_cluster(view).unheard_nodes:
+            return
+        able = [
+            each.id
+            for each in view.all(Node)
+            if each.description.takes_snapshots and not node_fault(view, each.id)
+        ]
+        self._expected = {id: self._expected[id] for id in able if id in self._expected}
+        self._strays = {id: self._strays[id] for id in self._expected}
+        expected = _expected_names(view)
+        for id in able:
+            if id not in self._expected:
+                yield from self._retried(id, [f"all of {id}"], "list", partial(self._list, id))
+                continue
+            names = frozenset(expected.get(id, ()))
+            self._strays[id], self._expected[id] = (self._strays[id] | self._expected[id]) - names, names
+            for name in sorted(self._strays[id]):
+                yield from self._retried(id, [name], "remove", partial(self._remove, id, name))
+
+    async def _list(self, node_id: str) -> None:
+        before = _expected_names(self._leader.view).get(node_id, ())
+        names = await held_names(self._nodes, node_id)
+        self._expected[node_id], self._strays[node_id] = frozenset([*before, *names]), set()
+
+    async def _remove(self, node_id: str, name: str) -> None:
+        await self._leader.barrier()
+        if name not in _expected_names(self._leader.view).get(node_id, ()):
+            await remove_standbys(self._nodes, node_id, [name])
+            self._strays.get(node_id, set()).discard(name)
+
+
+def _can_pass(view: View, each: StandbySet, node_id: str) -> bool:
+    """Tell whether the loop may make a pass by itself. A volume that the standby's node still has must go first."""
+    return not pause_of(view, each) and all(
+        not source.move and view.get(VolumeLocation, location_id(node_id, source.name)) is None
+        for source in each.sources
+    )
+
+
+def _expected_names(view: View) -> dict[str, Sequence[str]]:
+    """Name, for each node, the volumes of which it is the source or has the standby."""
+    found = dict[str, Sequence[str]]()
+    for row in all_standbys(view):
+        assert row.standby is not None, "it is a standby"
+        for id in (row.node_id, row.standby.source_node_id):
+            found[id] = [*found.get(id, ()), row.name]
+    return found

@@ -1,0 +1,117 @@
+"""The calls of one pass, as `proto/covey/v1/standbys.proto` orders them, and those that clean up."""
+
+# shell: calls nodes
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple, Protocol
+
+from covey.errors import Corrupt, FailedPrecondition
+from covey.model.objects import VolumeLocation
+from covey.model.standbys import is_complete
+from covey.v1 import standbys_pb2 as pb
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+
+from .progress import Progress
+
+
+class Nodes(Protocol):
+    """How the leader reaches nodes. Both methods raise a `CoveyError` if they fail or stall."""
+
+    async def call(self, request: NodeCallRequest) -> NodeCallResponse:
+        """Make a call without input, and return its last response."""
+        ...
+
+    async def transfer(self, volume: pb.SnapshotVolume, from_node_id: str, to_node_id: str) -> None:
+        """Carry the stream of a snapshot from one node to another."""
+        ...
+
+
+class Pass(NamedTuple):
+    """A pass of one set: the stored standbys and their progress by volume, and the images that the node is to keep."""
+
+    source_node_id: str
+    node_id: str
+    rows: Mapping[str, VolumeLocation]
+    progress: Mapping[str, Progress]
+    images: Sequence[str]
+
+
+async def read_standbys(nodes: Nodes, job: Pass) -> pb.StandbyList:
+    """Learn what the standby's node has. A snapshot that is older than the stored standby is of other data."""
+    read = pb.ReadStandbys(names=job.rows, images=job.images)
+    held = (await nodes.call(NodeCallRequest(node_id=job.node_id, read_standbys=read))).standbys
+    for each in held.standbys:
+        if is_complete(job.rows[each.name]):
+            job.progress[each.name].note_held(each.snapshot_id, each.equal_at_ns)
+    return held
+
+
+async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Sequence[str]:
+    """Bring the standbys of a set up to date. Returns the images that their node lacks."""
+    held = await read_standbys(nodes, job)
+    if foreign := [each.name for each in held.standbys if _is_foreign(each, job)]:
+        await remove_standbys(nodes, job.node_id, foreign)
+        held = await read_standbys(nodes, job)
+    equal_at_ns = clock_ns()  # before the snapshot, so that no lag is understated
+    take = pb.TakeSnapshot(names=job.rows, standbys=held.standbys)
+    taken = (await nodes.call(NodeCallRequest(node_id=job.source_node_id, take_snapshot=take))).taken_snapshot
+    for name, progress in job.progress.items():
+        progress.needs_restart = name in taken.needs_restart
+    if taken.needs_restart:
+        raise FailedPrecondition(f"all tasks that use volume {taken.needs_restart[0]} must restart once")
+    for volume in () if taken.unchanged else taken.volumes:
+        await _send(nodes, job, volume)
+    commit = pb.CommitStandbys(
+        snapshot_id=taken.id,
+        expected={each.name: each.snapshot_id for each in held.standbys},
+        equal_at_ns=equal_at_ns,
+        source_node_id=job.source_node_id,
+        images=job.images,
+    )
+    await nodes.call(NodeCallRequest(node_id=job.node_id, commit_standbys=commit))
+    for progress in job.progress.values():
+        progress.note_held(taken.id, equal_at_ns)
+    if not taken.unchanged:
+        release = pb.ReleaseSnapshots(names=job.rows, keep_id=taken.id)
+        await nodes.call(NodeCallRequest(node_id=job.source_node_id, release_snapshots=release))
+    return held.missing_images
+
+
+def _is_foreign(held: pb.HeldStandby, job: Pass) -> bool:
+    """Tell whether another node has sent a snapshot that may be newer than the source, as before a cluster's restore.
+
+    One that was sent before the volume was moved to the source is not.
+    """
+    row = job.rows[held.name]
+    is_inherited = is_complete(row) and held.equal_at_ns <= row.meta.created_at_ns
+    return bool(held.snapshot_id) and held.source_node_id != job.source_node_id and not is_inherited
+
+
+async def _send(nodes: Nodes, job: Pass, volume: pb.SnapshotVolume) -> None:
+    try:
+        await nodes.transfer(volume, job.source_node_id, job.node_id)
+    except Corrupt:
+        if not volume.parent_id:
+            raise
+        volume.parent_id = ""
+        await nodes.transfer(volume, job.source_node_id, job.node_id)
+
+
+async def held_names(nodes: Nodes, node_id: str) -> list[str]:
+    """Name the volumes of which a node has a standby or a snapshot."""
+    answer = await nodes.call(NodeCallRequest(node_id=node_id, read_standbys=pb.ReadStandbys()))
+    return [each.name for each in answer.standbys.standbys]
+
+
+async def remove_standbys(nodes: Nodes, node_id: str, names: Sequence[str]) -> None:
+    """Have a node delete snapshots. The files of a standby go to its trash."""
+    await nodes.call(
+        NodeCallRequest(node_id=node_id, remove_standbys=pb.RemoveStandbys(names=names, keep=True))
+    )
+
+
+async def demote(nodes: Nodes, copy: VolumeLocation) -> None:
+    """Have a node remove the old copy that a switch has left, or the new one of a switch that was cancelled."""
+    unsent = copy.retirement is not None and copy.retirement.unsent_since_ns > 0
+    request = pb.DemoteVolume(name=copy.name, unsent=unsent, only_promoted=copy.retirement is None)
+    await nodes.call(NodeCallRequest(node_id=copy.node_id, demote_volume=request))

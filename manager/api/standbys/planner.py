@@ -1,0 +1,204 @@
+"""Decides which node keeps each standby, and writes what has changed. Pure."""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from covey import limits
+from covey.derived.copy_state import CopyState, copy_state
+from covey.model.names import node_name
+from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.standbys import StandbyStatus, is_complete
+from covey.model.states import NodeState
+from manager.control.volumes.users import Room
+from manager.store.draft import Draft
+from manager.store.lookup import name_of_node
+from manager.store.view import View
+from manager.volumes import copies
+from manager.volumes.claims import of_present_services
+from manager.volumes.standbys import all_standbys, standby_of
+
+from .progress import ProgressTable
+from .restarts import begin_restart, continue_restart, restart_obstacle
+from .sets import StandbySet, find_sets, node_fault, source_fault
+
+CHECK_PERIOD_MS = (
+    limits.volume_move_lease_ms // 4
+)  # for room, which reads all tasks, and for the leases of restarts
+_OBSTACLES_SHOWN = 3
+
+
+class StandbyPlanner:
+    """Each term has a new one, so the hour for which a node may be down begins anew."""
+
+    def __init__(self) -> None:
+        self.progress = ProgressTable()
+        self._sets: tuple[int, Sequence[StandbySet]] = -1, ()
+        self._down_since_ms = dict[str, int]()
+        self._check_at_ms = 0
+        self._rooms = dict[str, Room]()  # by source node, whose sets all switch together; for one plan
+
+    def sets(self, view: View) -> Sequence[StandbySet]:
+        """Return the sets of a committed state."""
+        if self._sets[0] != view.index:
+            self._sets = view.index, find_sets(view)
+        return self._sets[1]
+
+    def statuses(self, view: View, now_ns: int) -> list[StandbyStatus]:
+        """Describe all standbys."""
+        sets = {(each.source_node_id, name): each for each in self.sets(view) for name in each.names}
+        found = list[StandbyStatus]()
+        for copy in all_standbys(view):
+            assert copy.standby is not None, "it is a standby"
+            each = sets.get((copy.standby.source_node_id, copy.name))
+            services, interval_ns = (each.services, each.interval_ns) if each else ((), 0)
+            found.append(self.progress.of(copy, now_ns).status(copy, services, interval_ns, now_ns))
+        return found
+
+    def plan(self, draft: Draft, now_ms: int, now_ns: int) -> None:
+        """Create, place, update and delete the standbys."""
+        sets, stored = self.sets(draft.base), all_standbys(draft)
+        self.progress.keep_only(stored)
+        down = {each.node_id for each in stored if not _is_ready(draft, each.node_id)}
+        self._down_since_ms = {id: self._down_since_ms.get(id, now_ms) for id in down}
+        if checks := now_ms >= self._check_at_ms:
+            self._check_at_ms = now_ms + CHECK_PERIOD_MS
+        wanted = {
+            copies.get_or_new_standby(draft, e.node_id, e.name).id for each in sets for e in each.sources
+        }
+        for copy in stored:
+            if copy.id not in wanted and not _outlives_its_service(draft, copy):
+                copies.delete(draft, copy)
+        for each in sets:
+            continue_restart(draft, each, renews=checks)
+            if any(source.move for source in each.sources):
+                for row in filter(None, (standby_of(draft, source) for source in each.sources)):
+                    self.progress.of(row, now_ns).note_pause()
+            elif self._place(draft, each, now_ms, checks=checks):
+                self._update(draft, each, now_ns, checks=checks)
+        self._rooms.clear()
+
+    def _place(self, draft: Draft, each: StandbySet, now_ms: int, *, checks: bool) -> bool:
+        """Give all standbys of a set one node, if possible. Returns whether they had it before."""
+        rows = [copies.get_or_new_standby(draft, source.node_id, source.name) for source in each.sources]
+        node_id = max(rows, key=lambda row: (is_complete(row), row.node_id)).node_id
+        fault = next(filter(None, (source_fault(draft, source) for source in each.sources)), "")
+        if fault and any(row.node_id for row in rows):
+            return True
+        is_given_up = now_ms - self._down_since_ms.get(node_id, now_ms) >= limits.standby_node_down_ms
+        if not node_id or is_given_up:
+            if not checks and all(row.standby and row.standby.fault for row in rows):
+                return bool(node_id)
+            chosen, fault = ("", fault) if fault else self._choose(draft, each)
+            node_id = chosen or node_id
+        changed = [row for row in rows if row.node_id != node_id or not node_id]
+        for row in changed:
+            draft.put(copies.standby_placed(row, node_id, "" if node_id else fault))
+        for source in each.sources if changed else ():
+            draft.require(source)  # no move has begun meanwhile
+        return not changed
+
+    def _choose(self, view: View, each: StandbySet) -> tuple[str, str]:
+        """Return the best node for a set, or else why there is none."""
+        if each.split:
+            return "", f"service {each.split} has its data on several nodes"
+        others = sorted((node for node in view.all(Node) if node.id != each.source_node_id), key=node_name)
+        obstacles = [
+            node_fault(view, node.id)
+            or name_conflict(view, each, node.id)
+            or self._room(view, each).obstacle(each.slots, node)
+            for node in others
+        ]
+        feasible = [node for node, obstacle in zip(others, obstacles, strict=True) if not obstacle]
+        if not feasible:
+            able_first = sorted(
+                zip(others, obstacles, strict=True), key=lambda e: bool(node_fault(view, e[0].id))
+            )
+            reasons = "; ".join(text for _, text in able_first[:_OBSTACLES_SHOWN])
+            return "", f"no other node can keep it: {reasons or 'add a node'}"
+        return self._room(view, each).choose(each.slots, feasible).id, ""
+
+    def _room(self, view: View, each: StandbySet) -> Room:
+        if each.source_node_id not in self._rooms:
+            self._rooms[each.source_node_id] = Room(view)
+        return self._rooms[each.source_node_id]
+
+    def _update(self, draft: Draft, each: StandbySet, now_ns: int, *, checks: bool) -> None:
+        """Store the transitions of a set's standbys, and begin the restart that a pass has asked for."""
+        pause, no_room = pause_of(draft, each), None
+        for source in each.sources:
+            row = standby_of(draft, source)
+            if row is None or row.standby is None or not row.node_id:
+                continue
+            progress, stored = self.progress.of(row, now_ns), row.standby
+            if pause:
+                progress.note_pause()
+            if checks and no_room is None and _is_ready(draft, row.node_id):
+                no_room = self._lack_of_room(draft, each, row.node_id) or progress.image_error
+            if progress.needs_restart:
+                if waits := restart_obstacle(draft, each, source, has_restarted=stored.has_restarted):
+                    progress.error, progress.needs_restart = waits, False  # the next pass asks again
+                else:
+                    begin_restart(draft, source)
+                    stored = replace(stored, has_restarted=True)
+            state = progress.state(stored, each.interval_ns, pause, now_ns)
+            draft.put(copies.with_standby(row, state if no_room is None else replace(state, no_room=no_room)))
+
+    def _lack_of_room(self, view: View, each: StandbySet, node_id: str) -> str:
+        room, node = self._room(view, each), view.get(Node, node_id)
+        assert node is not None, "it is ready"
+        if not (obstacle := room.obstacle(each.slots, node)):
+            room.reserve(each.slots, node)
+        return obstacle
+
+
+def pause_of(view: View, each: StandbySet) -> str:
+    """Say why no pass of a set can be made now; empty if one can."""
+    if fault := next(filter(None, (source_fault(view, source) for source in each.sources)), ""):
+        return fault
+    nodes = {row.node_id if (row := standby_of(view, source)) else "" for source in each.sources}
+    if len(nodes) > 1 or not (node_id := nodes.pop()):
+        return "no node has been chosen for it"
+    return node_fault(view, node_id) or name_conflict(view, each, node_id)
+
+
+def name_conflict(view: View, each: StandbySet, node_id: str) -> str:
+    """Say that a node has a volume or another standby with one of a set's names; empty if not."""
+    node = name_of_node(view, node_id)
+    for name in each.names:
+        there = view.get(VolumeLocation, location_id(node_id, name))
+        # The target of a move is the standby itself, and the leader removes a retired copy.
+        if there is not None and not (there.move or there.retirement or is_undone(view, there)):
+            remove = f"; if you do not need it: covey volume rm --force --node {node} {name}"
+            return f"node {node} has a volume {name} already{'' if there.claims else remove}"
+    for other in all_standbys(view):
+        is_foreign = other.standby is not None and other.standby.source_node_id != each.source_node_id
+        if is_foreign and other.node_id == node_id and other.name in each.names:
+            return f"node {node} has the standby of another volume {other.name}"
+    return ""
+
+
+def is_undone(view: View, copy: VolumeLocation) -> bool:
+    """Tell whether a copy is what a cancelled switch has made from the standby on its node."""
+    return (
+        copy_state(copy) is CopyState.LEFTOVER
+        and not copy.move
+        and any(
+            (e.node_id, e.name) == (copy.node_id, copy.name) and is_complete(e) for e in all_standbys(view)
+        )
+    )
+
+
+def _is_ready(view: View, node_id: str) -> bool:
+    node = view.get(Node, node_id)
+    return node is not None and node.status.state is NodeState.READY
+
+
+def _outlives_its_service(view: View, copy: VolumeLocation) -> bool:
+    """Tell whether a standby may be the last copy of a removed service, which could be deployed again."""
+    assert copy.standby is not None, "it is a standby"
+    source = view.get(VolumeLocation, location_id(copy.standby.source_node_id, copy.name))
+    if source is None or source.move:
+        return source is not None
+    is_orphan = bool(source.claims) and not of_present_services(view, source.claims)
+    return is_orphan and is_complete(copy) and bool(source_fault(view, source))

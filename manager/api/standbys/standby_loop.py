@@ -1,0 +1,128 @@
+"""Runs the planner of standbys on the leader, and the chores that are due."""
+
+# shell: commits plans, and starts tasks
+
+import asyncio
+import logging
+import time
+from collections.abc import AsyncGenerator, Callable, Collection
+from contextlib import asynccontextmanager
+
+from covey.errors import Refused, Unavailable
+from covey.io import clock
+from covey.io.waiting import Broadcast, aligned_s, within
+from covey.model.standbys import StandbyStatus
+from manager.api.node_calls import NodeCallServer
+from manager.store.draft import Draft
+from manager.store.store import Store
+from manager.store.view import View
+
+from .chores import Chore, Chores
+from .node_link import NodeLink
+from .passes import read_standbys
+
+STANDBY_PLAN_PERIOD_S = 1.0  # the end of a chore does not wait for it
+
+log = logging.getLogger(__name__)
+
+
+class _StoreLeadership:
+    """Implements `chores.Leadership`."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+
+    @property
+    def view(self) -> View:
+        return self._store
+
+    def now_ms(self) -> int:
+        return clock.now_ms()
+
+    def now_ns(self) -> int:
+        return time.time_ns()
+
+    async def barrier(self) -> None:
+        await self._store.barrier()
+
+    async def update(self, change: Callable[[Draft], None]) -> None:
+        await self._store.update(change)
+
+
+class StandbyLoop:
+    """Keeps the standbys while this manager leads. Each term has a new loop. `nodes` makes the calls of a switch."""
+
+    def __init__(self, store: Store, node_calls: NodeCallServer) -> None:
+        self.nodes = NodeLink(store, node_calls, is_urgent=True)
+        self._store = store
+        self._chores = Chores(_StoreLeadership(store), NodeLink(store, node_calls))
+        self._running = dict[asyncio.Task[None], Chore]()
+        self._locked = set[str]()
+        self._wanted = list[Collection[str]]()  # the locks that switches wait for
+        self._due, self._unlocked = asyncio.Event(), Broadcast()
+
+    async def run(self) -> None:
+        """Plan and send until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                self._due.clear()
+                try:
+                    await self._chores.plan()
+                except (Refused, Unavailable) as error:
+                    log.warning("cannot update the standbys now: %s", error)
+                for task, chore in self._running.items():
+                    if chore.job is not None and self._chores.is_obsolete(chore.job):
+                        task.cancel()
+                for chore in self._chores.due():
+                    if not self._locked.union(*self._wanted).intersection(chore.locks):
+                        self._locked.update(chore.locks)
+                        task = group.create_task(self._run(chore), name="standby")
+                        self._running[task] = chore
+                        task.add_done_callback(lambda done: self._unlock(self._running.pop(done).locks))
+                await within(aligned_s(STANDBY_PLAN_PERIOD_S), self._due.wait())
+
+    @staticmethod
+    async def _run(chore: Chore) -> None:
+        await chore.run()
+
+    def _unlock(self, locks: Collection[str]) -> None:
+        self._locked.difference_update(locks)
+        self._unlocked.notify()
+        self._due.set()
+
+    def statuses(self) -> list[StandbyStatus]:
+        """Describe all standbys."""
+        return self._chores.planner.statuses(self._store, time.time_ns())
+
+    @asynccontextmanager
+    async def holding(self, names: Collection[str]) -> AsyncGenerator[None, None]:
+        """Wait for the chores of these volumes, each of which has a bound, and begin no others meanwhile."""
+        self._wanted.append(names)
+        try:
+            while self._locked.intersection(names):
+                await self._unlocked.wait()
+        finally:
+            self._wanted.remove(names)
+        self._locked.update(names)
+        try:
+            yield
+        finally:
+            self._unlock(names)
+
+    async def pass_now(self, source_node_id: str, name: str) -> list[StandbyStatus]:
+        """Make a new pass of a volume's set, also during a move, and describe the set. Raises if it fails."""
+        names = self._chores.find(source_node_id, name)[0].names
+        async with self.holding(names):
+            await self._chores.pass_now(source_node_id, name, self.nodes)
+            await self._chores.plan()
+            return self._statuses_of(source_node_id, names)
+
+    async def read_now(self, source_node_id: str, name: str) -> list[StandbyStatus]:
+        """Describe a volume's set by what the disk of its standby has now. The source may be down."""
+        names = self._chores.find(source_node_id, name)[0].names
+        async with self.holding(names):
+            await read_standbys(self.nodes, self._chores.find(source_node_id, name)[1])
+            return self._statuses_of(source_node_id, names)
+
+    def _statuses_of(self, source_node_id: str, names: Collection[str]) -> list[StandbyStatus]:
+        return [e for e in self.statuses() if e.source_node_id == source_node_id and e.volume in names]

@@ -1,0 +1,54 @@
+"""Answers `Control.ListStandbys`, and runs the loop of standbys while this manager leads."""
+
+# shell: handles a request
+
+from collections.abc import AsyncIterator
+
+from covey.errors import NotLeader
+from covey.model.standbys import StandbyStatus
+from covey.v1 import control_pb2 as pb
+from covey.wire.codec import to_message
+from covey.wire.method import Binding, Caller, bind
+from covey.wire.services import ControlService
+from manager.api.node_calls import NodeCallServer
+from manager.control.paging import split_pages
+from manager.store.store import Store
+
+from .standby_loop import StandbyLoop
+
+
+class StandbyServer:
+    """Implements the part of `covey.v1.Control` that is about standbys."""
+
+    def __init__(self, store: Store, node_calls: NodeCallServer) -> None:
+        self._store = store
+        self._node_calls = node_calls
+        self._loop: StandbyLoop | None = None
+
+    def bindings(self) -> list[Binding]:
+        """List the methods that this class implements."""
+        return [bind(ControlService.list_standbys, self._list)]
+
+    async def keep_standbys(self) -> None:
+        """Run the loop until cancelled. For the leader."""
+        self._loop = StandbyLoop(self._store, self._node_calls)
+        try:
+            await self._loop.run()
+        finally:
+            self._loop = None
+
+    def leading_loop(self) -> StandbyLoop:
+        """Return the loop. Raises `NotLeader` on other managers."""
+        if self._loop is None:
+            raise NotLeader("this manager is not the leader")
+        return self._loop
+
+    def statuses(self) -> list[StandbyStatus]:
+        """Describe all standbys; none unless this manager leads."""
+        return [] if self._loop is None else self._loop.statuses()
+
+    async def _list(
+        self, request: pb.ListStandbysRequest, caller: Caller
+    ) -> AsyncIterator[pb.ListStandbysResponse]:
+        for page in split_pages(self.leading_loop().statuses()):
+            yield pb.ListStandbysResponse(standbys=[to_message(each, pb.StandbyStatus) for each in page])

@@ -1,0 +1,53 @@
+"""Finds the standby of a copy, and keeps it through a move. `manager.api.standbys` chooses and fills standbys.
+
+A standby is a location with an id of its own, because its node keeps it apart from the volumes. Only the index
+`BY_STANDBY` has it, so nothing that looks for a volume's copies or a node's volumes can take it for one.
+"""
+
+from covey.model.objects import Retirement, VolumeLocation
+from covey.model.standbys import is_complete, standby_id
+from manager.store.draft import Draft
+from manager.store.view import BY_STANDBY, View
+
+from . import copies
+
+
+def standby_of(view: View, source: VolumeLocation) -> VolumeLocation | None:
+    """Return the standby of a copy. It may have no node, or no snapshot yet."""
+    return view.get(VolumeLocation, standby_id(source.node_id, source.name))
+
+
+def has_standby(view: View, source: VolumeLocation) -> bool:
+    """Tell whether another node has a complete snapshot of a copy."""
+    return is_complete(standby_of(view, source))
+
+
+def all_standbys(view: View) -> list[VolumeLocation]:
+    """List the standbys of all volumes."""
+    return list(view.find(VolumeLocation, BY_STANDBY, True))
+
+
+def follow_move(
+    draft: Draft,
+    source: VolumeLocation,
+    to_node_id: str,
+    *,
+    leaves_node: bool = False,
+    retirement: Retirement | None = None,
+) -> None:
+    """Give the standby of `source`, if it has one, to the copy that has taken its place.
+
+    If that is on the standby's node, the two nodes swap roles. With `leaves_node`, the leader chooses another instead.
+    A switch passes a `retirement` for `source`, which is superseded in the draft.
+    """
+    if retirement is not None and (left := draft.get(VolumeLocation, source.id)) is not None:
+        draft.put(copies.with_retirement(left, retirement))
+    old = standby_of(draft, source)
+    if old is None:
+        return
+    copies.delete(draft, old)
+    new = copies.get_or_new_standby(draft, to_node_id, source.name)
+    if old.node_id != to_node_id:
+        draft.put(copies.standby_taken_over(new, old))
+    else:
+        draft.put(copies.standby_placed(new, "" if leaves_node else source.node_id))
