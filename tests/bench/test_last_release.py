@@ -87,6 +87,7 @@ def test_user_namespaces(release: Release, table: Benchmark) -> None:
     with both(release, DevClusterConfig(managers=1, workers=0)) as swarms:
         now, old = swarms
         for swarm, column in [(now, NOW), (old, LAST), (now, f"{NOW}, in user namespaces")] * RUNS:
+            swarm.reset()
             service = swarm.request("POST", "/services/create", swarm.spec(0))["ID"]
             if column != swarm.name:
                 cluster.covey(swarm.paths, "m1", "service", "update", "--detach", "--userns=private", service)
