@@ -18,8 +18,11 @@ places=(/usr/local/sbin /usr/local/bin /usr/sbin /usr/bin /sbin /bin /usr/libexe
 
 # PACKAGE=PROGRAM[|PROGRAM...]: the Debian package, and what Covey needs of it: any one of these programs or files.
 # What is there counts, whoever installed it: Docker's own packages, for example, bring a runc and exclude Debian's.
+# crun needs less CPU time than runc, but only does all that Covey needs on cgroup v2 (agent/runtime/oci/oci_program.py).
+oci=runc
+[[ ! -e $root/sys/fs/cgroup/cgroup.controllers ]] || oci=crun
 runtime=(
-    "runc=crun|runc" conmon=conmon "catatonit=catatonit|docker-init|tini-static"  # containers
+    "$oci=crun|runc" conmon=conmon "catatonit=catatonit|docker-init|tini-static"  # containers
     skopeo=skopeo containers-storage=containers-storage                         # images
     golang-github-containers-common=/usr/share/containers/seccomp.json          # default seccomp profile, image policy
     iproute2=ip nftables=nft                                                    # tools for looking at the network
@@ -46,6 +49,7 @@ demo=(
 )
 dev=(
     "${demo[@]}" make=make git=git
+    runc=runc                                    # some tests call it
     dnsmasq-base=dnsmasq                         # a server at a fixed address in tests
     bind9-dnsutils=dig                           # asks the DNS server in tests
     etcd-server=etcd                             # started by the tests that store the cluster state in etcd
@@ -78,7 +82,7 @@ usage() {
 control_fields() {
     local IFS=,
     printf 'Depends: %s\nRecommends: %s\nSuggests: buildah,openssh-client\n' "${runtime[*]%%=*}" "${optional[*]%%=*}" |
-        sed 's/,/, /g; s/ runc,/ runc | crun,/'
+        sed "s/,/, /g; s/ $oci,/ runc | crun,/" # apt cannot choose by the host, and runc works on all
 }
 
 needs=("${runtime[@]}")

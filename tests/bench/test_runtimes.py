@@ -24,7 +24,7 @@ def test_starts(table: Benchmark) -> None:
     )
     with new_hosts() as hosts:
         (host,) = hosts.cluster(prepare())
-        host.run(f"{APT} install --no-install-recommends crun; covey network create bench")
+        host.run(f"{APT} install --no-install-recommends crun runc; covey network create bench")
         options = (
             "--network bench --update-monitor 1ms --stop-signal KILL --no-healthcheck --entrypoint sleep"
         )

@@ -31,11 +31,13 @@ def host(hosts: Hosts, package: Path) -> Host:
     return hosts.cluster(package)[0]
 
 
-@pytest.mark.parametrize("runtime", ["runc", "crun"])
+@pytest.mark.parametrize("runtime", ["crun", "runc"])
 def test_a_runtime_runs_containers(host: Host, runtime: str) -> None:
-    """The package brings runc. Once crun is installed, the agent prefers it."""
-    if runtime == "crun":
-        host.run(f"{APT} install --no-install-recommends crun")
+    """A new host gets crun alone. The later tests have both, and the agent prefers crun."""
+    if runtime == "runc":
+        host.run("! command -v runc")
+        host.run(f"{APT} install --no-install-recommends runc")
+        host.run("dpkg-divert --local --rename --add /usr/bin/crun")
         host.reboot()
         host.until("covey node ls | grep Ready")
     host.run(f"printf %s marked-value | covey secret create {runtime} -")
@@ -51,6 +53,8 @@ def test_a_runtime_runs_containers(host: Host, runtime: str) -> None:
     assert host.attempt(f"covey run --rm {TOOLS} sh -c 'exit 7'").returncode == 7
     host.run("covey service rm probe")
     host.until("! pgrep -x conmon")
+    host.run("dpkg-divert --local --rename --remove /usr/bin/crun && systemctl restart coveyd")
+    host.until("covey node ls | grep Ready")
 
 
 def test_lines_reach_the_journal_with_their_fields(host: Host) -> None:

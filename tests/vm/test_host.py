@@ -24,7 +24,7 @@ samples.push(sample.reference, Path("/var/tmp"), "localhost:5000", [])'"""
 
 @pytest.mark.parametrize("runtime", ["runc", "crun"])
 def test_containers_have_limits_and_a_profile(vm: Vm, runtime: str) -> None:
-    """The package brings runc. This host also has crun, which the agent prefers."""
+    """This host has both runtimes, and the agent prefers crun."""
     hide = "--add" if runtime == "runc" else "--remove"
     vm.run(f"dpkg-divert --local --rename {hide} /usr/bin/crun && systemctl restart coveyd")
     vm.until("covey node ls | grep Ready")

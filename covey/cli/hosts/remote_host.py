@@ -81,15 +81,24 @@ new_units() {
         sed -nE 's,^(/usr)?/lib/systemd/system/([^/@]+\.(service|socket|timer|path))$,\2,p' | grep -vxFf "$folder/units"
 }
 """
+# A host with cgroup v2 and no runtime gets crun, as by deploy/install.sh. Else the package's dependencies decide.
+_RUNTIME = """
+gets_crun() {
+    [ -e /sys/fs/cgroup/cgroup.controllers ] && ! command -v runc && ! command -v crun &&
+        apt-get --simulate --no-remove install crun
+} >/dev/null 2>&1
+"""
 # apt writes to a file, so that it finishes if the connection is lost. Routes and backups need what is recommended.
-_INSTALL = f"""{_PATIENTLY}{_NEW_UNITS}
+_INSTALL = f"""{_PATIENTLY}{_NEW_UNITS}{_RUNTIME}
 cat >"$folder/covey.deb" && chmod -R a+rX "$folder" || exit
 echo "$1  $folder/covey.deb" | sha256sum --check --status || {{ echo "the copy is not complete" >&2; exit 1; }}
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 options="--install-recommends -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold"
 known_units >"$folder/units"
-patiently "$folder/log" apt-get -qy --no-remove $options install "$folder/covey.deb"
+crun=$(gets_crun && echo crun)
+patiently "$folder/log" apt-get -qy --no-remove $options install $crun "$folder/covey.deb"
 code=$?
+[ -z "$crun" ] || apt-mark auto crun >/dev/null 2>&1  # so that it can go with Covey
 unused=$(new_units)
 if [ -n "$unused" ] && ! systemctl disable --quiet --now $unused >>"$folder/log" 2>&1; then
     echo "cannot stop the services that came with Covey; run: systemctl disable --now" $unused >>"$folder/log"

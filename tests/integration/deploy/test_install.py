@@ -105,6 +105,23 @@ def test_a_runc_that_docker_brought_is_used_and_nothing_is_removed(tmp_path: Pat
 
 
 @pytest.mark.parametrize(
+    ("has_v2", "present", "installed"),
+    [(True, "", {"crun"}), (False, "", {"runc"}), (True, "runc", set()), (True, "crun", set())],
+)
+def test_a_host_gets_the_runtime_for_its_cgroups_and_never_a_second(
+    tmp_path: Path, has_v2: bool, present: str, installed: set[str]
+) -> None:
+    host = Host(tmp_path, [], [*OFFERED, "crun"])
+    (tmp_path / "sys/fs/cgroup").mkdir(parents=True)
+    (tmp_path / "sys/fs/cgroup" / ("cgroup.controllers" if has_v2 else "memory")).touch()
+    if present:
+        host.add_program(present)
+    said = host.install().stdout
+    assert {each for each in ("runc", "crun") if f"Inst {each}" in said} == installed
+    assert "Depends: runc | crun, conmon" in host.run(SCRIPT, "--control").stdout
+
+
+@pytest.mark.parametrize(
     ("address", "mirror"),
     [
         ("http://a.test/debian/", "http://a.test/debian/\n"),
