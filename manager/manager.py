@@ -362,7 +362,11 @@ class _Manager:
     def _read_metrics(self) -> Callable[[], Iterable[MetricFamily]]:
         facts = read_manager(self._config.node_id, self._store, self._planning, self._backend.group)
         if self._dispatcher is not None:
-            facts = replace(facts, sessions=read_sessions(self._dispatcher.core, now_ms()))
+            facts = replace(
+                facts,
+                sessions=read_sessions(self._dispatcher.core, now_ms()),
+                standbys=self._standbys.statuses(),
+            )
         return partial(manager_families, facts)
 
     async def serve(self, stop: asyncio.Event, certificate: OwnCertificate) -> None:

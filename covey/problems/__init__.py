@@ -2,8 +2,9 @@
 
 * `listing`: `find_problems` calls every finder, links consequences to their causes, and sorts.
 * `facts`: what finders read. The store of a manager and the tables of a dashboard both provide it.
-* `backups`, `managers`, `nodes`, `services`, `service_data`, `routes`, `stored_data`, `pause`, `notifications`: the
-  finders. `manager_facts` is what a manager knows of the others, and `failures` says which failed tasks still count.
+* `backups`, `managers`, `nodes`, `services`, `service_data`, `routes`, `stored_data`, `standbys`, `pause`,
+  `notifications`: the finders.
+  `manager_facts` is what a manager knows of the others, and `failures` says which failed tasks still count.
 
 A new kind of problem needs a name in `covey.model.problem`, a function from `ProblemFacts` to problems, a line in
 `listing.FINDERS`, and a row in docs/reference/problems.md.

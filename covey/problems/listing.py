@@ -8,7 +8,18 @@ from msgspec.structs import replace
 from covey import limits
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 
-from . import backups, managers, nodes, notifications, pause, routes, service_data, services, stored_data
+from . import (
+    backups,
+    managers,
+    nodes,
+    notifications,
+    pause,
+    routes,
+    service_data,
+    services,
+    standbys,
+    stored_data,
+)
 from .facts import Finder, ProblemFacts
 
 ADVICE_FINDERS: tuple[Finder, ...] = (
@@ -45,6 +56,7 @@ FINDERS: tuple[Finder, ...] = (
     stored_data.emptied_volumes,
     backups.without_series,
     backups.unloaded_dumps,
+    standbys.of_standbys,
 )
 
 _SEVERITIES: Mapping[str, int] = {each: rank for rank, each in enumerate(ProblemSeverity)}

@@ -16,9 +16,10 @@ from manager.group.roles.raft_group import GroupState
 from manager.images.catalog import only_copies_on
 from manager.raft.entry import Member
 from manager.store.draft import Draft
-from manager.store.view import View
+from manager.store.view import BY_NODE, View
 from manager.volumes.awaited_backups import awaited_backups
 from manager.volumes.claims import forget_node, of_present_services
+from manager.volumes.standbys import has_standby
 
 
 def update_node(
@@ -62,6 +63,7 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
             f"node {name} has the only copy of {listed([f'image {each.title}' for each in images])}; start "
             "the node until another one has a copy, load the image again, or use --force to lose it"
         )
+    _check_standbys(draft, node)
     forgotten = forget_node(draft, node_id, name)
     draft.delete(Node, node_id)
     awaited = {each.volume for each in awaited_backups(draft) if each.node_id == node_id}
@@ -70,6 +72,21 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[VolumeLocation]
         for each in sorted(forgotten, key=lambda each: each.name)
         if has_local_data(each) and each.name not in awaited
     ]
+
+
+def _check_standbys(draft: Draft, node: Node) -> None:
+    """Refuse to remove a node whose slots would then start empty, although their data has a standby."""
+    for copy in draft.find(VolumeLocation, BY_NODE, node.id):
+        if has_standby(draft, copy) and (claims := of_present_services(draft, copy.claims)):
+            name, service = node_name(node), claims[0].service
+            keep = f"covey node update --availability drain --move-volumes {name}"
+            give_up = f"covey service update --standby off {service}"
+            if node.status.state is not NodeState.READY:
+                keep, give_up = f"covey node recover {name}", f"covey service start --empty {service}"
+            raise FailedPrecondition(
+                f"node {name} has volume {copy.name} of service {service}, which has a standby; switch to that "
+                f"first ({keep}), or give it up ({give_up})"
+            )
 
 
 def _check_promotion(draft: Draft, node: Node) -> None:

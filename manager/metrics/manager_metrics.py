@@ -8,6 +8,7 @@ from covey import limits
 from covey.metrics.family import MetricFamily, counter, gauge, histogram
 from covey.metrics.timings import Timings
 from covey.model.objects import ClusterVersion
+from covey.model.standbys import StandbyStatus
 from manager.dispatcher.sessions import Sessions
 from manager.leader.planning_stats import PlanningStats
 from manager.raft.ready import Status
@@ -50,6 +51,7 @@ class ManagerFacts(Struct, frozen=True):
     planning: PlanningStats = field(default_factory=PlanningStats)
     raft: RaftFacts | None = None
     sessions: SessionFacts = SessionFacts()
+    standbys: Sequence[StandbyStatus] = ()
 
 
 def read_raft(replica: Replica) -> RaftFacts:
@@ -88,8 +90,31 @@ def manager_families(facts: ManagerFacts) -> Iterator[MetricFamily]:
     yield from cluster_families(facts.objects, facts.node_id)
     yield from _planning_families(facts.planning)
     yield from _session_families(facts.sessions)
+    yield from _standby_families(facts.standbys)
     yield from _store_families(facts)
     yield from _raft_families(facts)
+
+
+def _standby_families(standbys: Sequence[StandbyStatus]) -> Iterator[MetricFamily]:
+    labels = ("volume", "source_node_id", "standby_node_id")
+    by_labels = {(each.volume, each.source_node_id, each.node_id): each for each in standbys}
+    yield gauge(
+        "covey_standby_lag_seconds",
+        "Time since the standby of a volume was last known to be equal to it. Only the leader has it, and only for "
+        "standbys that it has seen complete.",
+        {
+            key: each.lag_ns / 1e9
+            for key, each in by_labels.items()
+            if each.snapshot_id or (each.is_late and each.equal_at_ns)
+        },
+        labels,
+    )
+    yield gauge(
+        "covey_standby_up_to_date",
+        "1 if the standby of a volume is complete and not late; 0 also if it is missing. Only the leader has it.",
+        {key: bool(each.equal_at_ns and not each.is_late) for key, each in by_labels.items()},
+        labels,
+    )
 
 
 def _planning_families(planning: PlanningStats) -> Iterator[MetricFamily]:

@@ -13,6 +13,7 @@ applies to global services. Once it is released, the agent gives it an empty vol
 
 The timer pauses in a mass silence. It restarts under a new leader, and after a condition of the node has ended.
 In a restored cluster, a slot that has backups waits without a timer (`manager.volumes.awaited_backups`).
+So does any slot whose volume has a standby.
 
 While a volume is moved, the tasks that mount it are stopped. Their replacements wait for the move to end.
 """
@@ -36,6 +37,7 @@ from covey.model.names import node_name
 from covey.model.objects import AwaitedBackup, MissingData, Node, Service, Task
 from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import FOREVER_NS
+from covey.model.standbys import is_restarting
 from covey.model.states import Availability, DataState, NodeState, TaskState
 from manager.scheduler.feasibility import fits_once_stopped
 from manager.scheduler.task_group import read_group
@@ -46,6 +48,7 @@ from manager.volumes.copies import get_or_new
 from manager.volumes.inventory import lost_volumes
 from manager.volumes.rejoined_hosts import rejoined_text
 from manager.volumes.sharing import VolumeSharing
+from manager.volumes.standbys import has_standby
 
 from .service_context import ServiceContext
 from .slots import Slot
@@ -95,7 +98,8 @@ def _stop_for_move(ctx: ServiceContext, slot: Slot, task: Task) -> bool:
         return False
     moving = next((each for each in volumes.locations(task, node) if each.move), None)
     if moving is not None:
-        slot.put(ctx.plan.set_desired(task, TaskState.SHUTDOWN, f"stopped: volume {moving.name} is moved"))
+        what = "is prepared for its standby" if is_restarting(moving) else "is moved"
+        slot.put(ctx.plan.set_desired(task, TaskState.SHUTDOWN, f"stopped: volume {moving.name} {what}"))
     return moving is not None
 
 
@@ -228,6 +232,8 @@ def _wait_ns(ctx: ServiceContext, task: Task, missing: MissingData) -> int:
 def _lost_wait_ns(ctx: ServiceContext, task: Task) -> int:
     """Return the longest wait of the services that claim a task's lost volumes: if one starts empty, all do."""
     draft = ctx.plan.draft
+    if any(has_standby(draft, copy) for copy in lost_volumes(draft, task)):
+        return FOREVER_NS
     names = sorted({claim.service for copy in lost_volumes(draft, task) for claim in copy.claims})
     services = (ctx.service, *(each for name in names for each in draft.find(Service, BY_NAME, name)))
     cluster, node = get_cluster(draft).spec, ctx.plan.node(task.node_id)

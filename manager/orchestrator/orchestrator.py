@@ -12,7 +12,17 @@ from covey.derived.stable_revision import stable_revision
 from covey.feature_level import LINGERING, SILENT_TASKS
 from covey.model.autoscaling import new_scaling
 from covey.model.conditions import for_planners, is_ranked_last, is_unreachable
-from covey.model.objects import Cluster, Network, Node, Object, Revision, Service, Task, VolumeLocation
+from covey.model.objects import (
+    Cluster,
+    Network,
+    Node,
+    Object,
+    Revision,
+    Service,
+    Task,
+    VolumeLocation,
+    location_id,
+)
 from covey.model.reasons import TaskReason
 from covey.model.states import NodeState, TaskState
 from manager.allocator.allocator import differ_in_addresses
@@ -146,6 +156,11 @@ class Orchestrator:
             return  # the scheduler has placed a task, and its agent has prepared it
         location = after or before
         assert isinstance(location, VolumeLocation), "a change has a before or an after"
+        if location.standby is not None:  # the data wait of its source may change
+            source = self._view.get(
+                VolumeLocation, location_id(location.standby.source_node_id, location.name)
+            )
+            location = source or location
         self._changed_nodes.add(location.node_id)
         # A new copy that has files already may be that of a host that has joined again.
         concerns_others = copy_state(location) in IN_DOUBT or (before is None and location.used)

@@ -31,6 +31,7 @@ from covey.model.missing_data import doubt_text, waiting_reason, waiting_text
 from covey.model.names import listed
 from covey.model.objects import Task, VolumeLocation
 from covey.model.reasons import TaskReason
+from covey.model.standbys import is_restarting
 from covey.model.states import Availability, DataState, NodeState
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
@@ -209,7 +210,8 @@ class DataPlacer:
         if moving is None or moving.move is None:
             return False
         target = name_of_node(self._draft, moving.move.to_node_id)
-        text = f"waits while volume {moving.name} is moved to node {target}"
+        what = "prepared for its standby" if is_restarting(moving) else f"moved to node {target}"
+        text = f"waits while volume {moving.name} is {what}"
         self._writer.explain(task, text, TaskReason.AWAITS_MOVE)
         return True
 

@@ -29,6 +29,7 @@ from . import copies
 from .cluster_restore import note_heard, settle
 from .lost_data import note_loss
 from .service_volumes import ServiceVolumes, SlotData
+from .standbys import drop_standbys_on
 
 
 def assign(
@@ -297,6 +298,7 @@ def forget_node(draft: Draft, node_id: str, name: str) -> list[VolumeLocation]:
     next task says that it lacks the data.
     """
     note_heard(draft, node_id)
+    drop_standbys_on(draft, node_id)
     node = draft.get(Node, node_id) or Node(id=node_id)
     for service, slot, claimed in list(data_on(draft, node_id)):
         note_loss(draft, service.id, slot, node, claimed)

@@ -39,6 +39,7 @@ from manager.store.lookup import find_cluster
 from manager.store.view import BY_SERVICE, BY_SLOT, BY_VOLUME, View
 
 from .sharing import VolumeSharing
+from .standbys import has_standby
 
 _ANY_NODE = Node()
 _ANY_TASK = Task()
@@ -365,8 +366,11 @@ class ServiceVolumes:
         return {task.slot for task in tasks if task.desired_state < TaskState.REMOVE}
 
     def _is_excluded(self, location: VolumeLocation, task: Task) -> bool:
-        """Tell whether the node of a copy fails a constraint that is new since the claim. See `VolumeClaim`."""
-        if not (constraints := self.spec.task.placement.constraints):
+        """Tell whether the node of a copy fails a constraint that is new since the claim. See `VolumeClaim`.
+
+        A copy with a standby is never left that way: its task waits until somebody moves it.
+        """
+        if not (constraints := self.spec.task.placement.constraints) or has_standby(self._view, location):
             return False
         claim = self.binding_claim(location, task)
         if claim is None and location.name in self.sharing.gathered:
@@ -386,8 +390,10 @@ class ServiceVolumes:
         """Return how long a task waits for the node with its data. The service's current spec counts, also for old tasks.
 
         A task whose volume is in doubt waits for ever, unless the service sets a data wait of its own. A member that
-        has no data yet waits for the volumes of others like any replica.
+        has no data yet waits for the volumes of others like any replica. With a standby, no wait ends by itself.
         """
+        if any(has_standby(self._view, copy) for copies in data.copies for copy in copies):
+            return FOREVER_NS
         spec = self.sharing.spec_for_waits
         if spec.task.placement.data_wait_ns is None and self.copies_in_doubt(data):
             return FOREVER_NS

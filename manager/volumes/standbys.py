@@ -51,3 +51,10 @@ def follow_move(
         draft.put(copies.standby_taken_over(new, old))
     else:
         draft.put(copies.standby_placed(new, "" if leaves_node else source.node_id))
+
+
+def drop_standbys_on(draft: Draft, node_id: str) -> None:
+    """Take the standbys from a node that is removed. The leader chooses other nodes for them."""
+    for each in all_standbys(draft):
+        if each.node_id == node_id:
+            draft.put(copies.standby_placed(each, ""))

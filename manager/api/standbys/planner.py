@@ -9,18 +9,16 @@ from covey.derived.copy_state import CopyState, copy_state
 from covey.model.names import node_name
 from covey.model.objects import Node, VolumeLocation, location_id
 from covey.model.standbys import StandbyStatus, is_complete
-from covey.model.states import NodeState
 from manager.control.volumes.users import Room
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.store.view import View
 from manager.volumes import copies
-from manager.volumes.claims import of_present_services
 from manager.volumes.standbys import all_standbys, standby_of
 
 from .progress import ProgressTable
 from .restarts import begin_restart, continue_restart, restart_obstacle
-from .sets import StandbySet, find_sets, node_fault, source_fault
+from .sets import StandbySet, find_sets, is_ready, node_fault, source_fault
 
 CHECK_PERIOD_MS = (
     limits.volume_move_lease_ms // 4
@@ -59,7 +57,7 @@ class StandbyPlanner:
         """Create, place, update and delete the standbys."""
         sets, stored = self.sets(draft.base), all_standbys(draft)
         self.progress.keep_only(stored)
-        down = {each.node_id for each in stored if not _is_ready(draft, each.node_id)}
+        down = {each.node_id for each in stored if not is_ready(draft, each.node_id)}
         self._down_since_ms = {id: self._down_since_ms.get(id, now_ms) for id in down}
         if checks := now_ms >= self._check_at_ms:
             self._check_at_ms = now_ms + CHECK_PERIOD_MS
@@ -67,7 +65,7 @@ class StandbyPlanner:
             copies.get_or_new_standby(draft, e.node_id, e.name).id for each in sets for e in each.sources
         }
         for copy in stored:
-            if copy.id not in wanted and not _outlives_its_service(draft, copy):
+            if copy.id not in wanted:
                 copies.delete(draft, copy)
         for each in sets:
             continue_restart(draft, each, renews=checks)
@@ -133,7 +131,7 @@ class StandbyPlanner:
             progress, stored = self.progress.of(row, now_ns), row.standby
             if pause:
                 progress.note_pause()
-            if checks and no_room is None and _is_ready(draft, row.node_id):
+            if checks and no_room is None and is_ready(draft, row.node_id):
                 no_room = self._lack_of_room(draft, each, row.node_id) or progress.image_error
             if progress.needs_restart:
                 if waits := restart_obstacle(draft, each, source, has_restarted=stored.has_restarted):
@@ -187,18 +185,3 @@ def is_undone(view: View, copy: VolumeLocation) -> bool:
             (e.node_id, e.name) == (copy.node_id, copy.name) and is_complete(e) for e in all_standbys(view)
         )
     )
-
-
-def _is_ready(view: View, node_id: str) -> bool:
-    node = view.get(Node, node_id)
-    return node is not None and node.status.state is NodeState.READY
-
-
-def _outlives_its_service(view: View, copy: VolumeLocation) -> bool:
-    """Tell whether a standby may be the last copy of a removed service, which could be deployed again."""
-    assert copy.standby is not None, "it is a standby"
-    source = view.get(VolumeLocation, location_id(copy.standby.source_node_id, copy.name))
-    if source is None or source.move:
-        return source is not None
-    is_orphan = bool(source.claims) and not of_present_services(view, source.claims)
-    return is_orphan and is_complete(copy) and bool(source_fault(view, source))

@@ -3,12 +3,13 @@
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from covey import limits
 from covey.derived.stable_revision import current_revision, stable_revision
 from covey.model.cluster_images import image_reference
 from covey.model.names import node_name
-from covey.model.objects import Node, Revision, Service, Task, VolumeLocation
+from covey.model.objects import Node, Revision, Service, Task, VolumeLocation, location_id
 from covey.model.specs import ContainerSpec, ServiceSpec
-from covey.model.standbys import covered_mounts
+from covey.model.standbys import covered_mounts, is_complete
 from covey.model.states import NodeState
 from covey.model.volume_doubts import copies_in_doubt
 from covey.model.volumes import volume_name
@@ -16,7 +17,7 @@ from manager.control.volumes.users import BoundSlot, bound_slots
 from manager.scheduler.sidecars import sidecar_services
 from manager.store.lookup import get_cluster
 from manager.store.view import BY_NAME, BY_SERVICE, BY_STANDBY, BY_VOLUME, View
-from manager.volumes.standbys import standby_of
+from manager.volumes.standbys import all_standbys, standby_of
 
 
 class StandbySet(NamedTuple):
@@ -65,6 +66,9 @@ def find_sets(view: View) -> list[StandbySet]:
             covered[copy.id], intervals[copy.id] = copy, min(ns, intervals.get(copy.id, ns))
             if copy.node_id != own[0][0].node_id:
                 split |= {each.id: service.name for each, _ in own}
+    for copy in _endangered(view):
+        covered[copy.id], intervals[copy.id] = copy, intervals.get(copy.id, limits.standby_interval_ns)
+        services += (each for claim in copy.claims for each in view.find(Service, BY_NAME, claim.service))
     slots = bound_slots(view, _connected(view, services)) if covered else []
     sets, seen = list[StandbySet](), set[str]()
     for id in sorted(covered):
@@ -75,6 +79,15 @@ def find_sets(view: View) -> list[StandbySet]:
             name = next((split[each] for each in ids if each in split), "")
             sets.append(StandbySet([covered[e] for e in ids], users, min(intervals[e] for e in ids), name))
     return sets
+
+
+def _endangered(view: View) -> Iterator[VolumeLocation]:
+    """Yield the claimed copies whose standby may be all that is left. It stays, even without the option."""
+    for row in filter(is_complete, all_standbys(view)):
+        assert row.standby is not None, "it is a standby"
+        copy = view.get(VolumeLocation, location_id(row.standby.source_node_id, row.name))
+        if copy is not None and copy.claims and (copy.move or _data_fault(view, copy)):
+            yield copy
 
 
 def _specs(view: View, service: Service) -> tuple[ServiceSpec, ServiceSpec]:
@@ -127,6 +140,12 @@ def _closure(first: VolumeLocation, slots: Sequence[BoundSlot]) -> tuple[set[str
     return reached, list(users.values())
 
 
+def is_ready(view: View, node_id: str) -> bool:
+    """Tell whether a node is up."""
+    node = view.get(Node, node_id)
+    return node is not None and node.status.state is NodeState.READY
+
+
 def node_fault(view: View, node_id: str) -> str:
     """Say why a node can neither send nor receive snapshots; empty if it can."""
     node = view.get(Node, node_id)
@@ -141,9 +160,13 @@ def node_fault(view: View, node_id: str) -> str:
 
 def source_fault(view: View, source: VolumeLocation) -> str:
     """Say why a copy must not be sent now: its standby may be the better one. Empty if it may."""
+    return _data_fault(view, source) or node_fault(view, source.node_id)
+
+
+def _data_fault(view: View, source: VolumeLocation) -> str:
     name = source.name
-    if fault := node_fault(view, source.node_id):
-        return fault
+    if not is_ready(view, source.node_id):
+        return node_fault(view, source.node_id)
     if source.lost or not (source.used and source.reported):
         return f"the files of volume {name} have vanished"
     if source.unfinished_restore or source.awaits_dump:

@@ -13,6 +13,7 @@ from .backup_notes import backup_label_warnings, backup_warnings
 from .notes import dependency_warnings
 from .route_notes import route_warnings
 from .sidecars import joining_warnings, sidecar_warnings
+from .standby_notes import standby_warnings
 from .volume_notes import volume_warnings
 
 
@@ -57,6 +58,7 @@ def _spec_warnings(
     known_doubts = [] if before is None else doubts_about(before)
     warnings += [": ".join(each) for each in doubts_about(spec) if each not in known_doubts]
     warnings += backup_warnings(view, spec, own, image_volumes) + backup_label_warnings(spec, own)
+    warnings += standby_warnings(view, spec, own)
     new_labels = (label for label in spec.labels if before is None or label not in before.labels)
     warnings += [
         f"label {label} has no effect; did you mean {meant}?"

@@ -12,6 +12,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, Task, VolumeLocation, location_id
 from covey.model.one_offs import deciding_task
 from covey.model.quantity import plural
+from covey.model.standbys import is_restarting
 from covey.model.states import NodeState, TaskState
 from covey.model.volume_doubts import choice_text, copies_in_doubt, copies_to_follow
 from covey.model.volume_moves import PlannedMove
@@ -228,6 +229,10 @@ def _check_sources(view: View, bundle: _Bundle) -> None:
 def check_not_moving(view: View, name: str) -> None:
     """Refuse a volume of which any copy is being moved."""
     for each in view.find(VolumeLocation, BY_VOLUME, name):
+        if is_restarting(each):
+            raise FailedPrecondition(
+                f"the tasks of volume {name} are restarting for its standby; wait for that"
+            )
         if each.move is not None:
             raise FailedPrecondition(
                 f"volume {name} is being moved to node {name_of_node(view, each.move.to_node_id)}; wait for that. If "

@@ -128,6 +128,11 @@ def _check_target(view: View, target: VolumeLocation) -> None:
             f"volume {name} has been removed from node {node} since the cluster's backup; choose another "
             f"copy, or continue without data: covey service start --empty {target.claims[0].service}"
         )
+    if target.retirement is not None:
+        raise FailedPrecondition(
+            f"the standby of volume {name} has taken the place of the copy on node {node}, whose files go to its "
+            "trash once it is up; restore them from there: see `covey trash ls`"
+        )
     if state is CopyState.LEFTOVER:
         raise FailedPrecondition(
             f"volume {name} on node {node} is left over from a cancelled move; move it again: "

@@ -1,0 +1,71 @@
+"""Standbys that are missing or late, or whose node could not run their tasks."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from covey.model.names import listed, node_name
+from covey.model.objects import Node, Service, VolumeLocation, location_id
+from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+
+from .facts import ProblemFacts
+
+
+def of_standbys(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Yield at most one problem for each service. Errors of nodes may name files, so they are details."""
+    troubled = [
+        each
+        for each in facts.view.all(VolumeLocation)
+        if each.standby and (each.standby.is_late or each.standby.fault or each.standby.no_room)
+    ]
+    present = (
+        {each.name for each in facts.view.all(Service) if not each.pending_delete} if troubled else set[str]()
+    )
+    by_service = defaultdict[str, list[VolumeLocation]](list)
+    for copy in troubled:
+        assert copy.standby is not None, "it is a standby"
+        source = facts.view.get(VolumeLocation, location_id(copy.standby.source_node_id, copy.name))
+        if names := sorted(present.intersection(each.service for each in (source.claims if source else ()))):
+            by_service[names[0]].append(copy)
+    for service, copies in by_service.items():
+        yield _problem(facts, service, copies)
+
+
+def _problem(facts: ProblemFacts, service: str, copies: list[VolumeLocation]) -> ClusterProblem:
+    worst = min(copies, key=lambda each: (each.standby.equal_at_ns if each.standby else 0, each.name))
+    state = worst.standby
+    assert state is not None, "it is a standby"
+    volumes = f"volume {listed(sorted({each.name for each in copies}))}"
+    node = node_name(facts.view.get(Node, worst.node_id) or Node(id=worst.node_id))
+    remedy, detail = "`covey volume ls` shows its state", state.fault
+    if not worst.node_id:
+        kind, title = ProblemKind.STANDBY_MISSING, f"Service {service} has no standby"
+        cause, detail = f"{volumes} has no standby: {state.fault}", ""
+        remedy = f"fix that, or do without: covey service update --standby off {service}"
+    elif not (state.is_late or state.fault):
+        kind, title = ProblemKind.STANDBY_NO_ROOM, f"Service {service} could not switch to its standby"
+        cause, detail = (
+            f"node {node} has the standby of {volumes}, but could not run its tasks now",
+            state.no_room,
+        )
+        remedy = f"make room on {node}, or let it take these tasks and their images"
+    elif not state.equal_at_ns:
+        kind, title = ProblemKind.STANDBY_MISSING, f"Service {service} has no standby"
+        cause = (
+            f"the first copy of {volumes} to node {node} {'has failed' if state.fault else 'is under way'}"
+        )
+    else:
+        kind, title = ProblemKind.STANDBY_LATE, f"The standby of service {service} is late"
+        cause = f"a switch to node {node} would lose the recent writes to {volumes}"
+    return ClusterProblem(
+        f"standby:{service}",
+        kind,
+        ProblemSeverity.WARNING,
+        title,
+        cause,
+        remedy,
+        detail,
+        began_at_ns=state.equal_at_ns if state.is_late else 0,
+        caused_by=facts.outage_of((state.source_node_id, worst.node_id)),
+        service=service,
+        node_id=worst.node_id,
+    )
