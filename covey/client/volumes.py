@@ -8,6 +8,7 @@ from covey import limits
 from covey.errors import CoveyError, NotFound
 from covey.model.names import node_name
 from covey.model.objects import Node
+from covey.model.standbys import StandbyStatus
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import ListVolumes, Volume
 from covey.wire.channel import Channel
@@ -37,6 +38,7 @@ class NodeVolume(Struct, frozen=True):
     `set_aside` is what `covey volume revert` can bring back, the oldest first.
     `fault` says why no task can get it: `vanished`, `replaced` or `unmounted`.
     `awaited_by` are the tasks that wait for it or for a disk. `trash_off`: its node sets no files aside.
+    `standby` is its standby copy, on the node named `standby_node`; only `covey volume ls` and `inspect` set these.
     """
 
     name: str
@@ -61,6 +63,8 @@ class NodeVolume(Struct, frozen=True):
     fault: str = ""
     awaited_by: tuple[str, ...] = ()
     trash_off: bool = False
+    standby: StandbyStatus | None = None
+    standby_node: str = ""
 
     @property
     def dangling(self) -> bool:

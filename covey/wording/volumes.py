@@ -12,6 +12,7 @@ from covey.model.quantity import data_size
 
 from . import text
 from .backups import last_backup_text
+from .standbys import fault_text, standby_text
 
 HEADERS = ("NODE", "VOLUME NAME", "DRIVER", "CREATED", "USED BY")
 TEMPLATE_HEADERS: Mapping[str, Any] = {
@@ -24,6 +25,7 @@ TEMPLATE_HEADERS: Mapping[str, Any] = {
     "Links": "LINKS",
     "Size": "SIZE",
     "Status": "STATUS",
+    "Standby": "STANDBY",
     "Label": lambda key: key.upper(),
 }
 
@@ -48,6 +50,12 @@ def table(
     if any(ages):
         headers = (*headers, "LAST BACKUP")
         rows = [(*row, each) for row, each in zip(rows, ages, strict=True)]
+    if any(each.standby for each in items):
+        headers = (*headers, "STANDBY")
+        rows = [
+            (*row, standby_text(each.standby, each.standby_node))
+            for row, each in zip(rows, items, strict=True)
+        ]
     if any(each.set_aside for each in items):
         headers = (*headers, "SET ASIDE")
         aside = ["; ".join(set_aside_text(copy, now_ns) for copy in each.set_aside) for each in items]
@@ -56,6 +64,13 @@ def table(
         headers = (*headers, "STATUS")
         rows = [(*row, status(each)) for row, each in zip(rows, items, strict=True)]
     return text.table(headers, rows)
+
+
+def standby_warnings(items: Sequence[NodeVolume]) -> Iterator[str]:
+    """Say what is wrong with the standbys of the list."""
+    for each in items:
+        if each.standby and (fault := fault_text(each.standby)):
+            yield f"the standby of volume {each.name} of {each.node}: {fault}"
 
 
 def forgotten_lines(node: str, volumes: Sequence[VolumeLocation]) -> Iterator[str]:
@@ -101,5 +116,6 @@ def fields(item: NodeVolume) -> Fields:
         Links=str(item.references),
         Size=size(item),
         Status=status(item),
+        Standby=standby_text(item.standby, item.standby_node),
         Label=lambda key: item.labels.get(key, ""),
     )

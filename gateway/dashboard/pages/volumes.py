@@ -7,13 +7,16 @@ from typing import NamedTuple
 from covey.client.backups import BackupClient
 from covey.client.volume_copies import claimants
 from covey.derived.copy_state import OLD, CopyState, copy_state
+from covey.errors import Unavailable
 from covey.feature_level import VOLUME_LOCATIONS
 from covey.model.backups import series_by_copy
 from covey.model.names import node_name
-from covey.model.objects import Node, VolumeLocation
+from covey.model.objects import Node, VolumeLocation, location_id
+from covey.model.standbys import StandbyStatus
 from covey.model.states import NodeState
 from covey.version_gate import refusal
 from covey.wording.backups import last_backup_text
+from covey.wording.standbys import fault_text, lag_text
 
 from ..page import Html, Visit
 from .states import TONES, Standing, by_name
@@ -27,6 +30,14 @@ class ShownCopy(NamedTuple):
     standing: Standing
     slots: tuple[str, ...]
     size_bytes: int | None
+
+
+class ShownStandby(NamedTuple):
+    """The standby of a copy. It has no `node` while none can keep it."""
+
+    node: Node | None
+    standing: Standing
+    fault: str
 
 
 async def volumes(visit: Visit) -> Html:
@@ -63,7 +74,39 @@ async def volumes(visit: Visit) -> Html:
         state=lambda each: TONES.index(each.standing.tone),
         size=lambda each: each.size_bytes,
     )
-    return Html("volumes.html", paged=visit.paged(ordered), disks=disks, backups=backups)
+    standbys, unread = await _standbys(visit)
+    return Html(
+        "volumes.html",
+        paged=visit.paged(ordered),
+        disks=disks,
+        backups=backups,
+        standbys=standbys,
+        unread=unread,
+    )
+
+
+async def _standbys(visit: Visit) -> tuple[dict[str, ShownStandby], str]:
+    """Return the standbys by the ids of their copies, or else why the leader has not told them."""
+    if not any(each.spec.standby_ns for each in visit.tables.revision.values()):
+        return {}, ""
+    if not visit.status.has_quorum:
+        return {}, "the managers have no quorum"
+    try:
+        found = await visit.client().list_standbys()
+    except Unavailable as error:
+        return {}, str(error)
+    return {location_id(each.source_node_id, each.volume): _shown_standby(visit, each) for each in found}, ""
+
+
+def _shown_standby(visit: Visit, standby: StandbyStatus) -> ShownStandby:
+    fault, word = fault_text(standby), lag_text(standby).capitalize()
+    if not standby.node_id:
+        standing = Standing("bad", "Missing")
+    elif standby.is_late:
+        standing = Standing("bad", word)
+    else:
+        standing = Standing("warn" if fault else "ok" if standby.equal_at_ns else "busy", word)
+    return ShownStandby(visit.tables.node.get(standby.node_id), standing, fault)
 
 
 def _shown(visit: Visit, location: VolumeLocation, size_bytes: int | None) -> ShownCopy:

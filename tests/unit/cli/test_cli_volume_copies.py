@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from covey.client.volume_copies import VolumeCopies, status
-from covey.client.volumes import NodeAnswers
+from covey.client.volumes import NodeAnswers, NodeVolume
 from covey.errors import CoveyError, Unavailable
 from covey.model.objects import (
     Node,
@@ -16,10 +16,11 @@ from covey.model.objects import (
     VolumeLocation,
     VolumeMove,
 )
+from covey.model.standbys import StandbyStatus
 from covey.model.states import NodeState
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Volume, VolumeList, VolumeUser
-from covey.wording.volumes import table
+from covey.wording.volumes import standby_warnings, table
 
 DB = (VolumeClaim("db", 1),)
 
@@ -124,3 +125,28 @@ def test_the_list_shows_the_fault_of_a_volume_and_who_waits_for_it(fault: str, n
     answer = NodeCallResponse(volumes=VolumeList(volumes=[Volume(name="data", fault=fault, users=users)]))
     shown = table(NodeAnswers([(Node(), answer)], []).volumes, 0, sizes=False, whole=False)
     assert shown.endswith(f"  db.1 (waits)   {note}")
+
+
+def test_the_list_has_the_node_and_lag_of_each_standby() -> None:
+    standbys = {
+        "good": StandbyStatus(node_id="id-b", equal_at_ns=1, lag_ns=4 * 10**9),
+        "new": StandbyStatus(node_id="id-b"),
+        "late": StandbyStatus(
+            node_id="id-b", equal_at_ns=1, lag_ns=300 * 10**9, is_late=True, fault="b is down"
+        ),
+        "lone": StandbyStatus(fault="add a node"),
+        "none": None,
+    }
+    volumes = [NodeVolume(name, "a", standby=each, standby_node="b") for name, each in standbys.items()]
+    assert table(volumes, 0, sizes=False, whole=False).splitlines() == [
+        "NODE   VOLUME NAME   DRIVER   CREATED   USED BY   STANDBY",
+        "a      good          local                        b, 4 seconds behind",
+        "a      new           local                        b, no complete copy yet",
+        "a      late          local                        b, 5 minutes behind (late)",
+        "a      lone          local                        missing",
+        "a      none          local",
+    ]
+    assert list(standby_warnings(volumes)) == [
+        "the standby of volume late of a: b is down",
+        "the standby of volume lone of a: add a node",
+    ]

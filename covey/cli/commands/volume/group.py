@@ -31,10 +31,11 @@ from covey.cli.show.templates import ListTemplate
 from covey.cli.undo import print_removal, undo_note
 from covey.client.backups import BackupClient
 from covey.client.chosen_nodes import checked
+from covey.client.cluster import ClusterClient
 from covey.client.host import Host
 from covey.client.volume_removal import prune_volumes, remove_volumes, several_copies_text
 from covey.client.volumes import NodeAnswers, NodeVolume
-from covey.errors import NotFound
+from covey.errors import NotFound, Unavailable
 from covey.gotemplate import Template
 from covey.model.backups import series_by_copy
 from covey.model.names import listed, node_name
@@ -76,6 +77,25 @@ def _warn(found: NodeAnswers) -> None:
         f"the volumes of {node_name(node)} could not be read: {error}"
         for node, error in checked(found).problems
     )
+
+
+async def _with_standbys(cluster: ClusterClient, volumes: Sequence[NodeVolume]) -> Sequence[NodeVolume]:
+    """Add what the leader knows of standbys. If it does not answer, warn: the rest needs no leader."""
+    services = await cluster.services() if volumes else ()
+    if not any(each.revision.spec.standby_ns or each.stable.spec.standby_ns for each in services):
+        return volumes
+    try:
+        standbys = {(each.source_node_id, each.volume): each for each in await cluster.list_standbys()}
+    except Unavailable as error:
+        print_warnings([f"the standbys could not be read: {error}"])
+        return volumes
+    names = {node.id: node_name(node) for node in await cluster.nodes()}
+    return [
+        replace(each, standby=found, standby_node=names.get(found.node_id, found.node_id))
+        if (found := standbys.get((each.node_id, each.name)))
+        else each
+        for each in volumes
+    ]
 
 
 def _fail_if(found: NodeAnswers) -> None:
@@ -164,7 +184,8 @@ def ls(
 
     STATUS says which replicas use a copy, and whether a copy is old or being moved. The table and JSON also have the
     volumes that the managers remember of nodes that are down. LAST BACKUP is the age of the last successful scheduled
-    one. SET ASIDE are the files that restores have replaced, which `covey volume revert` brings back.
+    one. STANDBY is the node of the standby copy, and the time since that was last known to be equal.
+    SET ASIDE are the files that restores have replaced, which `covey volume revert` brings back.
     """
 
     async def work() -> None:
@@ -172,6 +193,9 @@ def ls(
             found = await chosen.copies(sizes=sizes)
             has_backups = any(each.lineage for each in found.locations or ())
             series = await BackupClient(chosen.channel).series() if has_backups else []
+            volumes = (
+                found.volumes if quiet else await _with_standbys(ClusterClient(chosen.channel), found.volumes)
+            )
         backups = series_by_copy(series, found.locations or ())
         shown = [
             replace(
@@ -180,7 +204,7 @@ def ls(
                     location_id(each.node_id, each.name), BackupSeries()
                 ).good_at_ns,
             )
-            for each in found.volumes
+            for each in volumes
             if _wanted(each, filters)
         ]
         if quiet or isinstance(form, ListTemplate):  # programs would take those of silent nodes for usable
@@ -195,7 +219,7 @@ def ls(
             echo(json_array(list(shown)))
         else:
             echo(show.table(shown, time.time_ns(), sizes=sizes, whole=no_trunc, backups=backups))
-            print_warnings(found.doubts({each.name for each in shown}))
+            print_warnings([*found.doubts({each.name for each in shown}), *show.standby_warnings(shown)])
         _warn(found.answers)
 
     run(work)
@@ -229,10 +253,13 @@ def inspect(
         found = list[NodeVolume]()
         async with choose_nodes(host, nodes) as chosen:
             copies = await chosen.copies()
+            volumes = await _with_standbys(ClusterClient(chosen.channel), copies.volumes)
         answers = copies.answers
         for name in dict.fromkeys(names):
             of_name = [
-                each for each in copies.named(name) if not (each.unreachable and isinstance(form, Template))
+                each
+                for each in volumes
+                if each.name == name and not (each.unreachable and isinstance(form, Template))
             ]
             if not of_name:
                 _warn(answers)
